@@ -18,6 +18,8 @@ EXTRAS = {
     "docker": "live",
     "distributed": "cluster",
     "pyarrow": "data",
+    "starlette": "serve",
+    "uvicorn": "serve",
 }
 """Extra by package. `pyproject.toml` has the versions."""
 
