@@ -67,7 +67,7 @@ def _report() -> dict[str, Any]:
 
 _NEEDED = (
     *("simpy", "msgspec", "pydantic", "ruamel.yaml", "typer", "rich"),
-    *("common-expression-language", "cryptography"),
+    *("common-expression-language", "cryptography", "networkx"),
 )
 
 
