@@ -1,9 +1,7 @@
-# Question: how long does it take until the tasks of a dead worker run elsewhere, and what takes so long?
-# Look for: the worker is missed only after three heartbeats (9 to 16.6 s), then its tasks are
-# replaced at once, but each replacement waits for the restart delay of 5 s.
 simswarm: 1
 name: worker-crash
 title: A worker dies, and its tasks move
+question: How long does it take until the tasks of a dead worker run elsewhere, and what takes so long?
 stack: ./docker-stack.yml
 cluster: {managers: 3, workers: 4, zones: [a, b], nodes: {w1: {labels: {disk: ssd}}}}
 events:
@@ -15,3 +13,6 @@ expect:
   - {name: web stays up, availability: {service: web, min: 60%, max_downtime: 0s, during: crash..end}}
   - {name: no election is needed, raft: {leader_changes: 0}}
   - {name: nothing moves back, at_end: "nodes.w3.tasks == 0"}
+look_for: >-
+  The worker is missed only after three heartbeats (9 to 16.6 s), then its tasks are replaced at once, but
+  each replacement waits for the restart delay of 5 s.

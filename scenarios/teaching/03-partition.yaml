@@ -1,10 +1,7 @@
-# Question: two of five managers are cut off together with the old leader. Who may still decide?
-# Look for: the minority's leader steps down and its clients are refused; the majority elects its own
-# and goes on; when the network heals there is one truth again - after one more election, as Swarm
-# has no pre-vote and the minority comes back with a higher term.
 simswarm: 1
 name: partition
 title: The old leader is cut off with the minority
+question: Two of five managers are cut off together with the old leader. Who may still decide?
 stack: ./docker-stack.yml
 cluster: {managers: 5, workers: 4, nodes: {w3: {labels: {disk: ssd}}}}
 events:
@@ -17,3 +14,7 @@ expect:
   - {name: one truth after healing, converged: {after: cut + 60s, within: 3m}}
   - {always: "raft.leaders_in_same_term <= 1"}
   - {name: nothing committed is lost, raft: {committed_lost: 0}}
+look_for: >-
+  The minority's leader steps down and its clients are refused; the majority elects its own and goes on; when
+  the network heals there is one truth again - after one more election, as Swarm has no pre-vote and the
+  minority comes back with a higher term.

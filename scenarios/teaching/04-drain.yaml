@@ -1,9 +1,7 @@
-# Question: does draining a node wait until its tasks run elsewhere?
-# Look for: it doesn't. The old tasks are stopped first; a service with one replica is down until the
-# new one has started (docker/docs#9917). Draining changes nothing else: no election, no node down.
 simswarm: 1
 name: drain
 title: Draining a node does not wait for the replacements
+question: Does draining a node wait until its tasks run elsewhere?
 stack: ./docker-stack.yml
 cluster:
   managers: 3
@@ -20,3 +18,6 @@ expect:
   - {name: but not for long, availability: {service: db, max_downtime: 10s, during: out..end}}
   - {name: api never below two, running: {service: api, at_least: 2, during: out..end}}
   - {name: all is well again, converged: {after: out, within: 30s}}
+look_for: >-
+  It doesn't. The old tasks are stopped first; a service with one replica is down until the new one has
+  started (docker/docs#9917). Draining changes nothing else: no election, no node down.

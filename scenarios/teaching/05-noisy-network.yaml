@@ -1,9 +1,7 @@
-# Question: does a swarm stay calm when every link loses and delays messages for three minutes?
-# Look for: heartbeats are retried by the streams below them, so loss becomes delay; with Swarm's
-# long time-outs that costs no election. Compare `--set events.noise.link.loss=40%`.
 simswarm: 1
 name: noisy-network
 title: Does the swarm stay calm on a bad network?
+question: Does a swarm stay calm when every link loses and delays messages for three minutes?
 stack: ./docker-stack.yml
 cluster: {managers: 5, workers: 10, nodes: {w1: {labels: {disk: ssd}}}}
 events:
@@ -15,3 +13,6 @@ expect:
   - {name: work goes on, running: {service: web, exactly: 9, after: grow, within: 30s}}
   - {name: calm afterwards, converged: {after: noise + 3m, within: 60s}}
   - {name: web stays up, availability: {service: web, min: 60%, max_downtime: 0s, during: noise}}
+look_for: >-
+  Heartbeats are retried by the streams below them, so loss becomes delay; with Swarm's long time-outs that
+  costs no election. Compare `--set events.noise.link.loss=40%`.

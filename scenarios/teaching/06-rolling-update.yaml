@@ -1,9 +1,7 @@
-# Question: what happens when the new version never becomes healthy?
-# Look for: two tasks at a time, new before old (order: start-first); the first failure rolls the
-# update back (failure_action: rollback), and nobody was without the service.
 simswarm: 1
 name: rolling-update
 title: A bad image is rolled back and nobody notices
+question: What happens when the new version never becomes healthy?
 stack: ./docker-stack.yml
 cluster: {managers: 3, workers: 6, zones: [a, b, c], nodes: {w1: {labels: {disk: ssd}}}}
 images:
@@ -19,3 +17,6 @@ expect:
   - {name: web stays up, availability: {service: web, min: 100%, during: good..end}}
   - {running: {service: web, at_least: 5, during: good..end}}
   - {running: {service: web, exactly: 6, image: shop/web:2, during: end}}
+look_for: >-
+  Two tasks at a time, new before old (order: start-first); the first failure rolls the update back
+  (failure_action: rollback), and nobody was without the service.

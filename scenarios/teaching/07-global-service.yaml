@@ -1,9 +1,7 @@
-# Question: what is a global service, and what does draining or losing a node do to it?
-# Look for: one task on every node that will have it, managers too; a drained node loses its task and
-# gets a new one when it is active again; a node that is down is not replaced anywhere else.
 simswarm: 1
 name: global-service
 title: One task on every node, and none twice
+question: What is a global service, and what does draining or losing a node do to it?
 cluster: {managers: 1, workers: 4}
 stack:
   services:
@@ -18,3 +16,6 @@ expect:
   - {name: back with the node, eventually: "nodes.w1.tasks == 1", after: in, within: 5s}
   - {name: nobody stands in, always: "services.agent.max_per_node <= 1", during: 5s..end}
   - {name: whole in the end, converged: {after: dark + 60s, within: 40s}}
+look_for: >-
+  One task on every node that will have it, managers too; a drained node loses its task and gets a new one
+  when it is active again; a node that is down is not replaced anywhere else.

@@ -1,9 +1,7 @@
-# Question: how does a swarm run something to its end, rather than for ever?
-# Look for: six tasks run until each has completed, and none is started again. One that fails is tried
-# anew. Those of a worker that lost power are waited for, however long, not done elsewhere.
 simswarm: 1
 name: jobs
 title: Six reports, and one worker that keeps everybody waiting
+question: How does a swarm run something to its end, rather than for ever?
 cluster: {managers: 1, workers: 3}
 stack:
   services:
@@ -17,3 +15,6 @@ expect:
   - {name: two wait for their worker, always: "services.report.completed < 6", during: 30s..100s}
   - {name: and are done again, eventually: "services.report.completed == 6", after: dark + 90s, within: 60s}
   - {name: never one too many, always: "services.report.completed <= 6", during: 1s..end}
+look_for: >-
+  Six tasks run until each has completed, and none is started again. One that fails is tried again. Those of a
+  worker that lost power are waited for, however long, not done elsewhere.

@@ -1,9 +1,7 @@
-# Question: what happens to a container that dies, and how often?
-# Look for: any (the default) starts it again for ever, after 5 s; on-failure accepts an end with code 0;
-# none leaves it; max_attempts gives up. Who gives up stays at 0 replicas until somebody does something.
 simswarm: 1
 name: restart-policy
 title: Four containers die, and each is treated otherwise
+question: What happens to a container that dies, and how often?
 cluster: {managers: 1, workers: 3}
 stack:
   services:
@@ -18,3 +16,7 @@ expect:
   - {name: an end without error is an end, always: "services['on-failure'].tasks == 0", during: 20s..end}
   - {name: not once more, always: "services.never.tasks == 0", during: 20s..end}
   - {name: once and three times more, at_end: "services.thrice.tasks == 0 && services.thrice.failed == 4"}
+look_for: >-
+  The condition any (the default) starts it again for ever, after 5 s; on-failure accepts an end with code 0;
+  none leaves it; max_attempts gives up. A service that gives up stays at 0 replicas until somebody does
+  something.

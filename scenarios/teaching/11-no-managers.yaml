@@ -1,9 +1,7 @@
-# Question: what still works while no manager does?
-# Look for: every container runs on, and nobody misses the managers until something has to change. When
-# they are back the workers register again, and nothing is restarted.
 simswarm: 1
 name: no-managers
 title: All managers are off for five minutes
+question: What still works while no manager does?
 stack: ./docker-stack.yml
 cluster: {managers: 3, workers: 4, nodes: {m1: {}, w1: {labels: {disk: ssd}}}}
 events:
@@ -14,3 +12,6 @@ expect:
   - {name: nobody notices, availability: {service: web, min: 100%, max_downtime: 0s, during: dark}}
   - {name: the same tasks go on, always: "services.web.failed == 0", during: dark..end}
   - {name: all is known again, converged: {after: dark + 5m, within: 60s}}
+look_for: >-
+  Every container runs on, and nobody misses the managers until something has to change. When they are back
+  the workers register again, and nothing is restarted.

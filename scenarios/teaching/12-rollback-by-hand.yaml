@@ -1,9 +1,7 @@
-# Question: the new version starts, is healthy, and is wrong. How does one get back?
-# Look for: a rollback is an update to the previous spec, with its own pace; rolling back twice is going
-# forward again, as there is only one previous spec.
 simswarm: 1
 name: rollback-by-hand
 title: Back, and by mistake forward again
+question: The new version starts, is healthy, and is wrong. How does one get back?
 cluster: {managers: 3, workers: 3}
 stack:
   services:
@@ -16,3 +14,6 @@ expect:
   - {name: rolled out, running: {service: shop, exactly: 4, image: "shop:2", after: new, within: 30s}}
   - {name: back at once, running: {service: shop, exactly: 4, image: "shop:1", after: back, within: 15s}}
   - {name: twice back is forward, running: {service: shop, exactly: 4, image: "shop:2", after: again, within: 15s}}
+look_for: >-
+  A rollback is an update to the previous spec, with its own pace; rolling back twice is going forward again,
+  as there is only one previous spec.

@@ -1,10 +1,7 @@
-# Question: who knows the password, and how is it changed while everybody works?
-# Look for: only nodes that run the database are handed its secret, and they give it back with their last task.
-# A secret never changes: there is a second one, and an update that exchanges them, new tasks first.
-# What did a stolen worker ever know? `simswarm plot last --kind exposure`
 simswarm: 1
 name: secrets
 title: A password changes hands
+question: Who knows the password, and how is it changed while everybody works?
 cluster: {managers: 3, workers: 4, nodes: {w1: {labels: {disk: ssd}}, w2: {labels: {disk: ssd}}}}
 images: {"postgres:16": {healthy: 2s}}
 stack:
@@ -28,3 +25,7 @@ expect:
   - {name: so does the new one, exposure: {secret: password-2, only: "labels.disk==ssd"}}
   - {name: nobody waits for the change, availability: {service: db, min: 100%, during: exchange..end}}
   - {name: no worker knows the old one any more, exposure: {secret: password-1, only: managers, during: gone..end}}
+look_for: >-
+  Only nodes that run the database are handed its secret, and they give it back with their last task. A secret
+  never changes: there is a second one, and an update that exchanges them, new tasks first. What did a stolen
+  worker ever know? `simswarm plot last --kind exposure`

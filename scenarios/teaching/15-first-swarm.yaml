@@ -1,10 +1,7 @@
-# Question: how do machines become a swarm, and who may come in?
-# Look for: the first machine makes the root certificate and two tokens (`simswarm trace last --kind call` has what docker
-# printed); each other one shows a token, gets a certificate of its own, and only then a seat or work. A token names the root
-# too, so w3, whose token is another swarm's, doesn't even ask: it can't be lured into a swarm that is not its own.
 simswarm: 1
 name: first-swarm
 title: Five machines become a swarm, and one comes with the token of another
+question: How do machines become a swarm, and who may come in?
 cluster: {managers: 3, workers: 3, formed: false}
 events:
   - {at: 1s, id: init, docker: --host m1 swarm init}
@@ -20,3 +17,8 @@ expect:
   - {name: five nodes work, converged: {after: whole, within: 30s}}
   - {name: a stranger stays outside, never: nodes.w3.status == 'ready'}
   - {name: three managers, at_end: raft.members == 3}
+look_for: >-
+  The first machine makes the root certificate and two tokens (`simswarm trace last --kind call` has what
+  docker printed); each other one shows a token, gets a certificate of its own, and only then a vote or tasks.
+  A token names the root too, so w3, whose token is another swarm's, doesn't even ask: it can't be lured into
+  a swarm that is not its own.

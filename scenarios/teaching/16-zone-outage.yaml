@@ -1,9 +1,7 @@
-# Question: after a zone has failed and come back, do its tasks return to it?
-# Look for: they don't. The replacements stay where they are until something updates the service
-# (moby#24103); `docker service update --force` spreads them again.
 simswarm: 1
 name: zone-outage
 title: A zone with a manager and a third of the workers fails
+question: After a zone has failed and come back, do its tasks return to it?
 stack: ./docker-stack.yml
 cluster:
   managers: 3
@@ -20,3 +18,6 @@ expect:
   - {name: two thirds stay up, running: {service: web, at_least: 4, during: outage..rebalance}}
   - {name: tasks do not return by themselves, eventually: "services.web.max_per_zone - services.web.min_per_zone == 3", after: outage + 6m, within: 1s}
   - {name: a forced update spreads them again, eventually: "services.web.max_per_zone - services.web.min_per_zone <= 1", after: rebalance, within: 2m}
+look_for: >-
+  They don't. The replacements stay where they are until something updates the service (moby#24103); `docker
+  service update --force` spreads them again.

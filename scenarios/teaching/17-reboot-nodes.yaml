@@ -1,10 +1,7 @@
-# Question: how do you reboot nodes one after another and keep the services up?
-# Look for: drain, wait until the node is empty, reboot, activate, and only then the next one. A
-# manager is demoted first, so that the others remain a majority without it. Draining doesn't wait for
-# replacements, so a service runs with a task less for a moment.
 simswarm: 1
 name: reboot-nodes
 title: Two workers and a manager are rebooted, one at a time
+question: How do you reboot nodes one after another and keep the services up?
 stack: ./docker-stack.yml
 cluster: {managers: 3, workers: 4, nodes: {w1: {labels: {disk: ssd}}, w2: {labels: {disk: ssd}}}}
 events:
@@ -24,3 +21,7 @@ expect:
   - {name: a majority of managers is always up, always: "raft.members_reachable * 2 > raft.members"}
   - {name: m1 is a manager again, eventually: "raft.members == 3", after: promote-m1, within: 30s}
   - {name: everything runs in the end, converged: {after: promote-m1, within: 60s}}
+look_for: >-
+  Drain, wait until the node is empty, reboot, activate, and only then the next one. A manager is demoted
+  first, so that the others remain a majority without it. Draining doesn't wait for replacements, so a service
+  runs with a task less for a moment.

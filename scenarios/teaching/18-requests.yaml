@@ -1,10 +1,7 @@
-# Question: does a customer notice when a service is updated, and when one of its nodes dies?
-# Look for: the update loses requests although three of four tasks always run: a new container is
-# in the names from its start, but listens only 2 s later. A health check prevents that. After the
-# crash, requests fail until gossip has declared the node dead; managers take longer.
 simswarm: 1
 name: requests
 title: Which requests an update and a crash lose
+question: Does a customer notice when a service is updated, and when one of its nodes dies?
 cluster: {managers: 3, workers: 3}
 stack:
   services:
@@ -24,3 +21,7 @@ expect:
   - {converged: {service: web, after: update, within: 50s}}
   - {name: the update loses few requests, availability: {service: web, failed_requests: 200, during: update..crash}}
   - {name: the crash is soon noticed, availability: {service: web, failed_requests: 250, during: crash..end}}
+look_for: >-
+  The update loses requests although three of four tasks always run: a new container is in service discovery
+  from its start, but listens only 2 s later. A health check prevents that. After the crash, requests fail
+  until gossip has declared the node dead; managers take longer.

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, Refused, Wrecked, guarded
-from simswarm.cli.state import say
+from simswarm.cli.state import say, state
 from simswarm.cli.variables import (
     ENV,
     ENV_FILE,
@@ -32,6 +32,9 @@ FILE = Annotated[str, typer.Argument(help="A scenario file, or the name of a shi
 NO_OPTIONS: Mapping[str, object] = {}
 SET = Annotated[
     list[str] | None, typer.Option("--set", help="PATH=VALUE, such as cluster.managers=5.")
+]
+PREDICT = Annotated[
+    bool, typer.Option("--predict", help="Stop before each turning point and wait for a key.")
 ]
 
 
@@ -55,6 +58,7 @@ def run(
         list[str] | None,
         typer.Option("--with", help="What happens then: 'crash: m1', 'scale: {web: 3}'."),
     ] = None,
+    predict: PREDICT = False,
 ) -> None:
     """Run a scenario once: story, verdict, run bundle."""
     from simswarm.hunt.api import is_hunt
@@ -64,7 +68,9 @@ def run(
     if is_hunt(find_scenario(file)):
         from simswarm.cli import hunt_file
 
-        hunt_file.refuse_flags(until=until, fork_at=fork_at, with_=with_, env=env or env_file)
+        hunt_file.refuse_flags(
+            until=until, fork_at=fork_at, with_=with_, env=env or env_file, predict=predict
+        )
         _make_room(out, trace)
         asked = repeating(file, set)
         hunt_file.run(file, seed, settings(set or []), out, trace, verify=verify, asked=asked)
@@ -83,7 +89,7 @@ def run(
     options = {"--until": until, "--fork-at": fork_at, "--with": with_}
     asked = repeating(file, set, env, env_file, options)
     try:
-        done = perform(scenario, seed, end)
+        done = perform(scenario, seed, end, predict=predict)
     except Stopped as stopped:
         report(stopped.run, asked, out, meta)
         raise
@@ -92,7 +98,7 @@ def run(
         from simswarm.runner.results.bundle import write_trace
 
         write_trace(trace, done.records)
-    report(done, asked, out, meta)
+    report(done, asked, out, meta, predict=predict)
     if again is not None:
         say(f"NOT DETERMINISTIC: step {again.step}")
         say(f"  here       {again.mine}")
@@ -180,7 +186,9 @@ def interruptible(progress: Progress) -> Iterator[Progress]:
         signal.signal(signal.SIGINT, before)
 
 
-def perform(scenario: Scenario, seed: int | None, until: int | None) -> Run:
+def perform(
+    scenario: Scenario, seed: int | None, until: int | None, *, predict: bool = False
+) -> Run:
     """Play a scenario, with a header and a progress bar.
 
     Raises:
@@ -194,7 +202,7 @@ def perform(scenario: Scenario, seed: int | None, until: int | None) -> Run:
     from simswarm.runner.bootstrap import FormationFailed
     from simswarm.runner.runner import ScenarioRunner
 
-    show.header(scenario, scenario.seed if seed is None else seed)
+    show.header(scenario, scenario.seed if seed is None else seed, predict=predict)
     runner = ScenarioRunner(scenario, seed=seed, until=until, views=True)
     try:
         with bug_of(scenario), simulated_time() as shown, interruptible(shown) as progress:
@@ -220,14 +228,22 @@ def perform(scenario: Scenario, seed: int | None, until: int | None) -> Run:
         raise Wrecked(error, str(path)) from error
 
 
-def report(done: Run, asked: Sequence[str], out: Path | None, meta: dict[str, Any]) -> None:
+def report(
+    done: Run,
+    asked: Sequence[str],
+    out: Path | None,
+    meta: dict[str, Any],
+    *,
+    predict: bool = False,
+) -> None:
     """Tell what happened, and keep it. `asked`: the words that ask for the same run."""
     from simswarm.cli import show
-    from simswarm.report.story import Story
+    from simswarm.report.story import Story, turning_points
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
     bundle = done.save(folder=out or DEFAULT_FOLDER, **meta)
-    show.story(Story().tell(done.records))
+    lines = Story().tell(done.records)
+    show.story(lines, turning_points(lines, done.records) if predict and not state.quiet else ())
     show.verdicts(done)
     show.closing(done, asked, str(bundle))
     show.answer(done)

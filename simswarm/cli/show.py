@@ -6,8 +6,12 @@ Not here: the sentences of the story (`report/story.py`).
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+import sys
+from collections.abc import Container, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
+
+import typer
 
 from simswarm.cli.state import put, put_json, say, state
 
@@ -26,20 +30,27 @@ def plural(count: int, word: str) -> str:
     return f"{count:,} {word}" if count == 1 else f"{count:,} {word}s"
 
 
-def header(scenario: Scenario, seed: int) -> None:
-    """Print a scenario's name, title, cluster size, network and seed."""
+def header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
+    """Print a scenario's name, cluster size, network, seed, title and question.
+
+    With `predict` the question replaces the title, which often gives the answer away.
+    """
     cluster = scenario.cluster
     size = f"{plural(cluster.managers, 'manager')}, {plural(cluster.workers, 'worker')}"
     parts = [scenario.name, size, f"network {cluster.network.profile}", f"seed {seed}"]
     say(" · ".join(parts), style="bold")
-    if scenario.title:
+    if scenario.title and not (predict and scenario.question):
         say(scenario.title)
+    if scenario.question:
+        say(f"Question: {scenario.question.strip()}", style="cyan")
     say()
 
 
-def story(lines: Sequence[Line]) -> None:
-    """Print the story of the run."""
-    for line in lines:
+def story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
+    """Print the story of the run, and wait for a key before the lines at the indexes `stops`."""
+    for index, line in enumerate(lines):
+        if index in stops:
+            _wait_for_prediction()
         if line.alarm:
             say(f"           ! {line.text}", style="yellow")
             continue
@@ -47,6 +58,15 @@ def story(lines: Sequence[Line]) -> None:
         remark = f"  ({line.remark})" if line.remark else ""
         say(f"{head:<{REMARK_AT}}{remark}" if remark else head)
     say()
+
+
+def _wait_for_prediction() -> None:
+    say("           ? What happens next, and when? Press a key to see.", style="cyan")
+    if not sys.stdin.isatty():
+        sys.stdin.readline()
+        return
+    with suppress(EOFError):  # Ctrl-D is a key, too
+        typer.getchar()
 
 
 def verdicts(run: Run) -> None:
@@ -124,6 +144,9 @@ def closing(run: Run, asked: Sequence[str], bundle: str | None) -> None:
     for warning in run.result["warnings"]:
         say(f"  note  {warning}", style="yellow")
     say()
+    if run.scenario.look_for:
+        say(f"Look for: {run.scenario.look_for.strip()}", style="cyan")
+        say()
     say(f"  again     {run_command(*asked, '--seed', run.seed)}")
     if bundle is not None:
         say(f"  exactly   simswarm replay {shlex.quote(bundle)}")

@@ -16,10 +16,11 @@ Not here: colours and layout (`cli/show.py`).
 from __future__ import annotations
 
 import re
-from bisect import insort
-from collections.abc import Callable, Iterable
+from bisect import bisect_right, insort
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import pairwise
 from operator import attrgetter
 
 from simswarm.base.time import SECOND, Duration, Instant
@@ -351,6 +352,20 @@ class Story:
         what = f"it hands over to {successor}" if successor else "nobody can take over"
         waited = f"{WEDGE_TIMEOUT // SECOND} s"
         self._say(record.t, f"{record.node}'s store has stood still for {waited}: {what}")
+
+
+def turning_points(lines: Sequence[Line], records: Iterable[TraceRecord]) -> list[int]:
+    """Return the indexes of the lines that a reader can try to predict: alarms, and the first
+    consequence of each event of the scenario."""
+    events = [record.t for record in records if record.kind == "event"]
+    found, asked = [], 0
+    for index, (before, line) in enumerate(pairwise(lines), 1):
+        happened = bisect_right(events, before.t)
+        is_consequence = line.t > before.t and bisect_right(events, line.t) == happened
+        if line.alarm or (is_consequence and happened > asked):
+            found.append(index)
+            asked = happened
+    return found
 
 
 def one_line(text: str) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import re
 import subprocess
@@ -313,6 +314,33 @@ def test_the_demo_is_the_leader_crash(cli):
     assert re.search(r"4 of 4 expectations and (\d+) of \1 invariants held", out)
     assert "try it    simswarm run leader-crash" in err
     assert "worker-crash" in cli("demo", "--list")[1]
+
+
+def test_the_list_of_demos_begins_with_the_questions_of_the_lessons(cli):
+    lines = cli("demo", "--list")[1].splitlines()
+    assert [line for line in lines if line[:1].isalpha()][:2] == ["teaching", "incidents"]
+    assert re.fullmatch(r"  leader-crash +What does a swarm lose .*\?", lines[1])
+
+
+def test_a_question_comes_before_the_story_and_its_answer_after_the_verdict(cli, here):
+    file = variant(here, "lesson.yaml", "cluster:", "question: How long?\nlook_for: 15 s\ncluster:")
+    err = cli("run", file, "--format", "json")[2]
+    assert re.search(r"Question: How long\?.*swarm is up.*PASS.*Look for: 15 s", err, re.DOTALL)
+    assert "Press a key" not in err
+
+
+def test_predict_waits_between_an_event_and_its_consequence(cli, monkeypatch):
+    class Keyboard(io.StringIO):
+        def readline(self):
+            sys.stderr.write("KEY\n")
+            return "\n"
+
+    monkeypatch.setattr(sys, "stdin", Keyboard())
+    code, _, err = cli("run", "leader-crash", "--predict")
+    before, after = err.split("KEY\n", 1)
+    assert code == 0
+    assert "m1 loses power" in before.splitlines()[-2]
+    assert "no leader for" in after.splitlines()[0]
 
 
 def test_the_program_tells_about_itself(cli):

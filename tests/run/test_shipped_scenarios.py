@@ -7,6 +7,7 @@ import re
 import pytest
 
 import simswarm
+from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import shipped_folder, shipped_scenarios
 
 SHIPPED = shipped_scenarios()
@@ -24,7 +25,9 @@ def test_lessons_are_numbered_without_gaps_and_ask_one_question():
     lessons = sorted(shipped_folder().glob("teaching/[0-9]*.yaml"))
     assert [int(path.name[:2]) for path in lessons] == list(range(1, len(lessons) + 1))
     for path in lessons:
-        assert re.match(r"# Question: [^?]+\?", path.read_text()), path.name
+        lesson = load_scenario(path)
+        assert lesson.question.endswith("?"), path.name
+        assert lesson.look_for, path.name
 
 
 def test_incidents_cite_where_they_happened():

@@ -113,6 +113,10 @@ class Scenario(Located):
     """Version of the format."""
     name: Name
     title: AnyText = ""
+    question: AnyText = ""
+    """The question that the scenario answers; printed before the story."""
+    look_for: AnyText = ""
+    """The answer, and where the run shows it; printed after the verdict."""
     seed: Annotated[Integer, Field(ge=0)] = 1
     until: Span | None = None
     """The end of the run; default: the last event and window, then converged or 60 s more."""
