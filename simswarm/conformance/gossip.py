@@ -28,11 +28,9 @@ class Recorder:
     def __init__(self) -> None:
         self.events: list[str] = []
 
-    def on_member_up(self, name: str, address: str) -> None:
-        self.events.append(f"join {name}")
-
-    def on_member_down(self, name: str, address: str) -> None:
-        self.events.append(f"leave {name}")
+    def on_member(self, member: ml.Member, *, was_gone: bool) -> None:
+        if was_gone or member.is_gone:
+            self.events.append(f"{'join' if was_gone else 'leave'} {member.name}")
 
     def on_entry(self, change: db.Change, place: db.Key, value: str) -> None:
         self.events.append(f"{change.name.lower()} {'/'.join(place)} {value}".rstrip())
@@ -388,8 +386,8 @@ def _network_facts(node: db.NetworkDB) -> dict[str, str]:
         left = f" deleted {entry.remaining // SECOND}s" if entry.is_deleted else ""
         text = f"{entry.owner} @{entry.time} {entry.value}".rstrip()
         facts[f"entry {'/'.join(place)}"] = text + left
-    for attachment in node.attachments.get(NAME, {}).values():
-        for event in attachment.queue.messages:
+    for queue in node.table_queues.values():
+        for event in queue.messages:
             facts[f"queued {event.network}/{event.table}/{event.key}"] = _text(event)
     for change in node.network_queue.messages:
         facts[f"queued {change.network} {change.node}"] = f"{_verb(change.leaves)} @{change.time}"

@@ -12,7 +12,8 @@ probes.
 
 Source: hashicorp/memberlist v0.4.0 state.go, net.go; libnetwork networkdb/cluster.go.
 Simplified: messages are handled in the order in which they arrive, and a node that joins a network
-syncs with all its peers at once, not one after the other.
+syncs with all its peers at once, not one after the other. A node that leaves tells all members
+itself, instead of waiting until gossip has.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from simswarm.gossip.memberlist import (
     Dead,
     Member,
     MemberList,
+    MemberMessage,
     MemberObserver,
     MemberRecord,
     MemberState,
@@ -49,15 +51,19 @@ from simswarm.gossip.networkdb import (
 from simswarm.gossip.probe import Ack, IndirectPing, Nack, Ping, Probe, random_members
 from simswarm.gossip.timing import (
     DEAD_GOSSIP_TIME,
+    DOCKER,
     GOSSIP_INTERVAL,
+    NEVER,
     PROBE_INTERVAL,
     PROBE_TIMEOUT,
+    Ticks,
+    Tuning,
     push_pull_interval,
 )
 
 PACKET_BYTES = 1400
 FAN_OUT = 3
-"""Number of members that get a packet at each tick."""
+"""Number of a network's peers that get its table events at each tick."""
 SYNC_INTERVAL: Duration = 30 * SECOND
 SYNC_TIMEOUT: Duration = 30 * SECOND
 JOIN_TIMEOUT: Duration = 10 * SECOND
@@ -108,36 +114,6 @@ Send: TypeAlias = Callable[[str, GossipMessage, bool], None]
 """Sends a message to an address; the last argument is True for a stream, False for a datagram."""
 
 
-class Ticks:
-    """A timer that goes off at a fixed interval, however long its work takes.
-
-    Ticks at which there would be nothing to do are left out.
-    """
-
-    __slots__ = ("_first", "interval", "next")
-
-    def __init__(self, interval: Duration, first: Instant) -> None:
-        self.interval, self._first = interval, first
-        self.next: Instant | None = None
-        """The next tick at which there is something to do."""
-
-    def need(self, now: Instant, *, is_needed: bool = True) -> Instant | None:
-        """Return the next tick after now at which there is something to do."""
-        if not is_needed:
-            self.next = None
-        elif self.next is None:
-            missed = max(0, (now - self._first) // self.interval + 1)
-            self.next = self._first + missed * self.interval
-        return self.next
-
-    def is_due(self, now: Instant) -> bool:
-        """Return True if there is something to do now."""
-        if self.next is None or now < self.next:
-            return False
-        self.next = None
-        return True
-
-
 class GossipAgent:
     """A node's part in gossip."""
 
@@ -151,12 +127,13 @@ class GossipAgent:
         send: Send,
         tables: TableObserver,
         members: MemberObserver | None = None,
+        tuning: Tuning = DOCKER,
     ) -> None:
         """`tables` and `members` follow the changes that other nodes cause."""
         self.name = name
         self._send, self._entropy, self._observer = send, entropy, members
         self.db = NetworkDB(name, address, tables)
-        self.members = MemberList(name, address, entropy.fork("members"), self, now)
+        self.members = MemberList(name, address, entropy.fork("members"), self, now, tuning)
         self._sequence = 0
         self._probe: Probe | None = None
         self._relayed: dict[int, tuple[str, int, Instant | None]] = {}
@@ -164,6 +141,8 @@ class GossipAgent:
         self._bootstrap: tuple[str, ...] = ()
         self._joining_until: Instant | None = None
         """The time at which an attempt to join is given up."""
+        self._joining: list[str] = []
+        """The addresses of that attempt that haven't refused it."""
         self._syncs: dict[str, tuple[set[str], Instant]] = {}
         """By network that this node joins: peers that haven't answered, and when to give up."""
 
@@ -176,6 +155,8 @@ class GossipAgent:
         self._sync_ticks = ticks(SYNC_INTERVAL)
         self._retry_ticks, self._rejoin_ticks = ticks(RETRY_INTERVAL), ticks(REJOIN_INTERVAL)
         self._sweep_ticks, self._node_sweep_ticks = ticks(SWEEP_PERIOD), ticks(NODE_SWEEP_PERIOD)
+        self._probe_ticks.arm(now)
+        self._next_upkeep = self._arm_upkeep(now)
 
     # ── calls of the owner ───────────────────────────────────────────────────────────────────
 
@@ -185,9 +166,20 @@ class GossipAgent:
         self._contact(self._bootstrap)
 
     def leave(self, now: Instant) -> None:
-        """Tell the others that this node leaves the swarm."""
-        self.db.announce(leaves=True)
+        """Tell the others that this node leaves; they won't try to reach it again."""
+        incarnation = self.members.members[self.name].incarnation
+        parts = (self.db.announce(leaves=True), Dead(self.name, incarnation, self.name))
         self.members.leave(now)
+        for member in self.members.probe_order:
+            if not member.is_gone:
+                self._send(member.address, Packet(self.name, parts), False)
+
+    def on_unreachable(self, address: str) -> None:
+        """Handle a stream that was refused or has timed out."""
+        if address in self._joining:
+            self._joining.remove(address)
+            if not self._joining:
+                self._joining_until = None
 
     def join_network(self, network: str, now: Instant) -> None:
         """Take part in a network, and fetch its entries from all its peers."""
@@ -206,61 +198,75 @@ class GossipAgent:
 
     def next_deadline(self, now: Instant) -> Instant:
         """Return the time at which `on_time` must be called next. Call this after every step."""
-        own = self.db.attachments.get(self.name, {}).values()
-        has_news = bool(self.members.broadcasts or self.db.node_queue or self.db.network_queue)
-        times = [
-            self._probe_ticks.need(now),
-            self._exchange_ticks.need(now),
-            self._sync_ticks.need(now, is_needed=bool(own)),
-            self._gossip_ticks.need(now, is_needed=has_news),
-            self._table_ticks.need(now, is_needed=any(one.queue for one in own)),
-            self._retry_ticks.need(now, is_needed=self._must_retry),
-            self._rejoin_ticks.need(now, is_needed=bool(self._bootstrap)),
-            self._sweep_ticks.need(now, is_needed=self.db.needs_sweep),
-            self._node_sweep_ticks.need(now, is_needed=len(self.db.nodes) > 1),
-            self.members.deadline,
-            *(nack_at for _, _, nack_at in self._relayed.values()),
-            *(until for _, until in self._syncs.values()),
-        ]
-        if self._probe is not None:
-            times[0] = self._probe.deadline
-        return min(time for time in times if time is not None)
+        db, members, probe = self.db, self.members, self._probe
+        if members.broadcasts.waiting or db.node_queue.waiting or db.network_queue.waiting:
+            self._gossip_ticks.arm(now)
+        for queue in db.table_queues.values():
+            if queue.waiting:
+                self._table_ticks.arm(now)
+        if db.needs_sweep:
+            self._sweep_ticks.arm(now)
+        if self._must_retry():
+            self._retry_ticks.arm(now)
+        deadline = min(
+            self._probe_ticks.next if probe is None else probe.deadline or NEVER,
+            self._gossip_ticks.next,
+            self._table_ticks.next,
+            self._sweep_ticks.next,
+            self._retry_ticks.next,
+            self._next_upkeep,
+            members.deadline or NEVER,
+        )
+        if self._relayed or self._syncs:
+            nacks = [nack_at or NEVER for _, _, nack_at in self._relayed.values()]
+            deadline = min(deadline, *nacks, *(until for _, until in self._syncs.values()))
+        return deadline
 
     def on_time(self, now: Instant) -> None:
         """Do all that is due."""
         self.members.expire(now)
-        self._continue_probe(now)
-        self._send_nacks(now)
+        self.continue_probe(now)
+        if self._relayed:
+            self._send_nacks(now)
         if self._gossip_ticks.is_due(now):
             self._gossip(now)
         if self._table_ticks.is_due(now):
             self._gossip_tables()
+        if self._retry_ticks.is_due(now):
+            self._retry(now)
+        if self._sweep_ticks.is_due(now):
+            self.db.sweep()
+        if now >= self._next_upkeep:
+            self._upkeep(now)
+        for network, (_, until) in list(self._syncs.items()):
+            if now >= until:
+                self._end_sync(network)
+
+    def _upkeep(self, now: Instant) -> None:
+        """Do the rare periodic work that is due."""
         if self._exchange_ticks.is_due(now):
             self._exchange(now)
         if self._sync_ticks.is_due(now):
             self._sync()
-        if self._joining_until is not None and now >= self._joining_until:
-            self._joining_until = None
-        if self._retry_ticks.is_due(now):
-            self._retry(now)
         if self._rejoin_ticks.is_due(now):
             self._rejoin()
-        if self._sweep_ticks.is_due(now):
-            self.db.sweep()
         if self._node_sweep_ticks.is_due(now):
             self.db.sweep_nodes()
-        for network, (_, until) in list(self._syncs.items()):
-            if now >= until:
-                self._end_sync(network)
+        self._next_upkeep = self._arm_upkeep(now)
+
+    def _arm_upkeep(self, now: Instant) -> Instant:
+        timers = self._exchange_ticks, self._sync_ticks, self._rejoin_ticks, self._node_sweep_ticks
+        for ticks in timers:
+            ticks.arm(now)
+        return min(ticks.next for ticks in timers)
 
     # ── messages ─────────────────────────────────────────────────────────────────────────────
 
     def receive(self, source: str, message: GossipMessage, now: Instant) -> None:
         """Handle a message from an address."""
         match message:
-            case Packet(_, parts):
-                for part in parts:
-                    self._on_part(source, part, now)
+            case Packet():
+                self._on_parts(source, message.parts, now)
             case StateExchange():
                 self._on_exchange(source, message, now)
             case BulkSync():
@@ -273,23 +279,33 @@ class GossipAgent:
                         self._end_sync(network)
         self.members.expire(now)
 
-    def _on_part(self, source: str, part: Part, now: Instant) -> None:
-        match part:
-            case Alive() | Suspect() | Dead():
-                self.members.receive(part, now)
-            case NodeEvent() | NetworkEvent() | TableEvent():
-                self.db.receive(part)
-            case Ping(sequence, target, is_stream):
-                if target == self.name:
-                    self._send_parts(source, (Ack(sequence, is_stream),), is_stream=is_stream)
-            case IndirectPing(sequence, target, wants_nack):
-                self._relay(source, sequence, target, now + PROBE_TIMEOUT if wants_nack else None)
-            case Ack(sequence, is_stream):
-                self._on_ack(sequence, is_stream=is_stream)
-                self._continue_probe(now)
-            case Nack(sequence):
-                if self._probe is not None and self._probe.sequence == sequence:
+    def _on_parts(self, source: str, parts: Iterable[Part], now: Instant) -> None:
+        # Not `match`: for msgspec classes a mismatch costs ten times as much as a match.
+        for part in parts:
+            if type(part) is TableEvent:
+                self.db.on_table_event(part)
+            elif type(part) is Alive:
+                self.members.on_alive(part, now)
+            elif type(part) is Suspect:
+                self.members.on_suspect(part, now)
+            elif type(part) is Dead:
+                self.members.on_dead(part, now)
+            elif type(part) is Ping:
+                if part.target == self.name:
+                    ack = Ack(part.sequence, part.is_stream)
+                    self._send_parts(source, (ack,), is_stream=part.is_stream)
+            elif type(part) is Ack:
+                self._on_ack(part.sequence, is_stream=part.is_stream)
+                self.continue_probe(now)
+            elif type(part) is IndirectPing:
+                nack_at = now + PROBE_TIMEOUT if part.wants_nack else None
+                self._relay(source, part.sequence, part.target, nack_at)
+            elif type(part) is Nack:
+                if self._probe is not None and self._probe.sequence == part.sequence:
                     self._probe.on_nack()
+            else:
+                assert isinstance(part, NodeEvent | NetworkEvent), "all other kinds are handled"
+                self.db.receive(part)
 
     def _send_parts(self, address: str, parts: tuple[Part, ...], *, is_stream: bool) -> None:
         """Send messages. A datagram also carries what waits to be gossiped, if there is room."""
@@ -299,7 +315,7 @@ class GossipAgent:
 
     # ── probes ───────────────────────────────────────────────────────────────────────────────
 
-    def _continue_probe(self, now: Instant) -> None:
+    def continue_probe(self, now: Instant) -> None:
         """Continue the probe under way, or start the next one if it is due."""
         probe = self._probe
         if probe is not None and probe.deadline is not None and now >= probe.deadline:
@@ -307,6 +323,7 @@ class GossipAgent:
         if probe is not None and probe.deadline is None:
             probe = self._probe = None
         if probe is None and self._probe_ticks.is_due(now):
+            self._probe_ticks.arm(now)
             target = self.members.next_to_probe(now)
             if target is not None:
                 self._sequence += 1
@@ -349,11 +366,13 @@ class GossipAgent:
         """Send waiting messages about members and networks to random members."""
 
         def is_suitable(one: Member) -> bool:
+            if not one.is_gone:
+                return one.name != self.name
             recent = one.changed is not None and now - one.changed <= DEAD_GOSSIP_TIME
-            is_dead = one.state is MemberState.DEAD and recent
-            return one.name != self.name and (not one.is_gone or is_dead)
+            return one.state is MemberState.DEAD and recent
 
-        for member in random_members(self._entropy, self.members.probe_order, FAN_OUT, is_suitable):
+        count = self.members.tuning.fan_out
+        for member in random_members(self._entropy, self.members.probe_order, count, is_suitable):
             parts = self._waiting(PACKET_BYTES - _PACKET_HEADER)
             if not parts:
                 return
@@ -361,30 +380,28 @@ class GossipAgent:
 
     def _waiting(self, limit: int) -> tuple[Part, ...]:
         """Take messages from the queues for one packet with this number of free bytes."""
-        parts: list[Part] = []
-        if self.members.broadcasts:
-            size = len(self.members.members)
-            taken, _ = self.members.broadcasts.take(size, _MESSAGE_HEADER, limit)
-            limit -= sum(_MESSAGE_HEADER + message_size(one) for one in taken)
-            parts += taken
-        overhead, size = _MESSAGE_HEADER + _USER_HEADER, self.db.active_nodes
-        if limit > overhead:
-            # As in Docker 20.10, each queue may fill the packet.
-            if self.db.network_queue:
-                parts += self.db.network_queue.take(size, overhead, limit)[0]
-            if self.db.node_queue:
-                parts += self.db.node_queue.take(size, overhead, limit)[0]
-        return tuple(parts)
+        members, db = self.members, self.db
+        news: list[MemberMessage] = []
+        if members.broadcasts.waiting:
+            news, _ = members.broadcasts.take(len(members.members), _MESSAGE_HEADER, limit)
+        if not db.network_queue.waiting and not db.node_queue.waiting:
+            return tuple(news)
+        limit -= sum(_MESSAGE_HEADER + message_size(message) for message in news)
+        overhead = _MESSAGE_HEADER + _USER_HEADER
+        # As in Docker 20.10, each queue may fill the packet.
+        of_networks, _ = db.network_queue.take(db.active_nodes, overhead, limit)
+        of_nodes, _ = db.node_queue.take(db.active_nodes, overhead, limit)
+        return (*news, *of_networks, *of_nodes)
 
     def _gossip_tables(self) -> None:
         """Send waiting table events of each network to random peers there."""
-        for network, attachment in self.db.attachments.get(self.name, {}).items():
-            if not attachment.queue:
+        for network, queue in self.db.table_queues.items():
+            if not queue.waiting:
                 continue
             peers = self.db.peers.get(network, [])
             targets = self._random_peers(peers, FAN_OUT)
             limit = PACKET_BYTES - _TABLE_PACKET_HEADER
-            events, _ = attachment.queue.take(len(peers), _TABLE_MESSAGE_HEADER, limit)
+            events, _ = queue.take(len(peers), _TABLE_MESSAGE_HEADER, limit)
             packet = Packet(self.name, tuple(events))
             for peer in targets:
                 node = self.db.nodes.get(peer)
@@ -440,22 +457,18 @@ class GossipAgent:
     def _address(self) -> str:
         return self.members.members[self.name].address
 
-    @property
     def _must_retry(self) -> bool:
         """True if a node has failed, or if this node hasn't joined yet."""
-        return self.db.has_failed or (bool(self._bootstrap) and len(self.members.members) == 1)
+        return self.db.has_failed or (len(self.db.nodes) == 1 and bool(self._bootstrap))
 
     def _retry(self, now: Instant) -> None:
         """Try to join again, or to reach a random node that has failed."""
-        if self._joining_until is not None or not self._must_retry:
+        if now < (self._joining_until or 0) or not self._must_retry():
             return
+        failed = [node.address for node in self.db.nodes.values() if node.state is NodeState.FAILED]
+        self._joining = [self._entropy.choice(failed)] if failed else list(self._bootstrap)
         self._joining_until = now + JOIN_TIMEOUT
-        if len(self.members.members) == 1:
-            self._contact(self._bootstrap)
-            return
-        failed = [node for node in self.db.nodes.values() if node.state is NodeState.FAILED]
-        if failed:
-            self._contact([self._entropy.choice(failed).address])
+        self._contact(self._joining)
 
     def _rejoin(self) -> None:
         """Join the first managers again if none of them is in this node's group."""
@@ -487,15 +500,13 @@ class GossipAgent:
 
     # ── members that come and go ─────────────────────────────────────────────────────────────
 
-    def on_member_up(self, name: str, address: str) -> None:
-        """Handle a member that is new or back."""
-        if name != self.name:
-            self.db.on_member_up(name, address)
-            if self._observer is not None:
-                self._observer.on_member_up(name, address)
-
-    def on_member_down(self, name: str, address: str) -> None:
-        """Handle a member that is dead or has left."""
-        self.db.on_member_down(name, address)
+    def on_member(self, member: Member, *, was_gone: bool) -> None:
+        """Pass a change of another member's state on to NetworkDB and the observer."""
+        if member.name == self.name:
+            return
+        if was_gone:
+            self.db.on_member_up(member.name, member.address)
+        elif member.is_gone:
+            self.db.on_member_down(member.name, member.address)
         if self._observer is not None:
-            self._observer.on_member_down(name, address)
+            self._observer.on_member(member, was_gone=was_gone)

@@ -12,15 +12,18 @@ Source: hashicorp/memberlist v0.4.0 queue.go, util.go (retransmitLimit).
 
 from __future__ import annotations
 
-from bisect import bisect_left, insort
+from bisect import bisect_left
 from dataclasses import dataclass
-from typing import Generic, TypeAlias, TypeVar
+from operator import attrgetter
+from typing import Generic, TypeVar
 
 MessageT = TypeVar("MessageT")
 
 RETRANSMIT_MULTIPLIER = 4
-Place: TypeAlias = tuple[int, int, int]
-"""A message's place in the queue: transmissions, negative size, negative running number."""
+_PER_BYTE = 1 << 32
+_PER_TRANSMISSION = 1 << 56
+"""Weights in a message's place: transmissions count most, then size, then the running number."""
+_place = attrgetter("place")
 
 
 def retransmit_limit(members: int) -> int:
@@ -34,43 +37,42 @@ class Queued(Generic[MessageT]):
 
     message: MessageT
     size: int
-    number: int
     key: str
-    transmissions: int = 0
-
-    @property
-    def place(self) -> Place:
-        """The message's place in the queue."""
-        return (self.transmissions, -self.size, -self.number)
+    place: int
+    """The message with the lowest place is sent first."""
 
 
 class BroadcastQueue(Generic[MessageT]):
     """Messages that wait to be gossiped."""
 
-    __slots__ = ("_by_key", "_last_number", "_order", "_queued")
+    __slots__ = ("_by_key", "_last_number", "waiting")
 
     def __init__(self) -> None:
-        self._order: list[Place] = []
-        self._queued: dict[Place, Queued[MessageT]] = {}
+        self.waiting: list[Queued[MessageT]] = []
+        """Sorted by place; no two have the same."""
         self._by_key: dict[str, Queued[MessageT]] = {}
         self._last_number = 0
 
     def __len__(self) -> int:
-        return len(self._order)
+        return len(self.waiting)
 
     @property
     def messages(self) -> list[MessageT]:
         """All messages, the next one first."""
-        return [self._queued[place].message for place in self._order]
+        return [queued.message for queued in self.waiting]
 
     def add(self, message: MessageT, size: int, key: str = "") -> list[MessageT]:
         """Add a message of `size` bytes; return the older one with this key, which it replaces."""
         self._last_number += 1
-        queued = Queued(message, size, self._last_number, key)
+        queued = Queued(message, size, key, -size * _PER_BYTE - self._last_number)
         replaced = self._by_key.get(key)
         if replaced is not None:
-            self._remove(replaced)
-        self._insert(queued)
+            self._vacate(replaced.place)
+            if not self.waiting:
+                self._last_number = 0
+        self.waiting.insert(self._vacate(queued.place), queued)
+        if key:
+            self._by_key[key] = queued
         return [] if replaced is None else [replaced.message]
 
     def take(
@@ -86,39 +88,31 @@ class BroadcastQueue(Generic[MessageT]):
         taken: list[MessageT] = []
         finished: list[MessageT] = []
         again: list[Queued[MessageT]] = []
-        transmissions = self._order[0][0] if self._order else 0
-        last = self._order[-1][0] if self._order else -1
-        while transmissions <= last and (free := limit - overhead) > 0:
-            at = bisect_left(self._order, (transmissions, -free))
-            if at == len(self._order) or self._order[at][0] != transmissions:
-                transmissions += 1
+        skipped: list[Queued[MessageT]] = []
+        last_place = (retransmit_limit(members) - 1) * _PER_TRANSMISSION
+        free = limit - overhead
+        for queued in self.waiting:
+            if queued.size > free or free <= 0:
+                skipped.append(queued)
                 continue
-            queued = self._queued[self._order[at]]
-            self._remove(queued)
-            limit = free - queued.size
+            free -= queued.size + overhead
             taken.append(queued.message)
-            queued.transmissions += 1
-            if queued.transmissions >= retransmit_limit(members):
+            queued.place += _PER_TRANSMISSION
+            if queued.place > last_place:
                 finished.append(queued.message)
+                self._by_key.pop(queued.key, None)
             else:
                 again.append(queued)
-        for queued in again:
-            self._insert(queued)
+        if skipped:
+            by_place = {queued.place: queued for queued in skipped + again}
+            self.waiting = sorted(by_place.values(), key=_place)
+        else:
+            self.waiting, self._last_number = again, 0
         return taken, finished
 
-    def _insert(self, queued: Queued[MessageT]) -> None:
-        place = queued.place
-        if place not in self._queued:
-            insort(self._order, place)
-        self._queued[place] = queued
-        if queued.key:
-            self._by_key[queued.key] = queued
-
-    def _remove(self, queued: Queued[MessageT]) -> None:
-        """Remove the message; if another one has taken its place, that one is removed."""
-        place = queued.place
-        if self._queued.pop(place, None) is not None:
-            del self._order[bisect_left(self._order, place)]
-        self._by_key.pop(queued.key, None)
-        if not self._order:
-            self._last_number = 0
+    def _vacate(self, place: int) -> int:
+        """Remove the message at a place, if there is one; return the index of that place."""
+        index = bisect_left(self.waiting, place, key=_place)
+        if index < len(self.waiting) and self.waiting[index].place == place:
+            del self.waiting[index]
+        return index

@@ -26,4 +26,5 @@ class LamportClock:
 
     def witness(self, time: LamportTime) -> None:
         """Advance the clock beyond the time of an event of another node."""
-        self.time = max(self.time, time + 1)
+        if time >= self.time:
+            self.time = time + 1

@@ -29,7 +29,7 @@ from simswarm.base.entropy import Entropy
 from simswarm.base.time import Instant
 from simswarm.base.values import Value
 from simswarm.gossip.broadcasts import BroadcastQueue
-from simswarm.gossip.timing import DEAD_GOSSIP_TIME, Health, Suspicion
+from simswarm.gossip.timing import DEAD_GOSSIP_TIME, DOCKER, Health, Suspicion, Tuning
 
 PROTOCOL = 5
 """The newest version of the protocol that members of today speak."""
@@ -106,27 +106,32 @@ class Member:
 class MemberObserver(Protocol):
     """Follows members as they come and go."""
 
-    def on_member_up(self, name: str, address: str) -> None:
-        """Handle a new member, or one that is back."""
-
-    def on_member_down(self, name: str, address: str) -> None:
-        """Handle a member that is dead or has left."""
+    def on_member(self, member: Member, *, was_gone: bool) -> None:
+        """Handle a change of a member's state. `was_gone`: it was unknown, dead or had left."""
 
 
 class MemberList:
     """The members that one member knows, itself included."""
 
     def __init__(
-        self, name: str, address: str, entropy: Entropy, observer: MemberObserver, now: Instant
+        self,
+        name: str,
+        address: str,
+        entropy: Entropy,
+        observer: MemberObserver,
+        now: Instant,
+        tuning: Tuning = DOCKER,
     ) -> None:
-        self.name = name
+        self.name, self.tuning = name, tuning
         self.members: dict[str, Member] = {}
         self.probe_order: list[Member] = []
         """All members in the order in which they are probed."""
-        self.health = Health()
+        self.health = Health(tuning.max_health_score)
         self.broadcasts: BroadcastQueue[MemberMessage] = BroadcastQueue()
         """Messages about members that wait to be gossiped."""
         self.has_left = False
+        self.deadline: Instant | None = None
+        """The time at which the next suspicion expires."""
         self._entropy = entropy
         self._observer = observer
         self._suspicions: dict[str, Suspicion] = {}
@@ -134,11 +139,6 @@ class MemberList:
         self._position = 0
         """The position in `probe_order` of the next member to probe."""
         self._admit(Alive(name, address, 1), now)
-
-    @property
-    def deadline(self) -> Instant | None:
-        """The time at which the next suspicion expires."""
-        return min((suspicion.deadline for suspicion in self._suspicions.values()), default=None)
 
     def receive(self, message: MemberMessage, now: Instant) -> None:
         """Handle a gossiped message."""
@@ -153,16 +153,13 @@ class MemberList:
     def merge(self, records: Iterable[MemberRecord], now: Instant) -> None:
         """Handle the state of another member, which was exchanged for our own."""
         for record in records:
-            match record.state:
-                case MemberState.ALIVE:
-                    self.on_alive(
-                        Alive(record.member, record.address, record.incarnation, record.protocol),
-                        now,
-                    )
-                case MemberState.LEFT:
-                    self.on_dead(Dead(record.member, record.incarnation, record.member), now)
-                case MemberState.SUSPECT | MemberState.DEAD:
-                    self.on_suspect(Suspect(record.member, record.incarnation, self.name), now)
+            name, incarnation = record.member, record.incarnation
+            if record.state is _ALIVE:
+                self.on_alive(Alive(name, record.address, incarnation, record.protocol), now)
+            elif record.state is _LEFT:
+                self.on_dead(Dead(name, incarnation, name), now)
+            else:
+                self.on_suspect(Suspect(name, incarnation, self.name), now)
 
     def records(self) -> tuple[MemberRecord, ...]:
         """Return the state of all members, for an exchange."""
@@ -184,7 +181,6 @@ class MemberList:
         has_moved = member.address != message.address
         if is_self:
             if message.incarnation > member.incarnation:
-                self._suspicions.pop(message.member, None)
                 self._refute(member, message.incarnation)
         elif message.incarnation > member.incarnation or has_moved:
             self._admit(message, now)
@@ -198,21 +194,26 @@ class MemberList:
         if suspicion is not None:
             if suspicion.confirm(message.accuser):
                 self._broadcast(message)
+                self._update_deadline()
         elif member.state is not _ALIVE:
             return
         elif message.member == self.name:
             self._refute(member, message.incarnation)
         else:
             self._broadcast(message)
-            self._suspicions[member.name] = Suspicion(message.accuser, len(self.members), now)
+            self._suspicions[member.name] = Suspicion(
+                message.accuser, len(self.members), now, self.tuning
+            )
+            self._update_deadline()
             member.incarnation, member.state, member.changed = message.incarnation, _SUSPECT, now
+            self._observer.on_member(member, was_gone=False)
 
     def on_dead(self, message: Dead, now: Instant) -> None:
         """Handle the news that a member is dead or has left."""
         member = self.members.get(message.member)
         if member is None or message.incarnation < member.incarnation:
             return
-        self._suspicions.pop(message.member, None)
+        self._end_suspicion(message.member)
         if member.is_gone:
             return
         if message.member == self.name and not self.has_left:
@@ -222,10 +223,12 @@ class MemberList:
         has_left = message.accuser == message.member
         member.incarnation, member.changed = message.incarnation, now
         member.state = _LEFT if has_left else _DEAD
-        self._observer.on_member_down(member.name, member.address)
+        self._observer.on_member(member, was_gone=False)
 
     def expire(self, now: Instant) -> None:
         """Declare the members dead whose suspicion has timed out."""
+        if self.deadline is None or now < self.deadline:
+            return
         due = [name for name, one in self._suspicions.items() if one.deadline <= now]
         for name in sorted(due, key=lambda name: self._suspicions[name].deadline):
             self.on_dead(Dead(name, self.members[name].incarnation, self.name), now)
@@ -270,15 +273,22 @@ class MemberList:
     def _admit(self, message: Alive, now: Instant) -> None:
         """Take a member's word that it is alive."""
         member = self.members.get(message.member) or self._add(message)
-        self._suspicions.pop(message.member, None)
+        self._end_suspicion(message.member)
         self._broadcast(message)
         was_gone = member.is_gone
         member.address, member.protocol = message.address, message.protocol
         member.incarnation = message.incarnation
         if member.state is not _ALIVE:
             member.state, member.changed = _ALIVE, now
-        if was_gone:
-            self._observer.on_member_up(member.name, member.address)
+            self._observer.on_member(member, was_gone=was_gone)
+
+    def _end_suspicion(self, name: str) -> None:
+        if self._suspicions.pop(name, None) is not None:
+            self._update_deadline()
+
+    def _update_deadline(self) -> None:
+        deadlines = [suspicion.deadline for suspicion in self._suspicions.values()]
+        self.deadline = min(deadlines, default=None)
 
     def _refute(self, me: Member, accused: int) -> None:
         """Contradict a message about this member by a higher incarnation."""

@@ -23,8 +23,9 @@ Not here: which members are alive (`memberlist`), and when to gossip and sync (`
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import IntEnum
+from functools import lru_cache
 from typing import NamedTuple, Protocol, TypeAlias
 
 from simswarm.base.time import HOUR, MINUTE, SECOND, Duration
@@ -138,8 +139,6 @@ class Attachment:
     leaves: bool = False
     remaining: Duration = 0
     """The time until the leave is forgotten."""
-    queue: BroadcastQueue[TableEvent] = field(default_factory=BroadcastQueue)
-    """Table events that wait to be gossiped; only used for this node itself."""
     in_sync: bool = False
     """True if this node has synced with the network's peers since it joined."""
 
@@ -183,7 +182,11 @@ class NetworkDB:
         self.network_clock, self.table_clock = LamportClock(), LamportClock()
         self.node_queue: BroadcastQueue[NodeEvent] = BroadcastQueue()
         self.network_queue: BroadcastQueue[NetworkEvent] = BroadcastQueue()
+        self.table_queues: dict[str, BroadcastQueue[TableEvent]] = {}
+        """By network that this node takes part in, or has recently left."""
         self._observer = observer
+        self._addresses = {address}
+        """The addresses of all nodes that were ever known."""
         self.active_nodes = 1
         """The number of nodes that are alive, with this one."""
         self.has_failed = False
@@ -206,6 +209,12 @@ class NetworkDB:
             node.state, node.remaining = NodeState.ACTIVE, 0
             self._count_nodes()
             return
+        if node is None and address not in self._addresses:
+            self._addresses.add(address)
+            self.nodes[name] = GossipNode(name, address)
+            self.active_nodes += 1
+            return
+        self._addresses.add(address)
         # A restarted daemon has a new name at its old address.
         for state in (NodeState.ACTIVE, NodeState.FAILED, NodeState.LEFT):
             old = self._at(address, state, name)
@@ -245,11 +254,8 @@ class NetworkDB:
 
     # ── received messages ────────────────────────────────────────────────────────────────────
 
-    def receive(self, event: GossipEvent, *, by_sync: bool = False) -> None:
-        """Handle a gossiped event, and pass it on if it is news.
-
-        `by_sync`: it came with a bulk sync.
-        """
+    def receive(self, event: GossipEvent) -> None:
+        """Handle a gossiped event, and pass it on if it is news."""
         match event:
             case NodeEvent():
                 if self._on_node_event(event):
@@ -258,10 +264,21 @@ class NetworkDB:
                 if self._on_network_event(event):
                     self._queue_network_event(event)
             case TableEvent():
-                if event.owner != self.name and self._on_table_event(event, by_sync=by_sync):
-                    mine = self.attachments[self.name][event.network]
-                    if not by_sync or len(mine.queue) <= MAX_QUEUED_BY_SYNC:
-                        self._queue_table_event(event)
+                self.on_table_event(event)
+
+    def on_table_event(self, event: TableEvent, *, by_sync: bool = False) -> None:
+        """Handle a change of an entry. `by_sync`: it came with a bulk sync."""
+        if event.owner == self.name:
+            return
+        self.table_clock.witness(event.time)
+        # Most events are repeats, and a plain tuple finds the entry faster than a Key.
+        known = self.entries.get((event.network, event.table, event.key))  # type: ignore[call-overload]
+        if known is not None and known.time >= event.time:
+            return
+        if self._store(event, is_known=known is not None, by_sync=by_sync) and (
+            not by_sync or len(self.table_queues[event.network]) <= MAX_QUEUED_BY_SYNC
+        ):
+            self._queue_table_event(event)
 
     def _on_node_event(self, event: NodeEvent) -> bool:
         self.network_clock.witness(event.time)
@@ -295,29 +312,25 @@ class NetworkDB:
         if event.leaves or node is None or node.state is not NodeState.ACTIVE:
             return False
         self.attachments.setdefault(event.node, {})[event.network] = Attachment(event.time)
-        self._add_peer(event.network, event.node)
+        self.peers.setdefault(event.network, []).append(event.node)
         return True
 
-    def _on_table_event(self, event: TableEvent, *, by_sync: bool) -> bool:
-        """Store the event if it is news; return True if it is to be passed on."""
-        self.table_clock.witness(event.time)
+    def _store(self, event: TableEvent, *, is_known: bool, by_sync: bool) -> bool:
+        """Store an event that is news; return True if it is to be passed on."""
         mine = self.attachments.get(self.name, {}).get(event.network)
-        if mine is None or mine.leaves or event.owner not in self.peers.get(event.network, ()):
+        theirs = self.attachments.get(event.owner, {}).get(event.network)
+        if mine is None or mine.leaves or theirs is None or theirs.leaves:
             return False
         place = Key(event.network, event.table, event.key)
-        known = self.entries.get(place)
         is_deleted = event.change is Change.DELETE
-        if known is None:
-            if is_deleted and not by_sync:
-                return False  # The message may be older than a tombstone that was already removed.
-        elif known.time >= event.time:
-            return False
+        if is_deleted and not is_known and not by_sync:
+            return False  # The message may be older than a tombstone that was already removed.
         self.needs_sweep = self.needs_sweep or is_deleted
         remaining = event.residual * SECOND
         if is_deleted and not remaining:
             remaining = TOMBSTONE_LIFE
         self.entries[place] = Entry(event.owner, event.time, event.value, is_deleted, remaining)
-        if known is None and is_deleted:
+        if is_deleted and not is_known:
             return mine.in_sync and remaining > TOMBSTONE_LIFE // 6
         self._observer.on_entry(event.change, place, event.value)
         return mine.in_sync
@@ -327,7 +340,7 @@ class NetworkDB:
         if sync.time:
             self.table_clock.witness(sync.time)
         for event in sync.entries:
-            self.receive(event, by_sync=True)
+            self.on_table_event(event, by_sync=True)
         return None if sync.is_reply else self.bulk_sync(sync.node, sync.networks, is_reply=True)
 
     def bulk_sync(
@@ -377,15 +390,17 @@ class NetworkDB:
 
     # ── changes by this node ─────────────────────────────────────────────────────────────────
 
-    def announce(self, *, leaves: bool = False) -> None:
+    def announce(self, *, leaves: bool = False) -> NodeEvent:
         """Tell all nodes that this one has joined the gossip group, or leaves it."""
         event = NodeEvent(self.name, leaves, self.network_clock.tick())
         self.node_queue.add(event, event_size(event))
+        return event
 
     def join_network(self, network: str) -> list[str]:
         """Take part in a network. Returns the peers with which to sync before `joined`."""
         time = self.network_clock.tick()
         self.attachments.setdefault(self.name, {})[network] = Attachment(time)
+        self.table_queues[network] = BroadcastQueue()
         self._add_peer(network, self.name)
         self._queue_network_event(NetworkEvent(self.name, network, False, time))
         return [peer for peer in self.peers[network] if peer != self.name]
@@ -471,6 +486,8 @@ class NetworkDB:
                     del networks[network]
                 elif attachment.leaves:
                     attachment.remaining -= SWEEP_PERIOD
+        for network in [network for network in self.table_queues if network not in mine]:
+            del self.table_queues[network]
         self.needs_sweep = any(one.is_deleted for one in self.entries.values()) or any(
             one.leaves for networks in self.attachments.values() for one in networks.values()
         )
@@ -523,9 +540,9 @@ class NetworkDB:
         self.network_queue.add(event, event_size(event), f"{event.network}/{event.node}")
 
     def _queue_table_event(self, event: TableEvent) -> None:
-        attachment = self.attachments.get(self.name, {}).get(event.network)
-        if attachment is not None:
-            attachment.queue.add(event, event_size(event), f"{event.table}/{event.key}")
+        queue = self.table_queues.get(event.network)
+        if queue is not None:
+            queue.add(event, event_size(event), f"{event.table}/{event.key}")
 
 
 def _event(change: Change, place: Key, entry: Entry) -> TableEvent:
@@ -534,6 +551,7 @@ def _event(change: Change, place: Key, entry: Entry) -> TableEvent:
     )
 
 
+@lru_cache(maxsize=1024)
 def event_size(event: GossipEvent) -> int:
     """Return the length of an event in bytes, encoded as a protocol buffer."""
     match event:

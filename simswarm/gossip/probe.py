@@ -22,7 +22,6 @@ from simswarm.base.values import Value
 from simswarm.gossip.memberlist import Member, MemberList, MemberState, Suspect
 from simswarm.gossip.timing import PROBE_TIMEOUT
 
-INDIRECT_CHECKS = 3
 _KNOWS_NACKS = 4
 """The first version of the protocol with nacks."""
 
@@ -97,7 +96,7 @@ class Probe:
         self._is_reachable = False
         self.deadline: Instant | None = now + PROBE_TIMEOUT
         send(target, Ping(sequence, target.name))
-        if target.state is not MemberState.ALIVE:
+        if target.state is not MemberState.ALIVE and members.tuning.buddy_system:
             # It can refute the suspicion at once.
             send(target, Suspect(target.name, target.incarnation, members.name))
 
@@ -135,7 +134,7 @@ class Probe:
         relays = random_members(
             self._entropy,
             self._list.probe_order,
-            INDIRECT_CHECKS,
+            self._list.tuning.indirect_checks,
             lambda one: one.state is MemberState.ALIVE and one.name not in excluded,
         )
         for relay in relays:

@@ -82,6 +82,8 @@ class NodeConfig(Value, frozen=True):
     """Lets this node join at its first start, with the role that the token grants."""
     gossip: bool = False
     """Take part in the swarm's networks: publish tasks, and resolve the names of others."""
+    lifeguard: bool = True
+    """False: gossip detects failures as plain SWIM does."""
 
     @property
     def bootstrap_member(self) -> RaftMemberConfig:

@@ -21,11 +21,14 @@ import msgspec
 
 from simswarm.base.effects import Address, Channel, Outbox, TimerKey
 from simswarm.base.entropy import Entropy
+from simswarm.base.time import Instant
 from simswarm.base.values import Value
 from simswarm.gossip.agent import GossipAgent, GossipMessage
 from simswarm.gossip.discovery import Endpoint, IngressPort, ServiceDiscovery
+from simswarm.gossip.memberlist import Member, MemberState
 from simswarm.gossip.networkdb import Change, Key
 from simswarm.gossip.overlay import OverlayPeers, Peer
+from simswarm.gossip.timing import Tuning
 from simswarm.model.networks import OVERLAY, Attachment
 from simswarm.model.objects import Node, Task
 
@@ -60,15 +63,26 @@ _peers = msgspec.json.Decoder(PeerRow)
 class NodeNetworks:
     """The networks, names and addresses that one node knows."""
 
-    def __init__(self, address: Address, out: Outbox, entropy: Entropy) -> None:
+    def __init__(self, address: Address, out: Outbox, entropy: Entropy, tuning: Tuning) -> None:
         self.discovery = ServiceDiscovery()
         self.overlays: dict[str, OverlayPeers] = {}
         """By network."""
         self._address, self._out = address, out
-        self._members: dict[str, str] = {}
+        self._members: dict[Address, dict[str, MemberState]] = {}
+        """By node and gossip name; until its old name is dead, a restarted node has two."""
+        self._network_names: dict[str, str] = {}
+        self._deadline: Instant | None = None
+        """The time for which the timer is set."""
         name = entropy.bytes(6).hex()  # libnetwork draws a new one at every start
-        self._gossip = GossipAgent(
-            name, address, entropy, out.now.mono, send=self._send, tables=self, members=self
+        self.gossip = GossipAgent(
+            name,
+            address,
+            entropy,
+            out.now.mono,
+            send=self._send,
+            tables=self,
+            members=self,
+            tuning=tuning,
         )
         self._balancers: dict[str, str] = {}
         """By network: the address of this node's load balancer there."""
@@ -81,33 +95,37 @@ class NodeNetworks:
 
     def on_timer(self) -> None:
         """Do the gossip that is due."""
-        self._gossip.on_time(self._out.now.mono)
+        self._deadline = None
+        self.gossip.on_time(self._out.now.mono)
 
     def receive(self, source: Address, message: GossipMessage) -> None:
         """Handle a gossip message."""
-        self._gossip.receive(source, message, self._out.now.mono)
+        self.gossip.receive(source, message, self._out.now.mono)
 
     def on_session(self, node: Node, managers: Collection[Address]) -> None:
         """Join the gossip group through the managers, and the networks that this node is on."""
         if not self._has_joined and managers:
             self._has_joined = True
-            self._gossip.join(tuple(managers))
+            self.gossip.join(tuple(managers))
         wanted = {
             attachment.network_id: _ip(attachment.addresses[0]) for attachment in node.attachments
         }
         for attachment in node.attachments:
+            self._network_names[attachment.network_id] = attachment.name
             if attachment.name == INGRESS:
                 self.discovery.ingress = attachment.network_id
         for network, address in wanted.items():
             if network not in self._balancers:
                 self._balancers[network] = address
-                self._gossip.join_network(network, self._out.now.mono)
+                self._observe_network(network, "join")
+                self.gossip.join_network(network, self._out.now.mono)
                 self._join(network, address, self._address)
         for network, address in list(self._balancers.items()):
             if network not in wanted:
                 del self._balancers[network]
+                self._observe_network(network, "leave")
                 self._leave(network, address, self._address)
-                self._gossip.db.leave_network(network)
+                self.gossip.db.leave_network(network)
 
     def follow(self, tasks: Iterable[tuple[Task, bool]]) -> None:
         """Publish the tasks whose containers run.
@@ -132,14 +150,22 @@ class NodeNetworks:
                 self._published[id] = (task, True)
                 self._publish(task)
 
+    def leave(self) -> None:
+        """Leave all networks and the gossip group."""
+        for network in self._balancers:
+            self._observe_network(network, "leave")
+        self.gossip.leave(self._out.now.mono)
+
     def is_on(self, network: str) -> bool:
         """True if containers of this node can be on the network."""
         return network in self._balancers
 
     def schedule(self) -> None:
         """Set the timer for the next gossip; called at the end of every step."""
-        deadline = self._gossip.next_deadline(self._out.now.mono)
-        self._out.set_timer(_NEXT, max(0, deadline - self._out.now.mono))
+        deadline = self.gossip.next_deadline(self._out.now.mono)
+        if deadline != self._deadline:
+            self._deadline = deadline
+            self._out.set_timer(_NEXT, max(0, deadline - self._out.now.mono))
 
     # ── this node's tasks ────────────────────────────────────────────────────────────────────
 
@@ -153,13 +179,13 @@ class NodeNetworks:
     def _disable(self, task: Task) -> None:
         for attachment in self._attachments(task):
             row = _row(task, attachment, is_disabled=True)
-            self._gossip.db.update(Key(attachment.network_id, ENDPOINTS, task.id), _text(row))
+            self.gossip.db.update(Key(attachment.network_id, ENDPOINTS, task.id), _text(row))
             self._change(row)
 
     def _withdraw(self, task: Task) -> None:
         for attachment in self._attachments(task):
             network, row = attachment.network_id, _row(task, attachment)
-            self._gossip.db.delete(Key(network, ENDPOINTS, task.id))
+            self.gossip.db.delete(Key(network, ENDPOINTS, task.id))
             self._leave(network, row.endpoint.address, task.id)
             self._remove(row)
 
@@ -169,7 +195,7 @@ class NodeNetworks:
         self._overlay(network).join(address, endpoint)
 
     def _leave(self, network: str, address: str, endpoint: str) -> None:
-        self._gossip.db.delete(Key(network, PEERS, endpoint))
+        self.gossip.db.delete(Key(network, PEERS, endpoint))
         self._overlay(network).leave(address, endpoint)
 
     def _attachments(self, task: Task) -> list[Attachment]:
@@ -177,10 +203,10 @@ class NodeNetworks:
         return [network for network in task.networks if network.network_id in self._balancers]
 
     def _write(self, place: Key, row: Value) -> None:
-        if place in self._gossip.db.entries:  # a container that was started again
-            self._gossip.db.update(place, _text(row))
+        if place in self.gossip.db.entries:  # a container that was started again
+            self.gossip.db.update(place, _text(row))
         else:
-            self._gossip.db.create(place, _text(row))
+            self.gossip.db.create(place, _text(row))
 
     # ── changes by other nodes ───────────────────────────────────────────────────────────────
 
@@ -206,17 +232,22 @@ class NodeNetworks:
     def on_node(self, address: str, *, is_up: bool) -> None:
         """Do nothing: members are identified by name."""
 
-    def on_member_up(self, name: str, address: str) -> None:
-        self._observe_member(address, "alive")
-
-    def on_member_down(self, name: str, address: str) -> None:
-        self._observe_member(address, "dead")
-
-    def _observe_member(self, address: Address, state: str) -> None:
-        before = self._members.get(address)
-        self._members[address] = state
-        fields = {"subject": address, "from": before, "to": state}
-        self._out.observe("gossip.member", **fields)
+    def on_member(self, member: Member, *, was_gone: bool) -> None:
+        """Record the state of another node: the best one of its gossip names."""
+        states = self._members.setdefault(member.address, {})
+        before = min(states.values(), default=None)
+        for name in [name for name, state in states.items() if state >= MemberState.DEAD]:
+            del states[name]
+        states[member.name] = member.state
+        after = min(states.values())
+        if after is not before and member.address != self._address:
+            change = {
+                "from": None if before is None else before.name.lower(),
+                "to": after.name.lower(),
+            }
+            self._out.observe(
+                "gossip.member", subject=member.address, **change, incarnation=member.incarnation
+            )
 
     # ── tables of this node ──────────────────────────────────────────────────────────────────
 
@@ -243,6 +274,9 @@ class NodeNetworks:
             action=action,
             name=one.name,
         )
+
+    def _observe_network(self, network: str, action: str) -> None:
+        self._out.observe("overlay.network", network=self._network_names[network], action=action)
 
     def _overlay(self, network: str) -> OverlayPeers:
         if network not in self.overlays:

@@ -242,7 +242,9 @@ class Node:
 
     def _peer_lost(self, given: PeerLost) -> None:
         if given.channel is Channel.GOSSIP_STREAM:
-            return  # the next exchange is with another member
+            if self.lifecycle.networks is not None:
+                self.lifecycle.networks.gossip.on_unreachable(given.target)
+            return
         self.lifecycle.enrolment.peer_lost(given.target)
         if given.channel is Channel.CONTROL:
             self.lifecycle.membership.peer_lost(given.target)
@@ -273,6 +275,7 @@ class Node:
 
     def _shutdown(self, given: Shutdown) -> None:
         self._stopping = True
+        self.lifecycle.stop_gossip()
         if self.manager is not None:
             self.manager.shutdown()
         if self.agent is not None:

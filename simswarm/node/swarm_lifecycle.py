@@ -37,6 +37,7 @@ from simswarm.base.entropy import Entropy
 from simswarm.base.errors import InvalidSpec, SimswarmError, StorageCorrupt, Unavailable
 from simswarm.base.time import SECOND, Duration
 from simswarm.base.values import Value, replace
+from simswarm.gossip.timing import DOCKER, WITHOUT_LIFEGUARD
 from simswarm.manager.manager import Manager
 from simswarm.model.config import NodeConfig, RaftMemberConfig
 from simswarm.model.objects import Cluster, Issuance, NodeDescription, TLSInfo
@@ -261,7 +262,8 @@ class SwarmLifecycle:
         )
         if self.config.gossip:
             entropy = self._entropy.fork("networks")
-            self.networks = NodeNetworks(self.config.address, self._out, entropy)
+            tuning = DOCKER if self.config.lifeguard else WITHOUT_LIFEGUARD
+            self.networks = NodeNetworks(self.config.address, self._out, entropy, tuning)
         self.idle = None
         self._disk = {}
         self.agent.boot()
@@ -358,7 +360,8 @@ class SwarmLifecycle:
         leaves, agent = self._leave_call and not self._last_write, self.agent
         if (leaves or self.idle is Idle.UNREADABLE) and agent is not None and agent.is_idle:
             agent.shutdown()
-            self.agent = self.networks = None
+            self.agent = None
+            self.stop_gossip()
             if leaves:
                 self._last_write = self._delete_membership()
             else:
@@ -369,6 +372,12 @@ class SwarmLifecycle:
         if self.networks is not None and self.agent is not None:
             self.networks.follow(self.agent.running_tasks())
             self.networks.schedule()
+
+    def stop_gossip(self) -> None:
+        """Leave the gossip group, if this node is in it."""
+        if self.networks is not None:
+            self.networks.leave()
+            self.networks = None
 
     @property
     def refusal(self) -> str:

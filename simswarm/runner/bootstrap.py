@@ -112,6 +112,7 @@ def _config(cluster: Cluster, machine: Machine) -> NodeConfig:
             snapshot_keep=raft.log_entries_for_slow_followers,
         ),
         gossip=cluster.gossip,
+        lifeguard=cluster.lifeguard,
     )
 
 

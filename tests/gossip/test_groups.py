@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from simswarm.base.time import MILLISECOND, SECOND
-from tests.gossip.group import Group
+from simswarm.gossip.memberlist import MemberState
+from simswarm.sim.gossip_group import GossipGroup
 
 DATA = Path(__file__).resolve().parents[1] / "data" / "vectors" / "gossip-figures.json"
 FIGURES = {
@@ -19,6 +20,23 @@ FIGURES = {
 }
 SIGMAS = 2.8
 """Samples of one distribution differ by more in fewer than one of 200 cases."""
+
+
+def create(group: GossipGroup, node: str, key: str) -> list[float]:
+    """Create an entry; return the seconds until each other node knew it."""
+    began = group.now
+    group.create(node, key)
+    group.run(4 * SECOND)
+    return [(news.at - began) / SECOND for news in group.entry_news if news.key == key]
+
+
+def lose(group: GossipGroup, node: str) -> list[float]:
+    """Let a host vanish; return the seconds until each other node declared it dead."""
+    began = group.now
+    group.stop(node)
+    group.run(40 * SECOND)
+    deaths = [news for news in group.member_news if news.state is MemberState.DEAD]
+    return [(news.at - began) / SECOND for news in deaths if news.member == node]
 
 
 def assert_alike(ours: list[float], recorded: dict[str, float]) -> None:
@@ -33,11 +51,11 @@ def assert_alike(ours: list[float], recorded: dict[str, float]) -> None:
 def test_a_new_entry_spreads_as_fast_as_in_docker():
     first, last = [], []
     for seed in range(3):
-        group = Group(10, f"entries {seed}")
+        group = GossipGroup(10, f"entries {seed}")
         group.run(35 * SECOND)
         for number in range(20):
             group.run(1037 * MILLISECOND)
-            times = group.create(f"n{number % 10}", f"key{number}")
+            times = create(group, f"n{number % 10}", f"key{number}")
             assert len(times) == 9
             first.append(min(times))
             last.append(max(times))
@@ -48,9 +66,9 @@ def test_a_new_entry_spreads_as_fast_as_in_docker():
 def test_a_lost_host_is_noticed_as_fast_as_in_docker():
     first, last = [], []
     for seed in range(25):
-        group = Group(10, f"lost {seed}")
+        group = GossipGroup(10, f"lost {seed}")
         group.run(20 * SECOND + seed * 93 * MILLISECOND)
-        times = group.lose("n4")
+        times = lose(group, "n4")
         assert len(times) == 9
         first.append(min(times))
         last.append(max(times))
@@ -60,20 +78,37 @@ def test_a_lost_host_is_noticed_as_fast_as_in_docker():
 
 @pytest.mark.parametrize("size", [1, 2, 3])
 def test_small_groups_agree_on_their_tables(size):
-    group = Group(size, "small")
+    group = GossipGroup(size, "small")
     group.run(10 * SECOND)
-    assert len(group.create("n0", "key")) == size - 1
+    assert len(create(group, "n0", "key")) == size - 1
     values = {node.db.entries["net", "table", "key"].value for node in group.nodes.values()}
     assert values == {"v" * 150}
 
 
 def test_a_node_that_was_cut_off_learns_what_it_missed():
-    group = Group(5, "away")
+    group = GossipGroup(5, "away")
     group.run(10 * SECOND)
-    assert len(group.lose("n3")) == 4
-    group.create("n1", "missed")
-    group.lost.clear()
-    group.plan("n3")
+    assert len(lose(group, "n3")) == 4
+    create(group, "n1", "missed")
+    group.resume("n3")
     group.run(60 * SECOND)
     assert "missed" in {place.key for place in group.nodes["n3"].db.entries}
     assert all(len(node.db.peers["net"]) == 5 for node in group.nodes.values())
+
+
+def test_the_digest_depends_on_the_seed_and_on_entries():
+    def digest(seed: int, key: str) -> str:
+        group = GossipGroup(5, seed, digest=True)
+        create(group, "n0", key)
+        return group.digest.value
+
+    assert digest(1, "a") == digest(1, "a")
+    assert len({digest(1, "a"), digest(2, "a"), digest(1, "b")}) == 3
+
+
+def test_tcp_keeps_members_alive_and_tables_equal_if_all_datagrams_are_lost():
+    group = GossipGroup(5, 1, loss=1.0)
+    assert len(create(group, "n0", "key")) < 4
+    group.run(120 * SECOND)
+    assert len(group.entry_news) == 4
+    assert group.member_news == []

@@ -272,6 +272,8 @@ class Cluster(Frozen):
     gossip: Switch = False
     """True if nodes tell each other by gossip where tasks are, as they do in a real swarm. It costs
     time, and only requests and questions about networks depend on it."""
+    lifeguard: Switch = True
+    """False: gossip detects failures as plain SWIM does. Docker always has Lifeguard."""
     engine: Text = "20.10"
     """The Docker Engine whose Swarm's rules apply where versions differ."""
     client: ClientField | None = None

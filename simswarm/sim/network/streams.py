@@ -281,6 +281,9 @@ class Stream:
             self._take_back(frame)  # There is no answer, so it is sent again and again.
         elif self.incarnation == _RESET:
             self._drop(frame, "stream reset")
+        elif target.running and self.channel is Channel.GOSSIP_STREAM:
+            self.incarnation = target.incarnation  # Gossip opens a connection for each exchange.
+            self._on_arrival(frame)
         elif target.running and self.incarnation == _UNOPENED:
             self.incarnation = self.source.connected_to(target, self.channel)
             self._on_arrival(frame)
