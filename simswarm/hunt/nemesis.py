@@ -28,6 +28,7 @@ from simswarm.hunt.node import MemberBooter, Refused
 from simswarm.hunt.operator import Operator
 from simswarm.hunt.plan import (
     ANY,
+    FAILING_SHARE,
     LEADER,
     BadClock,
     BadDisk,
@@ -63,8 +64,6 @@ from simswarm.sim.world import World
 
 PERCENT = 10_000
 """One percent in parts per million."""
-FAILING = 30 * PERCENT
-"""Share of writes that fail on a disk with intermittent errors, in parts per million."""
 _CUT = LinkFault(loss=100 * PERCENT)
 _SOON = 1
 """One nanosecond: right after the step's effects."""
@@ -304,7 +303,7 @@ class Nemesis:
             slow=fault.slow * MILLISECOND,
             full=fault.fault == "full",
             error=fault.fault == "error",
-            failing=FAILING if fault.fault == "failing" else 0,
+            failing=FAILING_SHARE * PERCENT if fault.fault == "failing" else 0,
         )
         self.world.fault_disk(name, bad)
         self._later(fault.span, self._repair_disk, name)

@@ -2,12 +2,15 @@
 
     plan = settings (how many members, which network, …) + faults, each with its own instant
 
+People write and read faults as events of the scenario format. The classes here are their compiled
+form (`planevents.py`), which is cheap enough to draw for a run of 20 ms.
+
 A run depends on its plan alone. `seed` determines latencies, election time-outs and which write a
 power loss tears; everything else is explicit. Removing a fault doesn't change the others, so that a
 list of faults can be shortened one by one.
 
 Invariants:
-    I1. plan == read(write(plan)), and equal plans give equal digests.
+    I1. Equal plans give equal digests.
     I2. Times are whole milliseconds and chances whole per cent, so that files are exact.
     I3. Every plan that `read` accepts can be played.
 
@@ -25,6 +28,7 @@ from typing import Literal, get_args
 
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.values import Value
+from simswarm.scenario.model.actions import CrashEvent, MembershipChange
 
 Loses = Literal["nothing", "unsynced", "disk"]
 Milliseconds = int
@@ -34,26 +38,9 @@ LEADER = "leader"
 """Instead of a name: the leader at that moment. Without a leader the fault has no effect."""
 ANY = "any"
 """Instead of a name: every member."""
-CRASH_EVENTS = (
-    "vote",
-    "campaign",
-    "append",
-    "lead",
-    "commit",
-    "snapshot",
-    "config",
-    "synced",
-    "voted",
-    "stored",
-    "effect",
-)
-"""Events at which a member can crash: granting a vote, starting an election, writing entries,
-winning an election, raising the commit index as leader, writing a snapshot, applying a
-configuration; the end of any write, of the first one after a vote, or after a snapshot. `effect` is
-in the middle of a step, before its nth effect."""
-CHANGES = ("add", "learn", "promote", "demote", "remove", "replace", "leave")
-"""Changes of the membership: add a voter or a learner, give or take a vote, remove a member,
-replace one by another, leave a joint configuration."""
+CRASH_EVENTS: tuple[str, ...] = (*get_args(CrashEvent), "effect")
+"""Events at which a member can crash. `effect` is within a step, before its nth effect."""
+CHANGES = get_args(MembershipChange)
 READS = ("log", "index", "lease")
 """Ways to read: by a log entry, by a confirmed read index, or within a lease."""
 MESSAGES = (
@@ -76,6 +63,8 @@ MESSAGES = (
 """Kinds of messages that a link can drop, or deliver again later."""
 LEASE_DRIFT = 4
 """Leases rest on clocks: two members' ticks differ by at most 10 %."""
+FAILING_SHARE: Percent = 30
+"""Share of the writes that fail on a disk with intermittent errors."""
 TRANSPORTS = ("stream", "datagram")
 NETWORKS = ("perfect", "lan", "slow")
 OUTSIDES = ("down", "cut", "mute", "deaf")

@@ -6,19 +6,18 @@
     cluster: {managers: 5, workers: 0, network: perfect, raft: {tick: 50ms, election_tick: 4}}
     events:
     - {at: 500ms, crash: leader, for: 600ms}
+    - {at: 700ms, crash: {target: all, on: vote}, for: 50ms}
     x-hunt:
       violated: leader completeness
       mutant: R06
       fault_phase: 1500ms
-      faults:
-      - {kind: crash_on_event, at: 700ms, node: any, on: vote, lose: unsynced, down: 50ms}
 
 `cluster` and `events` mean the same as in every scenario. `x-hunt` holds the rest: the load, the
-recovery phase, the planted bug, and faults that the public format can't express. Defaults are left
-out.
+recovery phase and the planted bug. Defaults are left out. Older files list some faults field by
+field under `x-hunt.faults`; they are still read.
 
 Invariants:
-    I1. `read(write(finding)) == finding`, for plans whose faults are in order of time.
+    I1. `read(write(finding))` gives the same run as `finding`.
     I2. Whatever the input, `read` returns a `Finding` or raises `ScenarioErrors`.
     I3. Every problem has its place in the file.
 
@@ -43,7 +42,7 @@ from simswarm.hunt.mutants import MUTANTS
 from simswarm.hunt.old_names import OLD_FAULTS, OLD_NAMES, OLD_SETTINGS
 from simswarm.hunt.plan import FAULTS, Fault, Plan
 from simswarm.hunt.planevents import (
-    ENDING,
+    ENDS,
     Timeline,
     Unplayable,
     event_of,
@@ -60,7 +59,6 @@ from simswarm.scenario.loading.load import read as read_scenario
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.write import as_file, flow
 from simswarm.scenario.model import Event
-from simswarm.scenario.model.cluster import Cluster, RaftTuning
 from simswarm.scenario.text.errors import Problem, ScenarioErrors, did_you_mean, in_order
 from simswarm.scenario.text.positions import Path
 from simswarm.scenario.text.translate import Translator
@@ -99,20 +97,9 @@ def write(finding: Finding) -> str:
         data["title"] = finding.title
     data |= {"seed": plan.seed, "cluster": _cluster(plan)}
     hunt = {name: word for name in ("violated", "mutant") if (word := getattr(finding, name))}
-    hunt |= _load(plan)
-    events: list[dict[str, Any]] = []
-    rest: list[dict[str, Any]] = []
-    after = -1
-    for fault in sorted(plan.faults, key=attrgetter("at")):
-        # at one instant events come first: an event after another fault would change places
-        event = None if fault.at == after else event_of(fault, plan.names, plan.fault_phase)
-        if event is None:
-            after = fault.at
-        (rest if event is None else events).append(event or _fault_data(fault))
-    if events:
-        data["events"] = events
-    data[HUNT] = hunt | ({"faults": rest} if rest else {})
-    return as_file(data)
+    if plan.faults:
+        data["events"] = [event_of(fault, plan.names) for fault in plan.faults]
+    return as_file(data | {HUNT: hunt | _load(plan)})
 
 
 def settings_in_words(plan: Plan) -> str:
@@ -122,11 +109,7 @@ def settings_in_words(plan: Plan) -> str:
 
 def in_words(fault: Fault, plan: Plan) -> str:
     """Return one fault as it stands in the file."""
-    return flow(event_of(fault, plan.names, plan.fault_phase) or _fault_data(fault))
-
-
-def _fault_data(fault: Fault) -> dict[str, Any]:
-    return {"kind": str(fault.__struct_config__.tag), **fields_of(fault)}
+    return flow(event_of(fault, plan.names))
 
 
 def _load(plan: Plan) -> dict[str, Any]:
@@ -239,7 +222,7 @@ class _Reader:
         plan = self._settings(described)
         if plan is None:
             return None
-        faults = [*self._events(plan), *self._faults(plan, listed)]
+        faults = [*self._events(plan), *self._former_faults(plan, listed)]
         if self.problems:
             return None
         whole = replace(plan, faults=tuple(sorted(faults, key=attrgetter("at"))))
@@ -258,23 +241,22 @@ class _Reader:
         hint = f"without '{HUNT}' it is a scenario of a whole swarm"
         for key in ALONE:
             if getattr(scenario, key):
-                message = f"'{key}' is no part of a hunt of managers alone"
+                message = f"a hunt of managers alone has no '{key}'"
                 self._report("E110", message, (key,), hint, key=True)
         if cluster.workers:
             path: Path = ("cluster", "workers")
             self._report("E105", "a hunt is of managers alone", path, "workers: 0")
-        for name, value in cluster:
-            if name not in SETTABLE and value != getattr(Cluster(), name):
-                message = f"'{name}' is no part of a hunt"
-                self._report("E110", message, ("cluster", name), _have(SETTABLE), key=True)
-        for name, value in cluster.raft:
-            if name not in RAFT and value != getattr(RaftTuning(), name):
-                message = f"'{name}' is no part of a hunt"
-                self._report("E110", message, ("cluster", "raft", name), _have(RAFT), key=True)
+        for part, known, keys in ((cluster, SETTABLE, ()), (cluster.raft, RAFT, ("raft",))):
+            for name, default in type(part)():
+                if name not in known and getattr(part, name) != default:
+                    message = f"a hunt doesn't support '{name}'"
+                    self._report("E110", message, ("cluster", *keys, name), _have(known), key=True)
         network = cluster.network
         if network.profile not in NETWORKS or len(network.model_fields_set - {"profile"}):
             hint = f"{_have(NETWORKS)}; links can be made worse by events"
-            self._report("E104", "a hunt has not this network", ("cluster", "network"), hint)
+            self._report(
+                "E104", "a hunt doesn't support this network", ("cluster", "network"), hint
+            )
 
     def _settings(self, described: dict[str, Any]) -> Plan | None:
         scenario = self._reading.scenario
@@ -333,14 +315,14 @@ class _Reader:
         for at, index, event in sorted(timed, key=itemgetter(0, 1)):
             path: Path = ("events", index)
             try:
-                if isinstance(event.action, ENDING):
+                if type(event.action) in ENDS:
                     timeline.end(event, at)
                     continue
-                faults = faults_of(event, plan.names, plan.fault_phase, at)
+                for fault in faults_of(event, plan, at):
+                    if self._is_valid(plan, fault, path):
+                        timeline.begin(event, fault)
             except Unplayable as refusal:
                 self._refuse(event, path, refusal)
-                continue
-            timeline.begin(event, [fault for fault in faults if self._is_valid(plan, fault, path)])
         return timeline.faults
 
     def _refuse(self, event: Event, path: Path, refusal: Unplayable) -> None:
@@ -359,19 +341,26 @@ class _Reader:
         hint = "at: 500ms, or after: ID + 500ms"
         raise Unplayable("in a hunt every event has its exact time", hint)
 
-    def _faults(self, plan: Plan, listed: Any) -> list[Fault]:
+    def _former_faults(self, plan: Plan, listed: Any) -> list[Fault]:
+        """Read `x-hunt.faults` of older files."""
         path: Path = (HUNT, "faults")
         if not isinstance(listed, list | None):
             self._report("E103", f"expected a list, found {describe(listed)}", path)
             return []
         found: list[Fault] = []
         for index, words in enumerate(listed or []):
-            fault = self._fault(words, (*path, index))
+            fault = self._former_fault(words, (*path, index))
             if fault is not None and self._is_valid(plan, fault, (*path, index)):
-                found.append(fault)
+                try:
+                    # by way of its event, so that the file and the run's lock mean the same
+                    event = Event.model_validate(event_of(fault, plan.names))
+                    found += faults_of(event, plan, fault.at)
+                except (Unplayable, ValidationError):
+                    message = f"this fault has no valid effect: {in_words(fault, plan)}"
+                    self._report("E105", message, (*path, index))
         return found
 
-    def _fault(self, words: Any, path: Path) -> Fault | None:
+    def _former_fault(self, words: Any, path: Path) -> Fault | None:
         if not isinstance(words, dict):
             message = f"expected keys and values, found {describe(words)}"
             self._report("E103", message, path, "such as {kind: pause, at: 1s, node: m1, span: 1s}")

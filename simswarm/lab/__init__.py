@@ -19,6 +19,7 @@ from simswarm.base.extras import needed_by
 
 with needed_by("simswarm.lab"):
     from simswarm.lab.plans import plans as plans
+    from simswarm.lab.plans import read_plan as read_plan
 
 from simswarm.hunt.kv_state_machine import Command as Command
 from simswarm.hunt.plan import BadClock as BadClock

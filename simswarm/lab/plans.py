@@ -7,13 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
+from textwrap import dedent
 from typing import Any, NamedTuple
 
 import msgspec
 from hypothesis import strategies as st
 
 from simswarm.base.errors import InvalidSpec
-from simswarm.base.values import Value, replace
+from simswarm.base.values import replace
 from simswarm.hunt.draw import draw_plan, plan_of
 from simswarm.hunt.plan import (
     ANY,
@@ -33,6 +35,7 @@ from simswarm.hunt.plan import (
     Reset,
     Slow,
 )
+from simswarm.hunt.planfile import in_words, read
 
 ELECTION_TICKS = 4
 MAX_ELECTION_TIMEOUT = 400
@@ -163,19 +166,15 @@ def _renamed(names: tuple[Any, ...], others: dict[str, str], used: dict[str, Non
     return tuple(kept)
 
 
-def as_python(value: Value) -> str:
-    """Return a plan or a fault as a Python expression, without fields that have their default."""
-    parts = []
-    for field in msgspec.structs.fields(value):
-        content = getattr(value, field.name)
-        if not field.required and content == field.default:
-            continue
-        if field.name == "faults":
-            inner = "".join(f"\n        lab.{as_python(fault)}," for fault in content)
-            parts.append(f"faults=({inner}\n    ),")
-        else:
-            parts.append(f"{field.name}={content!r}")
-    name = type(value).__name__
-    if isinstance(value, Plan):
-        return f"{name}(\n" + "".join(f"    {part.rstrip(',')},\n" for part in parts) + ")"
-    return f"{name}({', '.join(parts)})"
+def read_plan(source: str | Path) -> Plan:
+    """Read a plan from a scenario with `x-hunt`: a file, or its text, which may be indented.
+
+    Raises:
+        ScenarioErrors: the scenario is wrong; every error has its line and column.
+        InvalidSpec: it has a fault that only simswarm's own Raft supports.
+    """
+    plan = read(dedent(source) if isinstance(source, str) else source).plan
+    for fault in plan.faults:
+        if not isinstance(fault, FAULTS):
+            raise InvalidSpec(f"lab: only simswarm's own Raft supports {in_words(fault, plan)}")
+    return plan

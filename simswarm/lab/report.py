@@ -9,12 +9,12 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
+from textwrap import indent
 
 from simswarm.hunt.plan import Plan
-from simswarm.hunt.planfile import settings_in_words
+from simswarm.hunt.planfile import Finding, in_words, settings_in_words, write
 from simswarm.hunt.result import story
 from simswarm.hunt.run import HELD, NOT_RECOVERABLE, UNKNOWN, Outcome
-from simswarm.lab.plans import as_python
 
 
 @dataclass
@@ -106,7 +106,7 @@ class Report:
         yield f"  {where}; shrunk: {_count(found.original)} became {_count(found.plan)}"
         yield f"  {settings_in_words(found.plan)}"
         for fault, needed in zip(found.plan.faults, found.necessary, strict=False):
-            yield f"    {as_python(fault)}" + ("" if needed else "  (not needed)")
+            yield f"    {in_words(fault, found.plan)}" + ("" if needed else "  (not needed)")
         yield "what happened"
         yield from story(outcome)
         yield "as a test"
@@ -117,11 +117,11 @@ class Report:
         if self.counterexample is None:
             return ""
         name = self.node.rsplit(".", 1)[-1]
-        plan = as_python(self.counterexample.plan)
+        plan = indent(write(Finding(self.counterexample.plan, name="lab")), " " * 8)
         return (
             f"from simswarm import lab\n\n\n"
             f"def test_{_words(self.counterexample.outcome.invariant)}():\n"
-            f"    plan = lab.{_indented(plan)}\n"
+            f'    plan = lab.read_plan("""\n{plan}    """)\n'
             f"    outcome = lab.play({name}, plan)\n"
             f"    assert not outcome.violated, outcome.message\n"
         )
@@ -150,8 +150,3 @@ def _count(plan: Plan) -> str:
 
 def _words(name: str) -> str:
     return "".join(char if char.isalnum() else "_" for char in name)
-
-
-def _indented(text: str) -> str:
-    head, *rest = text.splitlines()
-    return "\n".join([head, *(f"    {line}" for line in rest)])

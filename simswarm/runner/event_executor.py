@@ -16,6 +16,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from simswarm.base.entropy import Entropy
+from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import SECOND
 from simswarm.dockercli import operations
 from simswarm.model.specs import Availability
@@ -80,6 +81,8 @@ class EventExecutor:
 
     def perform(self, number: int, event: Event) -> Undo:
         """Carry out an event's action."""
+        if key := event.raft_only_key:
+            raise InvalidSpec(f"'{key}' works only in a hunt of managers alone")
         self._number = number
         self._fired[number] = self._fired.get(number, 0) + 1
         carry_out = HANDLERS.get(type(event.action), EventExecutor._operate)

@@ -11,7 +11,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import simswarm
-from simswarm.base.errors import ScenarioError
+from simswarm import lab
+from simswarm.base.errors import InvalidSpec, ScenarioError
 from simswarm.base.values import replace
 from simswarm.hunt.api import is_hunt
 from simswarm.hunt.draw import PROFILES, plan_of
@@ -49,11 +50,19 @@ def read_plan(events: str, hunt: str = "{}") -> Plan:
     return read(f"{HEAD}events: [{events}]\nx-hunt: {hunt}\n").plan
 
 
+def canonical(fault):
+    """Return a power loss of one member as the crash that it is."""
+    if isinstance(fault, PowerLoss) and len(fault.nodes) == 1:
+        return Crash(fault.at, fault.nodes[0], "unsynced", fault.down)
+    return fault
+
+
 @settings(max_examples=80)
 @given(st.sampled_from(sorted(PROFILES)).flatmap(hunt_plans), st.text(max_size=20))
 def test_what_is_written_reads_back_as_the_same_plan(plan, title):
     finding = Finding(plan, "log matching", "R06", "a-name", title.strip() and f"on {title}")
-    assert read(write(finding)) == finding
+    faults = tuple(map(canonical, plan.faults))
+    assert read(write(finding)) == replace(finding, plan=replace(plan, faults=faults))
 
 
 @pytest.mark.parametrize("profile", sorted(PROFILES))
@@ -96,17 +105,42 @@ def test_what_an_event_says_is_said_as_one():
     assert read(text).plan.faults == faults
 
 
-def test_what_no_event_says_keeps_its_fields_and_its_place_in_time():
-    crash_on_event = next(kind for kind in FAULTS if kind.__struct_config__.tag == "crash_on_event")
-    bridge = Partition(100, 500, (("m1",), ("m2",)), 3)
-    faults = (
-        bridge,
-        crash_on_event(100, "any", "vote", "unsynced", 50),
-        Crash(100, "m1", "nothing", 9),
-    )
-    text = write(Finding(replace(Plan(), faults=faults)))
-    assert "kind: crash_on_event" in text
-    assert read(text).plan.faults == faults
+def test_every_kind_of_fault_is_written_as_an_event():
+    kinds = set()
+    for seed in range(12):
+        plan = plan_of(seed, "uniform")
+        text = write(Finding(plan))
+        assert "faults:" not in text
+        assert read(text).plan.faults == tuple(map(canonical, plan.faults))
+        kinds.update(map(type, plan.faults))
+    assert kinds == set(FAULTS)
+
+
+def documented_events() -> list[str]:
+    page = (Path(simswarm.__file__).parents[1] / "docs" / "hunting.md").read_text()
+    table = page.split("## Faults as events")[1].split("\n## ")[0]
+    return [line.split("`")[1] for line in table.splitlines() if line.startswith("| `")]
+
+
+@pytest.mark.parametrize("action", documented_events())
+def test_a_whole_swarm_refuses_the_events_that_need_raft_alone(action):
+    event = f"{{at: 1s, {action}}}"
+    assert len(read_plan(event, "{spares: 1}").faults) == 1
+    (error,) = (found for found in check_scenario(f"{HEAD}events: [{event}]") if found.is_error)
+    assert "whole swarm" in error.message
+    assert error.line == 3
+
+
+def test_a_cluster_refuses_the_events_that_need_raft_alone():
+    with pytest.raises(InvalidSpec, match="'on' works only in a hunt"):
+        simswarm.Cluster(managers=1, workers=0).act(crash={"target": "m1", "on": "vote"})
+
+
+def test_the_lab_reads_the_same_events():
+    text = HEAD + "events: [{at: 1s, %s}]\nx-hunt: {}\n"
+    assert lab.read_plan(text % "crash: m1").faults == (lab.Crash(1000, "m1", "unsynced", 2000),)
+    with pytest.raises(InvalidSpec, match="own Raft"):
+        lab.read_plan(text % "raft: {do: campaign, target: m1}")
 
 
 @pytest.mark.parametrize(
@@ -169,6 +203,9 @@ WRONG = [
     ("events: [{at: 1s, pause: followers}]", 3, 26, "kind of target"),
     ("events: [{at: 1s, disk: {target: m1, corrupt: 1%}}]", 3, 47, "'corrupt'"),
     ("events: [{at: 1s, partition: [[leader, m1]]}]", 3, 30, "leader"),
+    ("events: [{at: 1s, partition: {groups: m1, only: raft}}]", 3, 49, "'only'"),
+    ("events: [{at: 1s, raft: {do: add, target: m1, count: 2}}]", 3, 54, "'count'"),
+    ("events: [{at: 1s, crash: {target: m1, nth: 2}}]", 3, 26, "needs on"),
     ("expect: [{at_end: 'true'}]", 3, 1, "'expect'"),
     ("events: [{at: 1s, crsh: m1}]", 3, 10, "one of"),
     ("x-hunt: {fault_phase: 3}", 3, 23, "3s"),

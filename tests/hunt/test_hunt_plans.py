@@ -10,16 +10,13 @@ from simswarm.base.errors import InvalidSpec
 from simswarm.base.values import replace
 from simswarm.hunt.draw import PROFILES, plan_of
 from simswarm.hunt.plan import Crash, CrashOnEvent, Link, Partition, Plan
-from simswarm.hunt.planfile import Finding, read, write
 from simswarm.lab.plans import hunt_plans
 
 
 @settings(max_examples=60, deadline=None)
 @given(st.sampled_from(sorted(PROFILES)).flatmap(hunt_plans))
-def test_every_plan_drawn_is_valid_and_survives_its_file(plan):
+def test_every_plan_drawn_is_valid(plan):
     plan.validate()
-    finding = Finding(plan, "log matching", "R06")
-    assert read(write(finding)) == finding
 
 
 def test_a_seed_gives_the_same_plan_to_every_drawer():

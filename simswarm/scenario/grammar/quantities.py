@@ -152,7 +152,8 @@ def write_bandwidth(bits: int) -> str:
 
 def parts_per_million(value: object) -> int:
     """Read a clock's drift: `50ppm` or `-20ppm`."""
-    found = re.fullmatch(r"([-+]?\d{1,6})\s*ppm", value.strip()) if isinstance(value, str) else None
+    # at -1000000ppm a clock would stand still
+    found = re.fullmatch(r"(-\d{1,6}|\+?\d{1,7})\s*ppm", str(value).strip())
     if found is None:
         raise wrong("E114", "a drift is in parts per million, such as 50ppm or -20ppm")
     return int(found[1])

@@ -57,7 +57,7 @@ def _entry(key: str, value: Any, depth: int) -> list[str]:
             lines += _entry(scalar(str(name)), one, depth + 1)
         return lines
     is_list = isinstance(value, Sequence) and not isinstance(value, str)
-    if is_list and value and (key in ("events", "expect", "faults") or len(whole) > NARROW):
+    if is_list and value and (key in ("events", "expect") or len(whole) > NARROW):
         return [f"{indent}{key}:", *(f"{indent}- {flow(item)}" for item in value)]
     return [whole]
 

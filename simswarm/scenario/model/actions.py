@@ -3,6 +3,7 @@
 Operator: Deploy Update Scale Rollback Remove Drain PauseNode Activate Label Promote Demote Join
 Leave Docker. Processes: Crash Restart Pause Resume Slow. Network: Partition LinkFault Heal.
 Nodes: DiskFault ClockFault. Containers: ChangeImages ExitContainer. And Note.
+Only where Raft runs alone (hunts of managers, the lab): Reset Replay RaftRequest.
 
 Each may be written as one value where one says all (`crash: leader`), else as a mapping.
 Targets are resolved when the event fires.
@@ -252,13 +253,36 @@ class Docker(Short):
 # ── processes ────────────────────────────────────────────────────────────────────────────────
 
 
+CrashEvent = Literal[
+    "vote",
+    "campaign",
+    "append",
+    "lead",
+    "commit",
+    "snapshot",
+    "config",
+    "synced",
+    "voted",
+    "stored",
+]
+"""Events of Raft: a member grants a vote, starts an election, writes entries, wins an election,
+raises the commit index as leader, writes a snapshot, applies a configuration; any write ends, the
+first one after a vote ends, the first one after a snapshot ends."""
+
+
 class Crash(OnNodes):
     """Nodes lose power, or their process dies, with all their containers."""
 
     lose: Literal["nothing", "unsynced", "disk"] = "unsynced"
     """The data that the disk forgets: none, the part that was not yet durable, or all."""
     at_effect: Positive | None = None
-    """Not at once, but instead of their so manieth effect (message, write, timer …) from now."""
+    """Crash just before the node's nth effect (message, write, timer …) from now."""
+    on: CrashEvent | None = None
+    """Crash right after this event of Raft. Of `all` members, the first one to reach it crashes."""
+    nth: Positive | None = None
+    """Wait for the nth occurrence of the event `on`."""
+    corrupt: Literal["log", "snapshot"] | None = None
+    """Kill the process and flip a bit of this file."""
     containers: Literal["die", "stop", "run"] = "die"
     """They end with the node; or only dockerd dies, and they run on until it is back and stops them
     (as it does in Swarm mode), or run on all the time. Then the disk loses nothing."""
@@ -274,6 +298,10 @@ class Crash(OnNodes):
         if self.containers != "die" and (self.lose != "nothing" or self.at_effect is not None):
             hint = "a machine that loses power takes them with it"
             raise wrong("E125", "containers run on only where dockerd alone dies", hint)
+        if sum(key is not None for key in (self.at_effect, self.on, self.corrupt)) > 1:
+            raise wrong("E125", "a crash has only one of at_effect, on and corrupt")
+        if self.nth is not None and self.on is None:
+            raise wrong("E102", "nth counts events: it needs on", "on: vote, nth: 2")
         return self
 
 
@@ -310,6 +338,14 @@ class Partition(Short):
 
     short: ClassVar[str] = "groups"
     groups: Groups
+    bridge: Flag | None = None
+    """Nodes in no group stay connected with all groups."""
+    times: Positive | None = None
+    """Repeat the partition, with breaks as long as its `for`."""
+    neighbours: Positive | None = None
+    """Cut one node off together with this number of the nodes that follow it by name."""
+    direction: Literal["in", "out"] | None = None
+    """Drop only the incoming, or only the outgoing, messages of the one node and its neighbours."""
     only: Many[Traffic] | None = None
 
 
@@ -339,13 +375,29 @@ class LinkFault(Link):
             if kind not in KINDS and kind not in FORMER_KINDS:
                 hint = did_you_mean(kind, KINDS) or "such as AppendEntries, LeaderHeartbeat"
                 raise wrong("E104", f"unknown kind of message '{kind}'", hint, key="drop")
-        if self.burst is not None and not self.loss:
+        if self.burst is not None and self.loss is None:
             raise wrong("E102", "burst says how losses come: it needs loss", "loss: 5%, burst: 20")
         return self
 
 
 _LINK_KEYS = (*("latency", "jitter", "loss", "duplicate", "reorder", "bandwidth"),
               *("burst", "hold", "mtu", "drop"))  # fmt: skip
+
+
+class Reset(OnNodes):
+    """Break the connections of nodes; messages under way are lost."""
+
+    half_open: Flag = False
+    """The other ends notice it only when they next send something."""
+
+
+class Replay(Frozen):
+    """Deliver messages of Raft a second time, `delay` later."""
+
+    delay: Span
+    message: Text = "any"
+    share: Share | None = None
+    """The share of the messages that are repeated; by default all."""
 
 
 class Heal(Short):
@@ -472,6 +524,28 @@ class ExitContainer(Short):
     """Its exit code."""
 
 
+MembershipChange = Literal["add", "learn", "promote", "demote", "remove", "replace", "leave"]
+"""Add a voter or a learner, give or take a vote, remove a member, replace one by another, leave a
+joint configuration."""
+
+
+class RaftRequest(Frozen):
+    """Ask Raft directly for a change of the membership, a transfer of the leadership, an election,
+    a new encryption key, or `count` writes at once."""
+
+    do: Literal[MembershipChange, "transfer", "campaign", "rotate_key", "write"]
+    target: Targets
+    by: Text | None = None
+    """The member that replaces the target."""
+    joint: Flag | None = None
+    """Use a joint configuration even if a simple change would do."""
+    stay: Flag | None = None
+    """Keep the joint configuration until a request to `leave` it."""
+    timeout: Span | None = None
+    """The time for which a refused change is tried again; by default 500ms."""
+    count: Positive | None = None
+
+
 class Note(RootModel[Text]):
     """A remark in the story."""
 
@@ -505,6 +579,9 @@ Action: TypeAlias = (
     | Slow
     | Partition
     | LinkFault
+    | Reset
+    | Replay
+    | RaftRequest
     | Heal
     | DiskFault
     | ClockFault
@@ -520,6 +597,7 @@ UNDOABLE = (
     Slow,
     Partition,
     LinkFault,
+    Replay,
     DiskFault,
     ClockFault,
     ChangeImages,

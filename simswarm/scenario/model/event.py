@@ -100,6 +100,9 @@ class Event(Located):
     slow: actions.Slow | None = None
     partition: actions.Partition | None = None
     link: actions.LinkFault | None = None
+    reset: actions.Reset | None = None
+    replay: actions.Replay | None = None
+    raft: actions.RaftRequest | None = None
     heal: actions.Heal | None = None
     disk: actions.DiskFault | None = None
     clock: actions.ClockFault | None = None
@@ -150,6 +153,19 @@ class Event(Located):
         """The event's action."""
         action: actions.Action = getattr(self, self.verb)
         return action
+
+    @property
+    def raft_only_key(self) -> str | None:
+        """The event's first key that works only where Raft runs alone, not in a whole swarm."""
+        keys = ((self, ("reset", "replay", "raft")), (self.crash, ("on", "corrupt")))
+        for part, names in (
+            *keys,
+            (self.partition, ("bridge", "times", "neighbours", "direction")),
+        ):
+            for name in names:
+                if getattr(part, name, None):
+                    return name
+        return None
 
 
 ACTIONS = tuple(name for name in Event.model_fields if name not in ("id", "undo_after", *TRIGGERS))
