@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 __version__ = "0.1.0"
 __all__ = ["Cluster", "Run", "Scenario", "__version__", "load_scenario", "run"]
 
+_PACKAGES = ("gossip", "lab", "raft", "store", "testing")
 _HOMES = {
     "Cluster": "simswarm.runner.cluster",
     "Run": "simswarm.runner.results.run",
@@ -33,15 +34,21 @@ _HOMES = {
 
 def __getattr__(name: str) -> Any:
     """Load a public name when it is first used."""
+    from importlib import import_module
+
+    if name in _PACKAGES:
+        return import_module(f"simswarm.{name}")
     home = _HOMES.get(name)
     if home is None:
         raise AttributeError(f"module 'simswarm' has no attribute {name!r}")
-    from importlib import import_module
-
     value = getattr(import_module(home), name)
     globals()[name] = value
     return value
 
 
 def __dir__() -> list[str]:
-    return sorted([*globals(), *__all__])
+    from importlib.util import find_spec
+
+    # `help` loads every name, so packages whose extra is missing are left out
+    missing = () if find_spec("hypothesis") and find_spec("pytest") else ("lab", "testing")
+    return sorted({*__all__, *_PACKAGES}.difference(missing))

@@ -80,3 +80,20 @@ def format_duration(span: Duration) -> str:
         if count:
             parts.append(f"{count}{name}")
     return "".join(parts)
+
+
+Span = str | float | int
+"""A span of time: `"30s"`, or a number of seconds."""
+
+
+def span_of(value: Span) -> Duration:
+    """Convert a duration to nanoseconds.
+
+    Raises:
+        ValueError: a text that is no duration, or a negative number.
+    """
+    if isinstance(value, str):
+        return parse_duration(value)
+    if value < 0:
+        raise ValueError("a span of time is not negative")
+    return round(value * 1e9)

@@ -32,6 +32,7 @@ from simswarm.cli import (
     shrink,
     sweep,
     trace,
+    view,
 )
 from simswarm.cli import run as run_command
 from simswarm.cli.state import FORMATS, Format, state
@@ -39,6 +40,7 @@ from simswarm.cli.state import FORMATS, Format, state
 COMMANDS: dict[str, Callable[..., None] | typer.Typer] = {
     "run": run_command.run,
     "check": check.check,
+    "view": view.view,
     "replay": replay.replay,
     "trace": trace.trace,
     "sweep": sweep.sweep,

@@ -241,6 +241,7 @@ def report(
     from simswarm.report.story import Story, turning_points
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
+    done.command = show.run_command(*asked, "--seed", done.seed)
     bundle = done.save(folder=out or DEFAULT_FOLDER, **meta)
     lines = Story().tell(done.records)
     show.story(lines, turning_points(lines, done.records) if predict and not state.quiet else ())

@@ -150,6 +150,7 @@ def closing(run: Run, asked: Sequence[str], bundle: str | None) -> None:
     say(f"  again     {run_command(*asked, '--seed', run.seed)}")
     if bundle is not None:
         say(f"  exactly   simswarm replay {shlex.quote(bundle)}")
+        say(f"  see it    simswarm view {shlex.quote(bundle)}")
     if run.verdict != "pass":
         from simswarm import __version__
 

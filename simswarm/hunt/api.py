@@ -8,12 +8,14 @@ Invariant: nothing of the hunter is imported for a whole swarm's run, but for a 
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from simswarm.base.errors import ScenarioError
+from simswarm.base.time import Span
 from simswarm.runner import runner
 from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.load import load_scenario
@@ -44,7 +46,7 @@ def run(
     seed: int | None = None,
     set: Mapping[str, Any] | None = None,
     *,
-    until: runner.Span | None = None,
+    until: Span | None = None,
 ) -> Run:
     """Run a scenario once.
 
@@ -58,10 +60,12 @@ def run(
     Raises:
         ScenarioError: the scenario is wrong; with every error there is.
     """
+    file = ""
     if not isinstance(source, Scenario):
         found: str | Path = source
         if not (isinstance(source, str) and "\n" in source):
-            found = find_scenario(str(source))
+            file = str(source)
+            found = find_scenario(file)
         if is_hunt(found):
             if until is not None:
                 raise ScenarioError(
@@ -70,7 +74,10 @@ def run(
             return run_hunt(found, seed, set)
         source = load_scenario(found, set, runnable=True)
     with bug_of(source):
-        return runner.run(source, seed, until=until)
+        done = runner.run(source, seed, until=until)
+    if file and not set and until is None:
+        done.command = f"simswarm run {shlex.quote(file)} --seed {done.seed}"
+    return done
 
 
 def bug_of(scenario: Scenario) -> AbstractContextManager[None]:

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from simswarm import __version__
 from simswarm.base.trace import TraceRecord
@@ -29,6 +30,7 @@ from simswarm.runner.results.run import Run
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.sim.recorder import trace_digest
+from simswarm.viewer import Recording
 
 
 def story(outcome: Outcome, last: int = 30) -> Iterator[str]:
@@ -110,6 +112,12 @@ class HuntRun(Run):
     def story(self) -> list[str]:
         """The story, a line a sentence."""
         return list(story(self.outcome))
+
+    def recording(self) -> Recording:
+        """Play the hunt again to record every message, and return the data for its page."""
+        with planted(self.finding.mutant):
+            again = play(self.finding.plan, keep_trace=True, digest=False, level="full")
+        return replace(super().recording(), records=again.records)
 
     def lock(self) -> str:
         """Return the file that repeats the run."""

@@ -45,6 +45,7 @@ from simswarm.raft.messages import Membership
 from simswarm.sim.distributions import Quantiles
 from simswarm.sim.driver import Boot
 from simswarm.sim.network.profiles import LinkProfile, Profile, lan, perfect
+from simswarm.sim.recorder import Level
 from simswarm.sim.world import World
 
 __all__ = ["RECOVERY_TIMEOUTS", "STREAM_RECOVERY", "Outcome", "network", "play"]
@@ -81,10 +82,15 @@ class Outcome:
 
 
 def play(
-    plan: Plan, *, keep_trace: bool = False, oracles: OracleSet = "all", digest: bool = True
+    plan: Plan,
+    *,
+    keep_trace: bool = False,
+    oracles: OracleSet = "all",
+    digest: bool = True,
+    level: Level = "normal",
 ) -> Outcome:
-    """Play a plan. `digest`: compute the digest of the run."""
-    return _Hunt(plan, oracles, digest=digest).outcome(keep_trace=keep_trace)
+    """Play a plan. `digest`: compute the digest of the run; `level`: that of the trace."""
+    return _Hunt(plan, oracles, digest=digest, level=level).outcome(keep_trace=keep_trace)
 
 
 class Trial:
@@ -93,12 +99,15 @@ class Trial:
     nemesis: Nemesis
     clients: Clients
 
-    def __init__(self, plan: Plan, boot: Boot, *, digest: bool = True) -> None:
+    def __init__(
+        self, plan: Plan, boot: Boot, *, digest: bool = True, level: Level = "normal"
+    ) -> None:
         """`boot`: boots a member from its disk."""
         self.plan = plan
         self.world = World(
             plan.seed,
             profile=network(plan.network),
+            level=level,
             boot=boot,
             answers=decode_answer,
             hashes=digest,
@@ -182,10 +191,10 @@ def network(name: str) -> Profile:
 class _Hunt(Trial):
     """One run."""
 
-    def __init__(self, plan: Plan, watch: OracleSet, *, digest: bool) -> None:
+    def __init__(self, plan: Plan, watch: OracleSet, *, digest: bool, level: Level) -> None:
         self.watch = watch
         self._members = MemberBooter(plan)
-        super().__init__(plan, self._members.boot, digest=digest)
+        super().__init__(plan, self._members.boot, digest=digest, level=level)
         world = self.world
         self.nemesis = Nemesis(world, plan, members=self._members)
         self.oracles: Oracles | MembershipTracker = MembershipTracker(plan)

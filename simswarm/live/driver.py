@@ -67,7 +67,7 @@ from simswarm.model.config import NodeConfig
 from simswarm.pki.verify import identify
 from simswarm.sim.driver import Boot, SteppedNode
 from simswarm.sim.machine.write_barrier import WriteBarrier
-from simswarm.sim.network.tap import message_name
+from simswarm.sim.network.tap import describe_frame
 
 SLOW_STEP: Duration = 50 * MILLISECOND
 INPUTS_A_TURN = 64
@@ -193,8 +193,9 @@ class Driver:
 
     def _note(self, kind: str, source: Address, target: Address, frame: bytes, why: str) -> None:
         if self._world.every_message:
-            message, size = message_name(frame), len(frame)
-            self.observe(kind, source=source, target=target, message=message, size=size, why=why)
+            message, summary = describe_frame(frame)
+            route = {"source": source, "target": target, "message": message}
+            self.observe(kind, **route, size=len(frame), why=why, id=None, summary=summary)
 
     def engine_result(self, id: int, outcome: Outcome) -> None:
         self._feed(EngineResult(id, outcome, self._commands.pop(id, "")))

@@ -142,6 +142,7 @@ class Consensus:
         self.halted = False
         """True once this member has stopped: it writes and sends nothing any more."""
         self._role: Role | None = None
+        self._term = 0
         self._processing = False
         self._records = settings.records
         self._tick = settings.tick
@@ -521,7 +522,7 @@ class Consensus:
     def _on_soft_state(self, soft: SoftState) -> None:
         if soft.leader:
             self.ticks_without_leader = 0
-        if soft.role is not self._role:
+        if soft.role is not self._role or soft.term != self._term:
             self._observe_role(soft.role, soft.term, soft.leader)
         self._owner.on_soft_state(soft)
 
@@ -562,13 +563,15 @@ class Consensus:
             self._out.observe("raft.member", subject=name, raft_id=raft_id, action=action)
 
     def _observe_role(self, role: Role, term: int, leader: RaftID) -> None:
-        self._role = role
+        term_only = {"previous_term": self._term} if role is self._role else {}
+        self._role, self._term = role, term
         known = self.group.members.get(leader)
         self._out.observe(
             "raft.role",
             role=role.name.lower(),
             term=term,
             leader=None if known is None else known.name,
+            **term_only,
         )
 
 

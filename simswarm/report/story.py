@@ -44,6 +44,7 @@ TOLD_BY_THEMSELVES = (
     *COMMANDS,
 )
 """Actions whose effects are told when they show, with the event as their remark."""
+_LEADERLESS = "nothing can be scheduled, running tasks go on"
 WHOLE = 1_000_000
 BILLION = 1_000_000_000
 _PROTOCOL = re.compile(r"Error response from daemon: rpc error: code = \w+ desc = ")
@@ -58,6 +59,8 @@ class Line:
     text: str
     remark: str = ""
     alarm: bool = False
+    without_outcome: str = ""
+    """The sentence for a reader who predicts, if `text` gives away what comes later."""
 
 
 class Story:
@@ -249,8 +252,7 @@ class Story:
         if role == "leader":
             if self._lost is not None:
                 gap = record.t - self._lost.t
-                tail = "nothing can be scheduled, running tasks go on"
-                self._lost.text = f"no leader for {span(gap)}: {tail}"
+                self._lost.text = f"no leader for {span(gap)}: {_LEADERLESS}"
                 self._lost = None
             again = " again" if node == self._leader else ""
             self._say(record.t, f"{node} is leader{again}, term {record.get('term')}")
@@ -266,23 +268,18 @@ class Story:
     def _lose_leader(self, t: Instant) -> None:
         self._leader = ""
         if self._lost is None:
-            self._lost = Line(t, "", alarm=True)
+            self._lost = Line(t, "", alarm=True, without_outcome=f"no leader: {_LEADERLESS}")
             self.lines.append(self._lost)
 
     # ── processes, network, nodes ────────────────────────────────────────────────────────────
 
     def _on_crash(self, record: TraceRecord) -> None:
         node = record.node
-        how = {"unsynced": "loses power", "disk": "burns down, its disk is gone"}
         self._down[node] = None
-        why = one_line(str(record.get("reason") or ""))
-        if why:
-            text = "is stopped by its user" if why == "shutdown" else f"stops: {why}"
-            self._say_rarely(record.t, f"stop {node}", f"{node} {text}")
-        elif record.get("containers") is not None:
-            self._say(record.t, f"{node}'s dockerd is killed, its containers run on")
+        if record.get("reason"):
+            self._say_rarely(record.t, f"stop {node}", crash_words(record))
         else:
-            self._say(record.t, f"{node} {how.get(str(record.get('lose')), 'is killed')}")
+            self._say(record.t, crash_words(record))
         if node == self._leader:
             self._lose_leader(record.t)
 
@@ -384,6 +381,17 @@ def span(duration: Duration) -> str:
     return f"{minutes}m{rest:02d}s"
 
 
+def crash_words(record: TraceRecord) -> str:
+    """Describe the crash or the stop of a node."""
+    node, why = record.node, one_line(str(record.get("reason") or ""))
+    if why:
+        return f"{node} is stopped by its user" if why == "shutdown" else f"{node} stops: {why}"
+    if record.get("containers") is not None:
+        return f"{node}'s dockerd is killed, its containers run on"
+    how = {"unsynced": "loses power", "disk": "burns down, its disk is gone"}
+    return f"{node} {how.get(str(record.get('lose')), 'is killed')}"
+
+
 def rarer_words(record: TraceRecord) -> list[str]:
     """Describe the less common properties of a link fault."""
     found = []
@@ -439,7 +447,7 @@ def link_words(record: TraceRecord) -> str:
     # a few names, or their number
     ends = [one if one.count(" ") < 3 else f"{len(one.split())} nodes" for one in names]
     if int(record.get("loss") or 0) >= WHOLE:
-        return f"links are cut{_only_words(record)}: {' to '.join(ends)}"
+        return f"links are cut{only_words(record)}: {' to '.join(ends)}"
     worse = [
         f"{int(record.get(name) or 0) / 1e4:g}% {word}"
         for name, word in (("loss", "lost"), ("duplicate", "doubled"), ("reorder", "late"))
@@ -449,19 +457,19 @@ def link_words(record: TraceRecord) -> str:
         around = f" ± {span(record.get('jitter'))}" if record.get("jitter") else ""
         worse.insert(0, f"+{span(record.get('latency'))}{around}")
     worse += rarer_words(record)
-    return f"links get worse{_only_words(record)}, {' to '.join(ends)}: {', '.join(worse)}"
+    return f"links get worse{only_words(record)}, {' to '.join(ends)}: {', '.join(worse)}"
 
 
 def _partition_words(record: TraceRecord) -> str:
     sides = (str(group).replace(",", " ") for group in record.get("groups", ()))
-    what = f"the network splits{_only_words(record)}"
+    what = f"the network splits{only_words(record)}"
     return f"{what}: {' | '.join(sides)}"
 
 
 _KINDS = {"network": "the control plane", "gossip": "gossip", "requests": "requests"}
 
 
-def _only_words(record: TraceRecord) -> str:
+def only_words(record: TraceRecord) -> str:
     """Name the messages that a network fault affects, if not all."""
     kinds = [_KINDS[kind] for kind in record.get("only", ())]
     return f" for {' and '.join(kinds)}" if kinds else ""

@@ -14,26 +14,39 @@ Invariants:
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from difflib import get_close_matches
 from typing import Any, Literal
 
 from pydantic import ValidationError
 
-from simswarm.base.errors import InvalidSpec, SimswarmError
-from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.base.errors import InvalidSpec, NotFound, SimswarmError
+from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant, Span, span_of
 from simswarm.check.invariant import Violation
 from simswarm.dockercli import Done, Followable, UsageError, parse
 from simswarm.dockercli.commands.service import has_start_interval
 from simswarm.model.objects import Task
 from simswarm.model.versions import rules_of
+from simswarm.report.figure import Drawing
 from simswarm.runner.client import Following, docker_request
-from simswarm.runner.results.result import Json, nodes_json, services_json, state_json
+from simswarm.runner.results.result import (
+    Json,
+    invariant_json,
+    model_json,
+    nodes_json,
+    services_json,
+    state_json,
+)
 from simswarm.runner.results.run import Trace
-from simswarm.runner.runner import ScenarioRunner, Span, span_of
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.scenario.grammar.targets import WORDS, Named, Random
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.stacks import command_of
 from simswarm.scenario.model import Event, actions
 from simswarm.sim.machine.engine import Fate
+from simswarm.viewer import Page, Recording, swarm_page
+from simswarm.viewer.tables import swarm_table
 
 STEP: Duration = 10 * MILLISECOND
 """The step in which time passes while a command is waited for."""
@@ -96,6 +109,24 @@ class Cluster:
         self._runner.form()
         self._acts = 0
 
+    def __repr__(self) -> str:
+        return f"<{self._summary()}>"
+
+    def _repr_html_(self) -> str:
+        return swarm_table(self._summary(), self.state)
+
+    def _summary(self) -> str:
+        roles = Counter(node["role"] for node in self.nodes.values())
+        parts = [f"{count} {role}{'s' * (count != 1)}" for role, count in roles.items()]
+        parts.append(f"leader {self.leader}" if self.leader else "no leader")
+        if stopped := [name for name, node in self.nodes.items() if not node["up"]]:
+            parts.append(f"{' '.join(stopped)} not running")
+        parts += [
+            f"{name} {service['running']}/{service['replicas']}"
+            for name, service in self.services.items()
+        ]
+        return f"Cluster at {self.now:.1f} s: {', '.join(parts)}"
+
     # ── time ─────────────────────────────────────────────────────────────────────────────────
 
     @property
@@ -124,6 +155,8 @@ class Cluster:
         else:
             if (span is None) == (until is None):
                 raise ValueError("advance takes a span, or until=")
+            if isinstance(until, str) and until.isalpha():
+                raise ValueError(f"until={until!r}: expected 'converged' or a time such as '30s'")
             target = self._runner.end + span_of(span) if span is not None else span_of(until or 0)
             self._go(target)
         return self.now
@@ -255,15 +288,44 @@ class Cluster:
 
         Raises:
             InvalidSpec: no such action, or wrong settings for it.
+            NotFound: it names a node that doesn't exist.
         """
-        self._acts += 1
         try:
             event = Event.model_validate({"at": "0s", **action})
         except ValidationError as error:
             raise InvalidSpec(error.errors(include_url=False)[0]["msg"]) from None
+        self._check_names(event)
+        self._acts += 1
         self._runner.simulation.actions.perform(self._acts, event)
 
+    def _check_names(self, event: Event) -> None:
+        nodes = self._view.nodes
+        for name in _node_names(tuple(dict(event.action).values())):
+            if name in nodes:
+                continue
+            if event.verb == "heal" and name in (e.get("id") for e in self.trace.records("event")):
+                continue
+            (nearest,) = get_close_matches(name, [*nodes, *WORDS], n=1, cutoff=0)
+            known = ", ".join(nodes if len(nodes) <= 12 else (*nodes[:10], "…", nodes[-1]))
+            raise NotFound(f"there is no node '{name}'; did you mean '{nearest}'? Nodes: {known}")
+
     # ── what is to be seen ───────────────────────────────────────────────────────────────────
+
+    def view(self, *, at: Span | None = None, predict: bool = False) -> Page:
+        """Return the swarm's life so far as a page that opens at `at` or now; see `Run.view`."""
+        scenario = self._runner.scenario
+        result = {
+            "simulated_seconds": self.now,
+            "model": model_json(scenario),
+            "verdict": "fail" if self.violations else None,
+            "invariants": [invariant_json(invariant) for invariant in self._runner.invariants],
+        }
+        moment = self._runner.end if at is None else span_of(at)
+        return swarm_page(Recording(scenario, result, self.trace), at=moment, predict=predict)
+
+    def plot(self, kind: str = "tasks") -> Drawing:
+        """Return a figure of the swarm's life so far; see `Run.plot`."""
+        return self.trace.plot(kind, self.now)
 
     @property
     def leader(self) -> str | None:
@@ -315,3 +377,15 @@ class Cluster:
     def _view(self) -> Any:
         self._runner.simulation.view.now = self._runner.end
         return self._runner.simulation.view
+
+
+def _node_names(value: object) -> Iterator[str]:
+    """Yield the names of nodes in the targets and groups of an action."""
+    match value:
+        case Named(name):
+            yield name
+        case Random(_, among):
+            yield from _node_names(among)
+        case tuple():
+            for item in value:
+                yield from _node_names(item)

@@ -24,7 +24,7 @@ from typing import Any
 from simswarm import __version__
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import ScenarioError
-from simswarm.base.time import SECOND, Duration, Instant, parse_duration
+from simswarm.base.time import SECOND, Duration, Instant, Span, span_of
 from simswarm.check.invariant import Invariant
 from simswarm.dockercli import Done
 from simswarm.dockercli.deploy import deploy
@@ -337,23 +337,6 @@ def play(
     """
     runner = ScenarioRunner(scenario, seed=seed, until=until, views=views, digest=digest)
     return runner.run(progress)
-
-
-Span = str | float | int
-"""A span of time: `"30s"`, or a number of seconds."""
-
-
-def span_of(value: Span) -> Duration:
-    """Convert a duration to nanoseconds.
-
-    Raises:
-        ValueError: a text that is no duration, or a negative number.
-    """
-    if isinstance(value, str):
-        return parse_duration(value)
-    if value < 0:
-        raise ValueError("a span of time is not negative")
-    return round(value * 1e9)
 
 
 def run(

@@ -244,7 +244,8 @@ class BaseWorld(Generic[AnyMachine]):
         """End every network fault between nodes of different groups."""
         targets = self._known(*groups)
         self._faults.heal_groups(groups)
-        self.observe("", "network.heal", targets=targets, fault=None)
+        written = tuple(",".join(group) for group in groups)
+        self.observe("", "network.heal", targets=targets, fault=None, groups=written)
 
     def is_cut(self, source: str, target: str) -> bool:
         """True if no message can get from one node to another."""

@@ -150,6 +150,14 @@ _UNHASHED: frozenset[type] = frozenset((SetTimer, CancelTimer, Observe))
 """Effects that the digest covers elsewhere (a timer when it fires) or must not contain."""
 
 
+def _is_crash_point(effect: Effect) -> bool:
+    """True if `crash_at_effect` counts this effect.
+
+    The record of a new term doesn't count: saved counterexamples number their effects without it.
+    """
+    return type(effect) is not Observe or "previous_term" not in dict(effect.fields)
+
+
 class Host:
     """One machine: its node (while it is up), disk, clock, engine and network port."""
 
@@ -422,11 +430,12 @@ class Host:
     def _perform_until_crash(self, effects: list[Effect], count: int, lose: Lose) -> None:
         """Perform effects up to the one before which the node crashes."""
         self._pending_crash = None
-        self._perform(effects[: count - 1])
+        points = [number for number, effect in enumerate(effects) if _is_crash_point(effect)]
+        self._perform(effects if len(points) < count else effects[: points[count - 1]])
         if self.node is None:
             return  # The node halted by itself before that.
-        if len(effects) < count:
-            self._pending_crash = (count - len(effects), lose)
+        if len(points) < count:
+            self._pending_crash = (count - len(points), lose)
             return
         fields: Fields = (("targets", (self.name,)), ("lose", lose), ("reason", ""))
         self._shared.recorder.record(self.name, "process.crash", fields)

@@ -31,6 +31,7 @@ FULL_ONLY = frozenset(
         "net.dropped",
         "raft.commit",
         "raft.apply",
+        "raft.log",
     }
 )
 """Kinds that only a full trace contains: one or more for every message or log entry."""

@@ -22,7 +22,6 @@ Not here: the schedule of events (`runner/timeline.py`), the start of a swarm
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
 from simswarm.base.effects import Field
 from simswarm.base.entropy import Entropy
@@ -38,6 +37,7 @@ from simswarm.sim.distributions import Distribution, in_words, sampler
 from simswarm.sim.driver import Boot, Host, Observer, WorldServices
 from simswarm.sim.external_cas import SimulatedCAs
 from simswarm.sim.kernel import SimEnvironment
+from simswarm.sim.log_tap import LogTap
 from simswarm.sim.machine.clock import WALL_EPOCH, ClockModel
 from simswarm.sim.machine.disk import DiskFault, Lose
 from simswarm.sim.machine.diskfaults import SOUND
@@ -47,7 +47,7 @@ from simswarm.sim.machine.plugins import SecretDriver, VolumePlugin
 from simswarm.sim.network.links import Link
 from simswarm.sim.network.network import Network
 from simswarm.sim.network.profiles import Profile, lan
-from simswarm.sim.network.tap import record_message
+from simswarm.sim.network.tap import MessageTap
 from simswarm.sim.recorder import Level, Recorder
 from simswarm.wire import codec
 
@@ -90,7 +90,8 @@ class World(BaseWorld[Host]):
         """External certificate authorities."""
         shared.network = Network(env, entropy, self.profile)
         if level == "full":
-            shared.network.tap = partial(record_message, shared.recorder)
+            shared.network.tap = MessageTap(shared.recorder)
+            shared.observers.append(LogTap(shared.recorder))
         super().__init__(env, shared.recorder, shared.network.faults, calls, shared.digest)
 
     # ── time ─────────────────────────────────────────────────────────────────────────────────

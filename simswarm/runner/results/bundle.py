@@ -32,7 +32,7 @@ from typing import Any
 import msgspec
 
 from simswarm.base.errors import ScenarioError
-from simswarm.base.trace import TraceRecord
+from simswarm.base.trace import TraceRecord, record_of
 from simswarm.runner.results.result import Json
 from simswarm.userfiles import open_file, unpacked_lines
 
@@ -180,6 +180,18 @@ class Bundle:
         """Yield the records of the trace as JSON objects."""
         for _, record in self.pairs():
             yield record
+
+    def trace(self) -> list[TraceRecord]:
+        """Return the records of the trace as the run had them."""
+        records = []
+        for record in self.records():
+            t, node, kind = round(record.pop("t") * 1e9), record.pop("node"), record.pop("kind")
+            fields = tuple(
+                (name, tuple(value) if isinstance(value, list) else value)
+                for name, value in record.items()
+            )
+            records.append(record_of(t, node, kind, fields))
+        return records
 
     def pairs(self) -> Iterator[tuple[bytes, Json]]:
         """Yield every line of the trace with its record.

@@ -8,15 +8,18 @@ Not here: running it (`runner/runner.py`), the contents of its result (`result.p
 
 from __future__ import annotations
 
+import json
+import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from simswarm import __version__
-from simswarm.base.time import Duration
+from simswarm.base.errors import InvalidSpec
+from simswarm.base.time import Duration, Span, span_of
 from simswarm.base.trace import TraceRecord
 from simswarm.check.invariant import Invariant
 from simswarm.report.story import Story
@@ -27,6 +30,10 @@ from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Event, Scenario
 from simswarm.sim.digest import Checkpoint
+
+if TYPE_CHECKING:
+    from simswarm.report.figure import Drawing
+    from simswarm.viewer import Page, Recording
 
 Resolved: TypeAlias = Mapping[int, Mapping[str, tuple[str, ...]]]
 """The nodes of random targets: event number → field → nodes."""
@@ -46,8 +53,20 @@ class Trace(tuple[TraceRecord, ...]):
             and (node is None or record.node == node)
         ]
 
+    def plot(self, kind: str, end: float) -> Drawing:
+        """Return a figure of the records up to `end`, in seconds.
 
-@dataclass(slots=True, eq=False)
+        Raises:
+            InvalidSpec: there is no such kind of figure.
+        """
+        from simswarm.report.plots import PLOTS
+
+        if kind not in PLOTS:
+            raise InvalidSpec(f"there is no plot '{kind}'; there are {', '.join(PLOTS)}")
+        return PLOTS[kind]([json.loads(record.line()) for record in self], end)
+
+
+@dataclass(slots=True, eq=False, repr=False)
 class Run:
     """A finished run."""
 
@@ -61,6 +80,23 @@ class Run:
     checkpoints: Sequence[Checkpoint] = ()
     views: Sequence[Json] = ()
     resolved: Resolved = field(default_factory=dict)
+    command: str = ""
+    """The command line that repeats the run, if it is known."""
+
+    def __repr__(self) -> str:
+        held = sum(outcome.verdict == "pass" for outcome in self.expectations)
+        parts = [f"{self.verdict} after {self.result.get('simulated_seconds', 0):g} s"]
+        if self.expectations:
+            parts.append(f"{held} of {len(self.expectations)} expectations held")
+        parts += [
+            f"'{invariant.name}' violated" for invariant in self.invariants if invariant.violations
+        ]
+        return f"<Run {self.scenario.name}, seed {self.seed}: {', '.join(parts)}>"
+
+    def _repr_html_(self) -> str:
+        from simswarm.viewer.tables import swarm_table, verdict_table
+
+        return verdict_table(self.recording().heading()) + swarm_table("At the end", self.result)
 
     @property
     def verdict(self) -> Verdict:
@@ -82,6 +118,49 @@ class Run:
         """Yield the story, one sentence per line."""
         return [f"{line.t / 1e9:7.1f}s  {line.text}" for line in Story().tell(self.records)]
 
+    def view(
+        self,
+        other: Run | None = None,
+        *,
+        at: Span | None = None,
+        predict: bool = False,
+        raft: bool = False,
+    ) -> Page:
+        """Return the run as a page, which a notebook shows in the cell and `save(path)` writes.
+
+        Args:
+            other: A second run, to show beside this one.
+            at: The moment at which the page opens, such as `"25s"`.
+            predict: Hide the verdict and everything after the selected moment.
+            raft: Show the steps of Raft, as for every hunt of Raft alone. Other runs need
+                `set={"x-trace": "full"}` for it.
+
+        Raises:
+            InvalidSpec: the run has no such moment, or no steps of Raft.
+        """
+        from simswarm.viewer import raft_page, swarm_page
+
+        moment = None if at is None else span_of(at)
+        if not raft and "hunt" not in self.result:
+            second = None if other is None else other.recording()
+            return swarm_page(self.recording(), second, at=moment, predict=predict)
+        if other is not None or predict:
+            raise InvalidSpec("the steps of Raft are shown for one run, and without predict")
+        return raft_page(self.recording(), at=moment)
+
+    def plot(self, kind: str = "tasks") -> Drawing:
+        """Return a figure as `simswarm plot` draws it: `tasks`, `roles`, `requests`, …"""
+        return self.trace.plot(kind, self.result["simulated_seconds"])
+
+    def recording(self) -> Recording:
+        """Return the data that pages are made from."""
+        from simswarm.viewer import Recording
+
+        bundle = self.result.get("bundle")
+        name = Path(bundle or bundle_name(self.scenario.name, self.seed, self.digest)).name
+        replay = f"simswarm replay {shlex.quote(name)}{'' if bundle else '  # after run.save()'}"
+        return Recording(self.scenario, self.result, self.records, self.command or replay)
+
     def lock(self) -> str:
         """Return the scenario file that repeats the run."""
         return locked(self.scenario, self.seed, self.until, self.resolved)
@@ -101,6 +180,8 @@ class Run:
         self.result["bundle"] = str(path)
         if "hunt" in self.result:
             meta["hunt"] = True
+        if self.command:
+            meta["command"] = self.command
         python = ".".join(str(part) for part in sys.version_info[:3])
         known = {"simswarm": __version__, "engine": ENGINE, "python": python}
         known |= {"file": self.scenario.file, "seed": self.seed, "digest": self.digest}

@@ -1,0 +1,146 @@
+"""`simswarm view`: a run, two runs, or the steps of Raft as one HTML file."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import sys
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from simswarm.cli.bundles import open_bundle, trusting
+from simswarm.cli.exits import Refused, guarded
+from simswarm.cli.run import SET, perform, repeating, settings, span_of
+from simswarm.cli.state import put, put_result, say
+
+if TYPE_CHECKING:
+    from simswarm.runner.results.bundle import Bundle
+    from simswarm.runner.results.run import Run
+    from simswarm.viewer import Recording
+
+
+@guarded
+def view(
+    source: Annotated[str, typer.Argument(help="A run bundle ('last': the newest) or a scenario.")],
+    other: Annotated[str | None, typer.Argument(help="A second one, to show beside it.")] = None,
+    save: Annotated[
+        Path | None, typer.Option(help="Write the page here, and open no browser.")
+    ] = None,
+    at: Annotated[str | None, typer.Option(help="Open at this moment, such as 25s.")] = None,
+    predict: Annotated[
+        bool, typer.Option("--predict", help="Hide the verdict and what comes next.")
+    ] = False,
+    raft: Annotated[bool, typer.Option("--raft", help="Show the steps of Raft.")] = False,
+    between: Annotated[
+        str | None, typer.Option(help="With --raft: only these steps, such as 20s..32s.")
+    ] = None,
+    seed: Annotated[int | None, typer.Option(help="Instead of a scenario's own.", min=0)] = None,
+    set: SET = None,
+) -> None:
+    """Show a run as one HTML file that works offline."""
+    from simswarm.viewer import raft_page, swarm_page
+
+    moment = None if at is None else span_of(at, "--at")
+    window = None if between is None else _window(between)
+    names = [source] if other is None else [source, other]
+    if (seed is not None or set) and all(map(_is_bundle, names)):
+        raise Refused("--seed and --set change a scenario; a bundle's run is fixed")
+    if save is not None and (save.is_dir() or save.suffix in (".swrun", ".yaml", ".yml")):
+        raise Refused(f"--save {save}: name a file for the page, such as run.html")
+    bundles = [
+        open_bundle(name if _is_bundle(name) else str(_run(name, seed, set))) for name in names
+    ]
+    raft = raft or any("hunt" in bundle.result for bundle in bundles)
+    if raft and (other is not None or predict):
+        raise Refused("the steps of Raft are shown for one run, and without --predict")
+    if window is not None and not raft:
+        raise Refused("--between selects steps of Raft: add --raft, or use --at")
+    with trusting(*bundles):
+        recordings = [_read(bundle) for bundle in bundles]
+    if raft and not recordings[0].has_raft_steps:
+        recordings = [_with_full_trace(bundles[0], recordings[0])]
+    with trusting(*bundles):
+        if raft:
+            page = raft_page(recordings[0], between=window, at=moment)
+        else:
+            page = swarm_page(*recordings, at=moment, predict=predict)
+    stem = "-vs-".join(bundle.path.stem for bundle in bundles) + ("-raft" if raft else "")
+    path = page.save(save or bundles[0].path.with_name(f"{stem}.html"))
+    put_result({"page": str(path)}, lambda: put(str(path)))
+    if save is None and _has_display():
+        import webbrowser
+
+        webbrowser.open(path.resolve().as_uri())
+
+
+def _window(text: str) -> tuple[int, int]:
+    first, dots, last = text.partition("..")
+    if not dots:
+        raise Refused(f"--between {text}: expected two times, such as 20s..32s")
+    start, end = span_of(first, "--between"), span_of(last, "--between")
+    if end < start:
+        raise Refused(f"--between {text}: it ends before it starts; did you mean {last}..{first}?")
+    return start, end
+
+
+def _is_bundle(name: str) -> bool:
+    from zipfile import is_zipfile
+
+    return name == "last" or name.endswith(".swrun") or (Path(name).is_file() and is_zipfile(name))
+
+
+def _run(name: str, seed: int | None, set: list[str] | None) -> Path:
+    """Run a scenario, and return the path of its bundle."""
+    from simswarm.cli.show import run_command
+    from simswarm.hunt.api import is_hunt, run_hunt
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER
+    from simswarm.scenario.loading.load import load_scenario
+    from simswarm.scenario.shipped import find_scenario
+
+    file, changes = find_scenario(name), settings(set or [])
+    if is_hunt(file):
+        done: Run = run_hunt(file, seed, changes)
+    else:
+        done = perform(load_scenario(file, changes, runnable=True), seed, None)
+    done.command = run_command(*repeating(name, set), "--seed", done.seed)
+    return done.save(folder=DEFAULT_FOLDER)
+
+
+def _read(bundle: Bundle) -> Recording:
+    from simswarm.scenario.loading.load import load_locked
+    from simswarm.viewer import Recording
+
+    command = bundle.meta.get("command") or f"simswarm replay {shlex.quote(bundle.path.name)}"
+    return Recording(load_locked(bundle.lock), bundle.result, bundle.trace(), command)
+
+
+def _with_full_trace(bundle: Bundle, recording: Recording) -> Recording:
+    """Run a bundle's scenario again, to record every message.
+
+    Raises:
+        Refused: that doesn't give the same run.
+    """
+    from simswarm.hunt.api import run_hunt
+
+    if bundle.meta.get("live"):
+        raise Refused(f"{bundle.path} is a live run, which can't be repeated to record its steps")
+    say("running it again to record every message")
+    if "hunt" in bundle.result:
+        again: Run = run_hunt(bundle.lock)
+    else:
+        again = perform(recording.scenario.model_copy(update={"x_trace": "full"}), None, None)
+    if again.digest != bundle.result.get("digest"):
+        version = bundle.meta.get("simswarm")
+        raise Refused(
+            f"{bundle.path} was made by simswarm {version} and runs differently now: "
+            "view its scenario instead"
+        )
+    return replace(recording, records=again.recording().records)
+
+
+def _has_display() -> bool:
+    desktop = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY"))
+    return desktop or (sys.platform in ("darwin", "win32") and "SSH_CONNECTION" not in os.environ)

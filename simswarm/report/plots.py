@@ -1,0 +1,15 @@
+"""The figures that need only the trace of one run and its end in seconds, by their kind."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from simswarm.report.figure import Drawing
+from simswarm.report.timeline import Record, exposure, failed_requests, roles, running_tasks
+
+PLOTS: dict[str, Callable[[Sequence[Record], float], Drawing]] = {
+    "tasks": running_tasks,
+    "roles": roles,
+    "requests": failed_requests,
+    "exposure": exposure,
+}

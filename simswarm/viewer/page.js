@@ -1,0 +1,633 @@
+// Draws the swarm page (data from swarm.py) and the protocol page (data from protocol.py).
+// Text from a run only ever becomes a text node or an attribute's value.
+"use strict";
+
+const HUES = [205, 155, 310, 255, 85, 180, 345, 120];
+const MAX_CARDS = 24; // with more nodes, each is a tile in a grid
+const MAX_CHIPS = 60; // tasks that one card names
+const MAX_ROWS = 400; // steps in the document at one time
+const LOG_ENTRIES = 12; // entries in one line of a log
+const PLAY_TICKS = 600; // a whole run plays in this many ticks
+const TICK_MS = 50;
+
+// ── both pages ──────────────────────────────────────────────────────────────────────────────
+
+/** Create an element. `attributes` may be just its class; children that are false are skipped. */
+function html(tag, attributes = {}, ...children) {
+  return fill(document.createElement(tag), attributes, children);
+}
+
+function svg(tag, attributes, ...children) {
+  const { namespaceURI } = document.getElementById("symbols");
+  return fill(document.createElementNS(namespaceURI, tag), attributes, children);
+}
+
+function fill(element, attributes, children) {
+  if (typeof attributes === "string") attributes = { class: attributes };
+  for (const [name, value] of Object.entries(attributes)) {
+    if (name.startsWith("on")) element[name] = value;
+    // The policy forbids the attribute `style`, but not its properties.
+    else if (name === "style") for (const key in value) element.style.setProperty(key, value[key]);
+    else element.setAttribute(name, value);
+  }
+  return setChildren(element, children);
+}
+
+function setChildren(element, ...children) {
+  element.replaceChildren();
+  for (const child of children.flat(Infinity)) if (child) element.append(child);
+  return element;
+}
+
+/** Return the position of the last item whose key is at most `limit`, or -1. */
+function lastUpTo(items, limit, key = (item) => item[0]) {
+  let [low, high] = [0, items.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (key(items[middle]) <= limit) low = middle + 1;
+    else high = middle;
+  }
+  return low - 1;
+}
+
+function groupBy(items, key) {
+  const groups = new Map();
+  for (const item of items) {
+    if (!groups.has(key(item))) groups.set(key(item), []);
+    groups.get(key(item)).push(item);
+  }
+  return groups;
+}
+
+const clamp = (value, low, high) => Math.max(low, Math.min(high, value));
+const plural = (count, word) => `${count} ${word}${count === 1 ? "" : "s"}`;
+const hue = (number) => ({ "--hue": HUES[Math.max(number, 0) % HUES.length] });
+
+function roleBadge({ role, term }) {
+  const text = role === "down" ? role : `${role === "leader" ? "★ " : ""}${role}, term ${term}`;
+  return html("span", `badge role ${role}`, text);
+}
+
+/** Scroll a panel, and never the page around it, until the element is visible. */
+function reveal(panel, element) {
+  const [outer, inner] = [panel.getBoundingClientRect(), element.getBoundingClientRect()];
+  if (inner.top < outer.top + 40 || inner.bottom > outer.bottom - 10) {
+    panel.scrollTop += inner.top - outer.top - outer.height / 2;
+  }
+}
+
+/** Bind each [key, label, action] to its key and to a button. Return the buttons by key. */
+function commands(list) {
+  const names = { ArrowLeft: "←", ArrowRight: "→", ArrowUp: "↑", ArrowDown: "↓", " ": "space" };
+  const buttons = new Map();
+  for (const [key, label, onclick] of list.filter(Boolean)) {
+    buttons.set(key, html("button", { onclick }, label, html("kbd", {}, names[key] ?? key)));
+  }
+  addEventListener("keydown", (event) => {
+    const { key, target } = event;
+    if (event.ctrlKey || event.metaKey || event.altKey || !buttons.has(key)) return;
+    if (key === " " && target.matches?.("button, summary")) return;
+    event.preventDefault();
+    buttons.get(key).click();
+  });
+  return buttons;
+}
+
+/** Call `go` with the parameters after `#`: now, and whenever the user follows a link. */
+function followLinks(go) {
+  const follow = (hash) => go(new URLSearchParams(hash.slice(1)));
+  addEventListener("hashchange", () => follow(location.hash));
+  for (const link of document.querySelectorAll("header a")) {
+    link.onclick = (event) => {
+      event.preventDefault(); // in a notebook's frame, the link would load the notebook
+      follow(link.getAttribute("href"));
+      setAddress(link.getAttribute("href"));
+    };
+  }
+  follow(location.hash);
+}
+
+function setAddress(hash) {
+  try {
+    history.replaceState(null, "", hash);
+  } catch {
+    // A page in a notebook's frame has no address.
+  }
+}
+
+// ── the swarm page; times are milliseconds ──────────────────────────────────────────────────
+
+const STATUSES = {
+  running: "running",
+  starting: "starting",
+  stopping: "runs, to be stopped",
+  gone: "believed to run, but gone",
+  abandoned: "gone and given up",
+};
+const seconds = (t) => `${(t / 1000).toFixed(1)} s`;
+
+/** The sentence, cards and story of one run. */
+class RunView {
+  constructor(run, label, parting, seek) {
+    Object.assign(this, { run, label, dense: run.nodes.length > MAX_CARDS, inspected: 0 });
+    this.hues = new Map(run.services.map(([name], number) => [name, hue(number)]));
+    this.versions = imageVersions(run.tasks);
+    this.moment = html("div", { class: "moment", "aria-live": "polite" });
+    this.services = html("ul", "services");
+    this.queue = html("div", "queue");
+    this.inspector = html("div", "node");
+    this.drawn = new Map();
+    this.cards = run.nodes.map((_, number) =>
+      html("li", { tabindex: 0, onfocus: () => this.inspect(number) }));
+    this.lines = run.story.map(([t, , alarm]) =>
+      html("li", {}, html("button", { tabindex: -1, onclick: () => seek(t) },
+        html("span", "muted", seconds(t)), " ", html("span", alarm ? "alarm" : ""))));
+    if (parting !== null) this.lines[lastUpTo(run.story, parting - 1) + 1]?.classList.add("parts");
+    this.story = html("section", { class: "story", tabindex: 0, "aria-label": `${label}story` },
+      html("h2", {}, "Story"), html("ol", {}, this.lines));
+    const legend = Object.entries(STATUSES).map(([status, words]) =>
+      html("li", {}, html("span", `task ${status}`, "task"), ` ${words}`));
+    this.element = html("div", this.dense ? "run dense" : "run", this.moment,
+      html("div", "stage", html("h2", "spoken", "Nodes"), this.services, this.queue,
+        this.dense && html("div", "inspected", this.inspector),
+        html("ul", { class: "nodes", "aria-label": `${label}nodes` }, this.cards),
+        html("ul", { class: "legend", "aria-label": "legend" }, legend)),
+      this.story);
+  }
+
+  show(now, predict) {
+    const { run } = this;
+    const stateOf = (track) => run.states[track[lastUpTo(track, now)]?.[1] ?? 0];
+    const tasks = [];
+    for (const [service, slot, image, track] of run.tasks) {
+      const state = stateOf(track);
+      if (!state) continue;
+      const versions = this.versions.get(service);
+      const version = versions.since <= now || !predict ? versions.names.get(image) : undefined;
+      tasks.push({ service, slot, image, version, ...state });
+    }
+    const placed = groupBy(tasks, (task) => (task.status === "waiting" ? null : task.node));
+    this.nodes = run.nodes.map(([name, track]) => {
+      const state = stateOf(track);
+      return state && { name, ...state, tasks: placed.get(name) ?? [] };
+    });
+    this.nodes.forEach((node, number) => this.drawCard(this.cards[number], node, this.dense));
+    this.inspect(this.inspected);
+    this.drawQueue(placed.get(null) ?? []);
+    const byService = groupBy(tasks, (task) => task.service);
+    setChildren(this.services,
+      run.services.map(([name, track]) => this.service(name, stateOf(track), byService.get(name))),
+      run.traffic && requestsSoFar(run.traffic, now));
+    this.drawStory(now, predict, situation(this.nodes.filter(Boolean), tasks));
+  }
+
+  inspect(number) {
+    this.inspected = number;
+    if (this.dense) this.drawCard(this.inspector, this.nodes[number], false);
+  }
+
+  drawCard(card, node, small) {
+    const content = JSON.stringify(node);
+    if (this.drawn.get(card) === content) return;
+    this.drawn.set(card, content);
+    card.hidden = !node;
+    if (!node) return;
+    const { name, outage, role, status, availability } = node;
+    const belief = status ? `managers think: ${status}` : "not in the swarm";
+    const mistaken = status && Boolean(outage) === (status === "ready");
+    const unremarkable = small && status === "ready";
+    const faults = [outage && `✕ ${outage}`, node.links, node.disk, node.remark].filter(Boolean);
+    const badge = role ? roleBadge(node) : html("span", "muted", node.kind);
+    card.className = `node${outage ? " off" : ""}${role === "leader" ? " leads" : ""}`;
+    setChildren(card,
+      html("div", "name", html("h3", {}, name), small ? role === "leader" && "★" : badge),
+      faults.map((fault) => html("p", "alarm", fault)),
+      html("p", unremarkable ? "spoken" : mistaken ? "alarm" : "muted", belief),
+      availability && availability !== "active" && html("b", "badge undecided", availability),
+      this.chips(node.tasks, small));
+  }
+
+  chips(tasks, small) {
+    // If not all fit, those that need attention come first.
+    const more = tasks.length - MAX_CHIPS;
+    if (more > 0) tasks = [...tasks].sort((a, b) => (a.status === "running") - (b.status === "running"));
+    const chips = tasks.slice(0, MAX_CHIPS).map((task) => {
+      const name = `${task.service}.${task.slot ?? task.node}`;
+      const attributes = {
+        class: `task ${task.status}${task.version?.newer ? " newer" : ""}`,
+        style: this.hues.get(task.service),
+        role: "img",
+        title: `${name} (${task.image}): ${STATUSES[task.status] ?? task.status}; ${task.detail}`,
+      };
+      return html("span", attributes, !small && [name, task.version && html("b", {}, task.version.name)]);
+    });
+    return html("div", "tasks", chips, more > 0 && `and ${more} more`);
+  }
+
+  drawQueue(tasks) {
+    this.queue.hidden = !tasks.length;
+    setChildren(this.queue, html("h3", {}, "Waiting, nowhere yet"),
+      [...groupBy(tasks, (task) => task.detail)].map(([reason, group]) =>
+        [this.chips(group, false), html("p", {}, reason)]));
+  }
+
+  service(name, service, tasks = []) {
+    if (!service) return null;
+    const running = tasks.filter((task) => task.status === "running");
+    const versions = [...groupBy(running, (task) => task.version?.name)]
+      .filter(([version]) => version).map(([version, group]) => `${group.length} × ${version}`);
+    const update = service.update.replace("_", " ").replace(/^(paused|completed)/, "update $1");
+    return html("li", {}, html("span", { class: "task", style: this.hues.get(name) }, name),
+      ` ${running.length}${service.replicas === null ? "" : ` of ${service.replicas}`} running `,
+      versions.length > 0 && `(${versions.sort().join(", ")}) `,
+      update && html("b", "badge undecided", update));
+  }
+
+  drawStory(now, predict, summary) {
+    const { story, end } = this.run;
+    const words = ([, text, , withoutOutcome]) => (predict && withoutOutcome) || text;
+    if (predict !== this.predict) {
+      story.forEach((line, n) => setChildren(this.lines[n].firstChild.lastChild, words(line)));
+      this.predict = predict;
+    }
+    const last = lastUpTo(story, now);
+    const since = story[last]?.[0];
+    const newest = story.slice(Math.max(last - 1, 0), last + 1).filter(([t]) => t === since);
+    const age = now - since >= 100 && html("small", "muted", `${seconds(now - since)} later`);
+    setChildren(this.moment, html("b", "clock", seconds(now), age), html("div", {},
+      html("p", "sentence", newest.map(words).join("; ")),
+      html("p", {}, now > end && `This run ended at ${seconds(end)}. `, summary)));
+    this.current?.removeAttribute("aria-current");
+    this.current = this.lines[last];
+    this.current?.setAttribute("aria-current", "true");
+    if (this.current) reveal(this.story, this.current);
+  }
+
+  /** Return the lanes up to the time `until`, on an axis from 0 to `end`. */
+  lanes(until, end) {
+    const { run } = this;
+    until = Math.min(until, run.end);
+    const past = (track) => track.slice(0, lastUpTo(track, until) + 1);
+    const lane = (name, kind, content) =>
+      html("div", `lane ${kind}`, html("span", "label", this.label + name), content);
+    const x = (t) => ((1000 * t) / end).toFixed(2);
+    const chart = (title, top, paths) =>
+      svg("svg", { viewBox: `0 ${-top} 1000 ${top}`, preserveAspectRatio: "none", role: "img" },
+        svg("title", {}, title), Object.entries(paths).map(([name, d]) => svg("path", { class: name, d })));
+    const area = (track) => `M0 0${past(track).map(([t, n]) => `H${x(t)}V${-n}`).join("")}H${x(until)}V0`;
+    const peak = (track) => track.reduce((most, [, count]) => Math.max(most, count), 1) * 1.05;
+    const marks = past(run.story).map(([t]) => `M${x(t)} 0v-.6`).join("");
+    const lanes = [lane("story", "", chart("lines of the story", 1, { marks }))];
+    for (const [name, track] of run.nodes) {
+      const states = past(track).map(([t, state]) => [t, run.states[state]]);
+      if (states.some(([, state]) => state.role)) lanes.push(lane(name, "", roleBars(states, until, end)));
+    }
+    if (run.tasks.length) {
+      const paths = { believed: area(run.believed), running: area(run.running) };
+      const title = "running tasks; the band above them: believed to run, but gone";
+      lanes.push(lane("tasks", "tall", chart(title, peak(past(run.believed)), paths)));
+    }
+    if (run.traffic) {
+      const counts = [...groupBy(past(run.traffic.failures), ([t]) => t)].map(([t, group]) => [t, failed(group)]);
+      const failures = counts.map(([t, n]) => `M${x(t)} 0V${-n}H${x(t - run.traffic.interval)}V0`).join("");
+      lanes.push(lane("failed requests", "tall", chart("failed requests", peak(counts), { failures })));
+    }
+    return lanes;
+  }
+}
+
+/** Return for each service the short names of its images, if it has several, and since when. */
+function imageVersions(tasks) {
+  const byAge = tasks.filter((task) => task[3].length).sort((a, b) => a[3][0][0] - b[3][0][0]);
+  const versions = new Map();
+  for (const [service, group] of groupBy(byAge, ([name]) => name)) {
+    const images = [...groupBy(group, ([, , image]) => image)];
+    const tags = images.map(([image]) => image.split("@")[0].match(/:[^:/]+$/)?.[0] ?? ":latest");
+    const distinct = new Set(tags).size === tags.length;
+    const names = images.map(([image], n) => [image, { name: distinct ? tags[n] : image, newer: n % 2 === 1 }]);
+    const [, , , track] = images[1]?.[1][0] ?? [];
+    versions.set(service, { names: new Map(track ? names : []), since: track?.[0][0] });
+  }
+  return versions;
+}
+
+function situation(nodes, tasks) {
+  const leaders = nodes.filter((node) => node.role === "leader").sort((a, b) => b.term - a.term);
+  const claims = leaders.map(({ name, term, outage }, rank) =>
+    `${name} ${rank ? "still thinks that it leads" : "leads"} term ${term}${outage && `, but is ${outage}`}`);
+  const counts = groupBy(tasks, (task) => task.status);
+  const words = { starting: "starting", waiting: "waiting", stopping: "to be stopped", gone: "believed to run but gone" };
+  const others = Object.keys(words).filter((status) => counts.has(status))
+    .map((status) => `, ${counts.get(status).length} ${words[status]}`);
+  const running = plural(counts.get("running")?.length ?? 0, "task");
+  return `${claims.join("; ") || "Nobody leads"}. ${running} running${others.join("")}.`;
+}
+
+const failed = (failures) => failures.reduce((sum, [, , count]) => sum + count, 0);
+
+function requestsSoFar({ rates, failures }, now) {
+  const past = failures.slice(0, lastUpTo(failures, now) + 1);
+  const reasons = [...groupBy(past, ([, reason]) => reason)].map(([why, group]) => `${failed(group)} × ${why}`);
+  return html("li", {}, `Requests: ${rates}; `,
+    html("span", past.length ? "alarm" : "", `${failed(past)} failed so far`),
+    past.length > 0 && ` (${reasons.join(", ")})`);
+}
+
+function roleBars(states, until, end) {
+  const spans = states
+    .map(([t, { outage, role, term }]) =>
+      outage ? [t, "down", outage === "frozen" ? outage : "off"] : [t, role, role && `${role}, term ${term}`])
+    .filter(([, , text], number, all) => text !== all[number - 1]?.[2]);
+  return spans.map(([t, role, text], number) => {
+    const share = ((spans[number + 1]?.[0] ?? until) - t) / end;
+    const style = { left: `${(100 * t) / end}%`, width: `${100 * share}%` };
+    const title = `${text} from ${seconds(t)}`;
+    return role && html("span", { class: `role ${role}`, style, title }, share > 0.07 && text);
+  });
+}
+
+function axis(end) {
+  const power = 10 ** Math.floor(Math.log10(end / 10));
+  const step = Math.max(1, [1, 2, 5, 10].find((factor) => end / (factor * power) <= 12) * power);
+  return html("div", "axis", Array.from({ length: Math.floor(end / step) + 1 }, (_, n) =>
+    html("span", { style: { left: `${(100 * n * step) / end}%` } }, `${(n * step) / 1000} s`)));
+}
+
+class SwarmPage {
+  constructor({ runs, parting, opening, predict }) {
+    const pair = runs.length > 1;
+    const end = (this.end = Math.max(1, ...runs.map((run) => run.end)));
+    const seek = (t) => this.seek(t);
+    const events = runs.flatMap((run) => run.story).sort((a, b) => a[0] - b[0]);
+    this.views = runs.map((run, n) => new RunView(run, pair ? `${"AB"[n]} ` : "", parting, seek));
+    this.buttons = commands([
+      [" ", "Play", () => this.play(!this.timer)],
+      ["ArrowLeft", "Previous event", () => seek(events[lastUpTo(events, this.now - 1)]?.[0] ?? 0)],
+      ["ArrowRight", "Next event", () => seek(events[lastUpTo(events, this.now) + 1]?.[0] ?? end)],
+      [",", "−1 s", () => seek(this.now - 1000)],
+      [".", "+1 s", () => seek(this.now + 1000)],
+      ["Home", "Start", () => seek(0)],
+      ["End", "End", () => seek(end)],
+      ["h", "Hide what comes", () => this.seek(this.now, !this.predict)],
+      parting !== null && ["d", `First difference, ${seconds(parting)}`, () => seek(parting)],
+    ]);
+    this.scrubber = html("input", {
+      type: "range", min: 0, max: end / 1000, step: "any", "aria-label": "time in seconds",
+      oninput: () => this.show(this.scrubber.value * 1000),
+      onchange: () => seek(this.scrubber.value * 1000),
+    });
+    this.lanes = html("div", {
+      onclick: ({ clientX }) => {
+        const { left, width } = this.lanes.getBoundingClientRect();
+        seek(((clientX - left) / width) * end);
+      },
+    });
+    this.cursor = html("div", "cursor");
+    const mark = parting !== null && html("div", { class: "parting", style: { left: `${(100 * parting) / end}%` } });
+    document.body.append(
+      html("main", pair ? "pair" : "", this.views.map((view) => view.element)),
+      html("footer", {},
+        html("div", "timeline", this.lanes, mark, this.cursor, this.scrubber, axis(end)),
+        html("div", "controls", [...this.buttons.values()], pair && !mark && "The two traces are equal.")));
+    this.play(false);
+    followLinks((link) => {
+      const t = Math.ceil(parseFloat(link.get("t")) * 1000 - 1e-7);
+      if (Number.isFinite(t)) this.show(t, link.has("predict"));
+      else if (link.has("predict")) this.show(0, true);
+      else this.show(opening, predict);
+    });
+  }
+
+  show(t, predict = this.predict) {
+    const now = (this.now = clamp(Math.round(t), 0, this.end));
+    if (predict || predict !== this.predict) {
+      setChildren(this.lanes, this.views.map((view) => view.lanes(predict ? now : this.end, this.end)));
+    }
+    this.predict = predict;
+    document.body.classList.toggle("predict", predict);
+    this.buttons.get("h").setAttribute("aria-pressed", predict);
+    this.scrubber.value = now / 1000;
+    this.cursor.style.left = `${(100 * now) / this.end}%`;
+    for (const view of this.views) view.show(now, predict);
+  }
+
+  /** Show a moment, and put it in the address. */
+  seek(t, predict = this.predict) {
+    this.show(t, predict);
+    setAddress(`#t=${this.now / 1000}${predict ? "&predict" : ""}`);
+  }
+
+  play(playing) {
+    if (this.timer) this.seek(this.now);
+    if (playing && this.now >= this.end) this.show(0);
+    clearInterval(this.timer);
+    this.timer = playing && setInterval(() => {
+      this.show(this.now + Math.max(TICK_MS, this.end / PLAY_TICKS));
+      if (this.now >= this.end) this.play(false);
+    }, TICK_MS);
+    this.buttons.get(" ").setAttribute("aria-pressed", playing);
+    for (const { moment } of this.views) moment.setAttribute("aria-live", playing ? "off" : "polite");
+  }
+}
+
+// ── the protocol page; times are seconds ────────────────────────────────────────────────────
+
+class ProtocolPage {
+  constructor({ nodes, steps, initial, first, opening, omitted }) {
+    Object.assign(this, { nodes, steps, first, unfolded: false, rows: new Map() });
+    let states = initial;
+    steps.forEach((step, position) => {
+      if (step.state) states = states.map((state, n) => (nodes[n] === step.node ? step.state : state));
+      Object.assign(step, { number: first + position, states });
+    });
+    this.hasStates = initial.some(Boolean) || steps.some((step) => step.change);
+    const isVisible = (step) => this.isVisible(step);
+    const isChange = (step) => step.change || step.fault;
+    const arrival = () => this.current.sent?.find(([, , number]) => number !== null)?.[2];
+    this.buttons = commands([
+      ["ArrowUp", "Back", () => this.move(-1, isVisible)],
+      ["ArrowDown", "Step", () => this.move(1, isVisible)],
+      ["p", "Previous change", () => this.move(-1, isChange)],
+      ["n", "Next change", () => this.move(1, isChange)],
+      ["m", "To the sender", () => this.seek(this.current.origin?.[0])],
+      ["r", "To the receiver", () => this.seek(arrival())],
+      ["Home", "First", () => this.seek(first)],
+      ["End", "Last", () => this.seek(steps.at(-1).number)],
+      ["a", "All steps", () => this.unfold(!this.unfolded)],
+    ]);
+    this.body = html("tbody");
+    this.arrows = svg("svg", { class: "arrows", "aria-hidden": true });
+    this.heads = new Map(nodes.map((name) => [name, html("th", { scope: "col" }, name)]));
+    const style = { "--column": `${Math.min(8, 28 / nodes.length)}vw` };
+    const table = html("table", { role: "grid", "aria-label": "steps", style },
+      html("thead", {}, html("tr", {}, html("th", {}, "seconds"), [...this.heads.values()], html("th", {}, "step"))),
+      this.body);
+    this.panel = html("div", "steps", html("div", "sheet", table, this.arrows));
+    this.state = html("section", { class: "state", tabindex: 0, "aria-label": "state after the selected step" });
+    document.body.append(html("main", {}, this.panel, this.state),
+      html("footer", "controls", [...this.buttons.values()],
+        omitted > 0 && `${omitted} more steps don't fit on this page.`));
+    new ResizeObserver(() => this.drawArrows()).observe(table);
+    followLinks((link) => {
+      const atTime = steps[Math.max(0, lastUpTo(steps, parseFloat(link.get("t")), (step) => step.t))];
+      const linked = link.has("t") ? atTime : steps[parseInt([...link.keys()][0]) - first];
+      this.show(linked ?? steps[opening - first]);
+    });
+  }
+
+  isVisible(step) {
+    return this.unfolded || step.key || step.opened;
+  }
+
+  move(direction, wanted) {
+    let position = this.current.number - this.first + direction;
+    while (this.steps[position] && !wanted(this.steps[position])) position += direction;
+    this.seek(position + this.first);
+  }
+
+  /** Select a step if it is on this page, and put it in the address. */
+  seek(number) {
+    const step = this.steps[number - this.first];
+    if (!step) return;
+    this.show(step);
+    setAddress(`#${number}`);
+  }
+
+  unfold(all) {
+    this.unfolded = all;
+    for (const step of this.steps) step.opened = false;
+    this.rows.clear();
+    this.show(this.current);
+  }
+
+  show(step) {
+    const takesFocus = document.activeElement === document.body || this.panel.contains(document.activeElement);
+    const previous = this.rows.get(this.current?.number);
+    previous?.removeAttribute("aria-selected");
+    previous?.removeAttribute("tabindex");
+    const isFirst = !this.current;
+    this.current = step;
+    step.opened = true;
+    if (!this.rows.has(step.number)) this.drawRows();
+    const row = this.rows.get(step.number);
+    row.setAttribute("aria-selected", true);
+    row.tabIndex = 0;
+    if (takesFocus && !isFirst) row.focus({ preventScroll: true });
+    this.buttons.get("a").setAttribute("aria-pressed", this.unfolded);
+    this.drawState(step);
+    this.drawArrows();
+    reveal(this.panel, row);
+  }
+
+  /** Draw the visible steps around the selected one, and one row for each gap. */
+  drawRows() {
+    const visible = this.steps.filter((step) => this.isVisible(step));
+    const start = clamp(visible.indexOf(this.current) - MAX_ROWS / 2, 0, visible.length - MAX_ROWS);
+    const rows = [];
+    let next = 0;
+    this.rows.clear();
+    for (const step of visible.slice(start, start + MAX_ROWS)) {
+      this.rows.set(step.number, this.stepRow(step));
+      rows.push(this.foldRow(this.steps.slice(next, step.number - this.first)), this.rows.get(step.number));
+      next = step.number - this.first + 1;
+    }
+    setChildren(this.body, rows, this.foldRow(this.steps.slice(next)));
+  }
+
+  lifelines(step, dot) {
+    return this.nodes.map((name, n) =>
+      html("td", `life ${this.hasStates ? step.states[n]?.role ?? "down" : ""}`, name === step.node && dot));
+  }
+
+  stepRow(step) {
+    return html("tr", { class: step.fault ? "fault" : "", onclick: () => this.seek(step.number) },
+      html("td", {}, step.t.toFixed(4)),
+      this.lifelines(step, html("span", step.change ? "dot changes" : "dot")),
+      html("td", {}, stepWords(step), step.change && [" ", html("b", {}, `⇒ ${step.change}`)]));
+  }
+
+  foldRow(steps) {
+    if (!steps.length) return null;
+    const quiet = !steps.some((step) => this.isVisible(step));
+    const nearest = steps.at(steps[0].number > this.current.number ? 0 : -1);
+    const onclick = () => {
+      if (quiet) for (const step of steps) step.opened = true;
+      this.seek(nearest.number);
+    };
+    const words = quiet ? `${plural(steps.length, "step")} without a change` : plural(steps.length, "more step");
+    return html("tr", { class: "fold", onclick }, html("td"), this.lifelines(nearest), html("td", {}, `⋯ ${words}`));
+  }
+
+  drawArrows() {
+    const x = (node) => this.heads.get(node).offsetLeft + this.heads.get(node).offsetWidth / 2;
+    const y = (number) => this.rows.get(number).offsetTop + this.rows.get(number).offsetHeight / 2;
+    const paths = [];
+    for (const number of this.rows.keys()) {
+      const step = this.steps[number - this.first];
+      const [origin, sender] = step.origin ?? [];
+      if (this.rows.has(origin)) {
+        const current = [number, origin].includes(this.current.number);
+        const d = `M${x(sender)} ${y(origin)}L${x(step.node)} ${y(number)}`;
+        paths.push(svg("path", { class: `${current ? "current" : ""} ${step.duplicate ? "duplicate" : ""}`, d }));
+      }
+      for (const [target, , arrival, dropped] of step.sent ?? []) {
+        if (arrival !== null || !this.heads.has(target) || (!dropped && step === this.steps.at(-1))) continue;
+        const reach = x(target) - x(step.node);
+        const d = `M${x(step.node)} ${y(number)}l${reach - Math.sign(reach) * 22} 9m-3 -3l6 6m0 -6l-6 6`;
+        paths.push(svg("path", { class: "lost", d }));
+      }
+    }
+    setChildren(this.arrows, paths);
+  }
+
+  drawState(step) {
+    const logs = step.states.map((state) => state?.log.flatMap(([term, count]) => Array(count).fill(term)));
+    const longest = Math.max(...logs.map((log, n) => (log ? step.states[n].compacted + log.length : 0)));
+    const sent = (step.sent ?? []).map(([target, text, arrival, dropped]) =>
+      html("li", {}, html("b", {}, `→ ${target} `), text,
+        arrival === null && html("span", "alarm", ` ✕ ${dropped ? `dropped: ${dropped}` : "not delivered by the end"}`)));
+    setChildren(this.state,
+      html("h2", {}, `Step ${step.number}, at ${step.t.toFixed(4)} s`),
+      html("p", {}, stepWords(step),
+        step.origin && html("span", "muted", ` (sent ${((step.t - step.origin[2]) * 1000).toFixed(1)} ms earlier)`)),
+      this.hasStates && [
+        step.states.map((state, n) => state && memberCard(this.nodes[n], state, logs[n], longest)),
+        html("p", "muted", "A box is an entry with its term; solid if committed."),
+      ],
+      sent.length > 0 && [html("h2", {}, "This step sends"), html("ul", {}, sent)]);
+  }
+}
+
+function stepWords({ node, text, fault, origin, duplicate }) {
+  const who = origin ? `${node} ← ${origin[1]} ` : `${node} `;
+  return [!fault && html("span", "muted", who), text, duplicate && " (duplicate)"];
+}
+
+/** Draw a member with the end of its log. Equal indexes of all members are in one column. */
+function memberCard(name, state, log, longest) {
+  const { role, commit, compacted } = state;
+  const last = compacted + log.length;
+  const behind = Math.floor((longest - last) / LOG_ENTRIES) * LOG_ENTRIES;
+  const base = Math.max(0, longest - behind - LOG_ENTRIES);
+  const entries = [];
+  for (let index = Math.max(base, compacted) + 1; index <= last; index++) {
+    const term = log[index - compacted - 1];
+    const title = `entry ${index}, term ${term}, ${index <= commit ? "" : "not "}committed`;
+    entries.push(html("div", { role: "img", title, style: { "grid-column": index - base } },
+      html("span", { class: index <= commit ? "task committed" : "task", style: hue(term) }, `${term}`),
+      html("small", {}, `${index}`)));
+  }
+  const earlier = compacted ? [`snapshot up to ${compacted}`] : [];
+  let index = compacted;
+  for (const [term, count] of state.log) {
+    if (index < base) earlier.push(`${index + 1}–${Math.min(index + count, base)} of term ${term}`);
+    index += count;
+  }
+  return html("div", `node${role === "down" ? " off" : ""}${role === "leader" ? " leads" : ""}`,
+    html("div", "name", html("h3", {}, name), roleBadge(state)),
+    (role !== "down" || last > 0) && html("p", "muted", [`commit index ${commit}`, ...earlier].join(" · ")),
+    html("div", "log", entries));
+}
+
+const data = JSON.parse(document.getElementById("data").textContent);
+new (data.page === "swarm" ? SwarmPage : ProtocolPage)(data);
