@@ -68,6 +68,9 @@ class Ballots:
 
     def booted(self, member: str, term: int, vote: int) -> None:
         """Check the term and vote that a member has read at boot."""
+        if term < self._promised.get(member, 0):
+            message = f"{member} starts in term {term}, and has voted in a later one"
+            self._broken("terms never decrease", message)
         stored = self._stored.setdefault(member, _Stored())
         state = HardState(term, vote, 0)
         self._compare(member, stored.durable, state, "starts with")
@@ -108,10 +111,6 @@ class Ballots:
     def voters(self, term: int, candidate: int) -> dict[str, None]:
         """Return the members whose votes for a candidate were sent."""
         return self._voters.get((term, candidate), {})
-
-    def promised(self, member: str) -> int:
-        """Return the highest term in which a member has voted. It must never be in a lower one."""
-        return self._promised.get(member, 0)
 
     def crashed(self, member: str) -> None:
         """Forget the votes that were not sent."""

@@ -22,10 +22,10 @@ from simswarm.check.balance import TasksAreSpreadEvenly
 from simswarm.check.committed import CommittedStream
 from simswarm.check.committed_history import CommittedHistory, HistoryInvariant
 from simswarm.check.deadlines import LeaderStalls
-from simswarm.check.durability import PROMISES, DurableBeforeAcknowledged
+from simswarm.check.durability import DurableBeforeAcknowledged
 from simswarm.check.invariant import Announce, Invariant, stop, tell
 from simswarm.check.jobs import JobsStayWithinLimits
-from simswarm.check.raft_rules import BALLOTS, FollowedMember, RaftRules
+from simswarm.check.raft_rules import FollowedMember, RaftRules
 from simswarm.check.raft_safety import FollowedLog, RaftSafety, record_heads
 from simswarm.check.tasks import OneLiveTaskPerSlot, StatesOnlyMoveForward
 from simswarm.check.trust import Trust
@@ -200,8 +200,7 @@ class Monitor:
             self.leader_works(member.log)
         try:
             if type(given) is Written:
-                self.durability.written(member.name, given)
-                self.rules.written(member.name)
+                self.rules.written(member.name, given)
             if effects:
                 self._performed(member.name, effects, member.wal)
             if member.leads is not (raft.role is _LEADER):
@@ -337,15 +336,8 @@ class Monitor:
     def _performed(self, name: str, effects: list[Effect], wal: WriteAheadLog) -> None:
         for effect in effects:
             if type(effect) is Send:
-                tag = tag_of(effect.frame)
-                if tag in PROMISES:
-                    self.durability.sent(name, effect)
-                    if tag in BALLOTS:
-                        self.rules.voted(name, effect)
-            elif type(effect) is Write:
-                write = wal.in_clear(effect)
-                if write is not None:
-                    heads = record_heads(write.records)
-                    self.raft.wrote(name, write, heads)
-                    self.durability.wrote(name, write, heads)
-                    self.stalls.wrote(heads)
+                self.rules.sent(name, effect)
+            elif type(effect) is Write and (write := wal.in_clear(effect)):
+                heads = record_heads(write.records)
+                self.rules.wrote(name, write, heads)
+                self.stalls.wrote(heads)

@@ -29,11 +29,11 @@ from collections.abc import Collection, Sequence
 from functools import lru_cache
 from hashlib import blake2b
 
-from simswarm.base.effects import Send
+from simswarm.base.effects import Send, Write, Written
 from simswarm.check.ballots import Ballots
-from simswarm.check.durability import DurableBeforeAcknowledged
+from simswarm.check.durability import PROMISES, DurableBeforeAcknowledged
 from simswarm.check.invariant import Invariant
-from simswarm.check.raft_safety import RaftSafety
+from simswarm.check.raft_safety import Heads, RaftSafety
 from simswarm.raft.log import Log
 from simswarm.raft.messages import (
     EntryKind,
@@ -85,9 +85,16 @@ class FollowedMember:
 
 
 class RaftRules:
-    """Follows all managers and owns these invariants."""
+    """Follows all managers, owns these invariants, and passes writes and messages on to the checks
+    of safety and durability. Runs of whole swarms and hunts both use it."""
 
-    def __init__(self, safety: RaftSafety, durability: DurableBeforeAcknowledged) -> None:
+    def __init__(
+        self,
+        safety: RaftSafety,
+        durability: DurableBeforeAcknowledged,
+        ballots: Ballots | None = None,
+    ) -> None:
+        """`ballots`: the record of votes, if the caller checks more about them."""
         self._rules = {name: Invariant(name, durability.clock) for name in RULES}
         self._safety = safety
         self._durability = durability
@@ -101,7 +108,7 @@ class RaftRules:
         """The highest index that a leader has committed."""
         self._decreed = False
         """True after `--force-new-cluster`, until the removal of all other members is committed."""
-        self._ballots = Ballots(self._voted_twice, self._name)
+        self._ballots = ballots or Ballots(self._voted_twice, self._name)
         self._snapshots: dict[Index, tuple[bytes, str]] = {}
         """Index → the first snapshot at this index, and its manager."""
         self._lost_disk: dict[str, None] = {}
@@ -138,13 +145,23 @@ class RaftRules:
         self._members.pop(name, None)
         self._ballots.crashed(name)
 
-    def voted(self, name: str, send: Send) -> None:
-        """Record a vote, or a request for votes, that a manager sends."""
-        self._rules["one vote per term"].checked += 1
-        self._ballots.sent(name, send, self._durability.durable_token(name))
+    def sent(self, name: str, send: Send) -> None:
+        """Check a message that a manager sends."""
+        tag = codec.tag_of(send.frame)
+        if tag in PROMISES:
+            self._durability.sent(name, send)
+            if tag in BALLOTS:
+                self._rules["one vote per term"].checked += 1
+                self._ballots.sent(name, send, self._durability.durable_token(name))
 
-    def written(self, name: str) -> None:
-        """Count the votes that have waited for a completed write."""
+    def wrote(self, name: str, write: Write, heads: Heads) -> None:
+        """Check a write to a manager's log; `heads` are its decoded records."""
+        self._safety.wrote(name, write, heads)
+        self._durability.wrote(name, write, heads)
+
+    def written(self, name: str, result: Written) -> None:
+        """Record the end of a write, and count the votes that have waited for it."""
+        self._durability.written(name, result)
         self._ballots.written(name, self._durability.durable_token(name))
 
     def observe(self, member: FollowedMember) -> None:

@@ -26,7 +26,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from simswarm.base.effects import Deliver, Effect, Input, Send, Token
+from simswarm.base.effects import Deliver, Effect, Input, Send
 from simswarm.check.raft_rules import FollowedMember
 from simswarm.check.raft_safety import FollowedLog
 from simswarm.hunt.found import InvariantViolated
@@ -210,13 +210,8 @@ class MemberSnapshot:
     log: Log = field(init=False)
     followed: FollowedLog = field(init=False)
     member: FollowedMember = field(init=False)
-    aside: dict[Token, None] = field(default_factory=dict)
-    """Writes to files other than the log, which may complete earlier."""
-    durable: int = 0
-    """The newest write of this boot that is durable."""
     led: int = 0
     """The term that it led after its last step; 0 if it didn't lead."""
-    commit: int = 0
     last: int = 0
     """The last index of its log, while it leads."""
     election: ElectionTimeoutChecker = field(init=False)

@@ -1,24 +1,18 @@
 """Checks after every step of a member that it keeps the rules of Raft.
 
-    the four promises of Raft            election safety, log matching, leader completeness, state
-                                         machine safety                       simswarm/check/
-    durable before acknowledged          votes, requests for votes, entries   simswarm/check/
-    one vote per term                    also across crashes                  simswarm/check/
+The rules that every run checks come from `simswarm/check/` (`raft_safety`, `durability`,
+`raft_rules`). This module adds the checks that need a hunt's reference state machine, or its
+guarantee that no member returns without its disk:
+
     terms never decrease                 also across crashes
     durable data is read back            after a crash that keeps synced data
     only voters start elections          others help a voter at most, when it asks them
     elected by a majority                of both halves of a joint configuration
     only elected leaders are followed    each in its own term
-    leader append-only                   a leader never shortens its log
-    log indexes never decrease           commit and applied index of a running member; a leader
-                                         commits each entry first
-    committed entries are durable        on a majority of both halves
-    commits need a current-term entry    a leader counts replicas of entries of its own term only,
-                                         and answers no read before it has committed one
+    commits need a current-term entry    a leader answers no read before it has committed one
     entries come from leaders            a member writes only entries that the term's leader had
     durable index is correct             entries that a member takes for durable are on its disk
-    follower progress is correct         entries that a leader takes for replicated are on the
-                                         follower, which has acknowledged them in this term
+    follower progress is correct         entries that a leader takes for replicated equal its own
     members follow the leader they hear  candidates, too                      member_checks.py
     live leaders keep their followers    a request for votes takes none away
     pre-votes are answered               also those of a smaller term
@@ -85,8 +79,6 @@ from simswarm.sim.driver import Host
 from simswarm.sim.world import World
 from simswarm.wire.codec import tag_of, tags, term_of
 
-__all__ = ["ACKNOWLEDGEMENT", "VOTE", "VOTE_REQUEST", "InvariantViolated", "Oracles"]
-
 _LEADER, _CONFIG, _REPLACE = Role.LEADER, EntryKind.CONFIG, WriteMode.REPLACE
 """Looking a member up in its class is slow before Python 3.12."""
 VOTE_REQUEST, VOTE, ACKNOWLEDGEMENT = tags(RequestVote, RequestVoteReply, AppendEntriesReply)
@@ -101,8 +93,8 @@ class Oracles:
         """`cuts`: network faults in force."""
         self.safety = RaftSafety(clock)
         self.durability = DurableBeforeAcknowledged(clock)
-        self.rules = RaftRules(self.safety, self.durability)
         self.ballots = Ballots(violated)
+        self.rules = RaftRules(self.safety, self.durability, self.ballots)
         founders = range(1, plan.members + 1)
         keeps = plan.snapshot_every > 0
         self.reference = Reference(founders, plan.session_life, snapshots=keeps)
@@ -114,9 +106,8 @@ class Oracles:
         self._seen: dict[str, MemberSnapshot] = {
             name: MemberSnapshot(name) for name in plan.machines
         }
-        self._committed = 0
         self._joint_term = 0
-        """The index of the entry that began the last joint configuration."""
+        """The term of the entry that began the last joint configuration."""
         self._commit_term = 0
         """The term of the leader that committed last."""
         self._leaders: dict[int, int] = {}
@@ -129,16 +120,11 @@ class Oracles:
         for invariant in (*self.safety.invariants, self.durability, *self.rules.invariants):
             invariant.announce = announced
 
-    @property
-    def committed(self) -> int:
-        """The highest committed index."""
-        return self._committed
-
     def count(self, probe: str) -> None:
         """Count an event that must happen sometimes, so that a hunt tests it at all."""
         self.counters[probe] = self.counters.get(probe, 0) + 1
 
-    # ── what the world tells ─────────────────────────────────────────────────────────────────
+    # ── called by the world ──────────────────────────────────────────────────────────────────
 
     def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
         """A member has booted from this disk image."""
@@ -148,8 +134,7 @@ class Oracles:
             return
         seen, raft = self._seen[host.name], node.raw.raft
         seen.node, seen.raft, seen.log = node, raft, raft.log
-        seen.durable = seen.led = seen.pending = 0
-        seen.aside.clear()
+        seen.led = seen.pending = 0
         seen.config, seen.snapshot = raft.membership, None
         seen.election.booted(raft)
         seen.followed = self.safety.booted(host.name, node.recovered)
@@ -157,13 +142,9 @@ class Oracles:
         if (back := self.durability.durable(host.name)) < seen.kept:
             message = f"{host.name} had {seen.kept} durable entries when it crashed, now {back}"
             raise InvariantViolated("durable data is read back", message)
-        if raft.term < self.ballots.promised(host.name):
-            message = f"{host.name} starts in term {raft.term}, and has voted in a later one"
-            raise InvariantViolated("terms never decrease", message)
         self.ballots.booted(host.name, raft.term, raft.vote)
-        if effects and any(type(effect) is Write for effect in effects) and node.recovered:
+        if any(type(effect) is Write for effect in effects) and node.recovered:
             self.count("torn tail cut")
-        seen.commit = 0
         seen.member = self.rules.booted(host.name, raft, 0)
         self._check_step(seen, effects)
 
@@ -171,14 +152,14 @@ class Oracles:
         """A member has taken a step; its effects are not performed yet."""
         self._steps += 1
         if not self._steps % CHECK_EVERY:
-            self._work_limit.check(self._steps, self._committed)
+            self._work_limit.check(self._steps, self.safety.committed)
         seen, tag = self._seen[host.name], 0
         if type(given) is Deliver:
             tag = tag_of(given.frame)
         elif type(given) is Written:
-            self.durability.written(host.name, given)
+            self.rules.written(host.name, given)
             if given.error is None:
-                self._on_written(seen, given)
+                self._check_durable_index(seen)
             else:
                 self.count("write failed")
         if self._leases and 0 < seen.led < self._newest and reads.has_lease(seen.raft):
@@ -188,7 +169,7 @@ class Oracles:
             raise InvariantViolated("a lease is exclusive", message)
         seen.election.check(seen.raft, given, tag, effects)
         log = seen.log
-        moved = log.committed != seen.commit or (seen.led and log.last_index != seen.last)
+        moved = log.committed != seen.followed.commit or (seen.led and log.last_index != seen.last)
         if moved or _says_something(effects):
             self._check_step(seen, effects, given)
         elif seen.member.led and seen.raft.role is not _LEADER:
@@ -207,7 +188,6 @@ class Oracles:
 
     def on_crash(self, host: Host) -> None:
         """Record a crash: messages that have not been sent are lost."""
-        self.ballots.crashed(host.name)
         self.rules.crashed(host.name)
         seen, durable = self._seen[host.name], self.durability.durable(host.name)
         if seen.node.wal.is_deferring:
@@ -233,7 +213,7 @@ class Oracles:
         won = leads and seen.led != raft.term
         if won:
             self._on_elected(seen)
-        if won or seen.log.committed != seen.commit:
+        if won or seen.log.committed != seen.followed.commit:
             self._on_commit(seen)
         if not node.wal.is_deferring:
             self.rules.observe(seen.member)
@@ -265,41 +245,31 @@ class Oracles:
 
     def _on_effects(self, seen: MemberSnapshot, effects: list[Effect]) -> None:
         # in their order: a promise may rest on a write of the same step
-        name = seen.name
         for effect in effects:
             if type(effect) is Send:
-                tag = tag_of(effect.frame)
-                if tag in PROMISES:
-                    self.durability.sent(name, effect)
-                    if tag != ACKNOWLEDGEMENT:
-                        self.ballots.sent(name, effect, seen.durable)
+                self.rules.sent(seen.name, effect)
             elif type(effect) is Write:
-                if not is_segment(effect.file):
-                    seen.aside[effect.token] = None
-                if effect.mode is _REPLACE:
-                    if effect.file == KEYS_FILE:
-                        self.count("keys written anew")
-                    elif is_segment(effect.file):
-                        self.count("segment begun")
-                write = seen.node.wal.in_clear(effect)
-                if write is not None:
-                    heads = record_heads(write.records)
-                    first = heads[0] if heads else None
-                    for head in heads:
-                        if type(head) is HardState:
-                            self.ballots.wrote(name, head, effect.token)
-                        elif type(head) is EntryHead:
-                            self._on_entry(seen, head)
-                    if type(first) is EntryHead and first.index <= seen.followed.last:
-                        self.count("entry replaced")
-                    followed = seen.followed
-                    known = followed.known
-                    # a term that was won by one's own vote alone is used again if the disk forgets
-                    # it, and nobody has heard of its entries then
-                    followed.known = known and not seen.raft.term_unwritten
-                    self.safety.wrote(name, write, heads)
-                    followed.known = known
-                    self.durability.wrote(name, write, heads)
+                if effect.mode is _REPLACE and effect.file == KEYS_FILE:
+                    self.count("keys written anew")
+                elif effect.mode is _REPLACE and is_segment(effect.file):
+                    self.count("segment begun")
+                if write := seen.node.wal.in_clear(effect):
+                    self._on_log_write(seen, write)
+
+    def _on_log_write(self, seen: MemberSnapshot, write: Write) -> None:
+        heads, followed = record_heads(write.records), seen.followed
+        for head in heads:
+            if type(head) is HardState:
+                self.ballots.wrote(seen.name, head, write.token)
+            elif type(head) is EntryHead:
+                self._on_entry(seen, head)
+        if heads and type(heads[0]) is EntryHead and heads[0].index <= followed.last:
+            self.count("entry replaced")
+        # A term that a member has won by its own vote alone is used again if the disk forgets it.
+        # No other member has seen its entries then, so they are not compared.
+        known, followed.known = followed.known, followed.known and not seen.raft.term_unwritten
+        self.rules.wrote(seen.name, write, heads)
+        followed.known = known
 
     def _on_entry(self, seen: MemberSnapshot, entry: EntryHead) -> None:
         """A member writes an entry: its own as a leader, or one that it was sent."""
@@ -319,12 +289,7 @@ class Oracles:
                 "only voters start elections", f"{message} {words(seen.raft.membership)}"
             )
 
-    def _on_written(self, seen: MemberSnapshot, given: Written) -> None:
-        if given.token in seen.aside:
-            del seen.aside[given.token]
-        else:
-            seen.durable = given.token
-            self.ballots.written(seen.name, given.token)
+    def _check_durable_index(self, seen: MemberSnapshot) -> None:
         believed, durable = seen.raft.log.persisted, self.durability.durable(seen.name)
         if believed > durable:
             message = f"{seen.name} counts on entry {believed}; its disk holds {durable}"
@@ -374,16 +339,12 @@ class Oracles:
         raft, name = seen.raft, seen.name
         if seen.node.wal.is_deferring:
             return  # a leader's snapshot is on its way to the disk, and the log begins behind it
-        seen.commit = raft.commit
         self.safety.stepped(name, raft)
-        committed = self.safety.committed
-        if committed <= self._committed:
-            return
-        self.counters["commits"] = committed
-        self._committed = committed
-        self._commit_term = max(self._commit_term, raft.term)
+        if self.safety.committed > self.counters["commits"]:
+            self.counters["commits"] = self.safety.committed
+            self._commit_term = max(self._commit_term, raft.term)
 
-    # ── what entries do ──────────────────────────────────────────────────────────────────────
+    # ── applied entries ──────────────────────────────────────────────────────────────────────
 
     def _on_applied(self, seen: MemberSnapshot) -> bool:
         """Return True if a member has applied a membership change."""
@@ -444,9 +405,7 @@ class Oracles:
             raise InvariantViolated("snapshots match the log", message)
         if not seen.node.applied and seen.node.registers.image() != self.reference.image(index):
             message = f"{seen.name}'s registers after the snapshot of entry {index}"
-            raise InvariantViolated(
-                "snapshots match the log", f"{message} are no replay of the log"
-            )
+            raise InvariantViolated("snapshots match the log", f"{message} differ from the log")
 
     def _on_snapshot(self, seen: MemberSnapshot) -> None:
         """A member has made a snapshot, or has been sent one."""
@@ -456,7 +415,7 @@ class Oracles:
         index, reference = snapshot.index, self.reference
         if (
             seen.node.wal.is_deferring
-            and index <= self.committed
+            and index <= self.safety.committed
             and self.safety.agrees(seen.name, index)
         ):
             message = f"{seen.name} has entry {index}, and gives its log up for a snapshot of that"
@@ -471,7 +430,7 @@ class Oracles:
         if (image := reference.image(index)) is not None and image != decode_content(
             snapshot.data
         ).state:
-            raise InvariantViolated("snapshots match the log", f"{at} is no replay of the log")
+            raise InvariantViolated("snapshots match the log", f"{at} differs from the log")
 
     # ── membership, and reads ────────────────────────────────────────────────────────────────
 

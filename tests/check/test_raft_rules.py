@@ -71,8 +71,7 @@ class Bench:
         self.durability.wrote(name, write)
         self.raft(name).log.last_index = max(indexes, default=0)
         if durable:
-            self.durability.written(name, Written(self.tokens))
-            self.rules.written(name)
+            self.rules.written(name, Written(self.tokens))
         return self.tokens
 
     def looks(self, name: str, commit: int, *, leads: bool = False, term: int = 1) -> None:
@@ -85,7 +84,7 @@ class Bench:
 
     def votes(self, name: str, term: int, candidate: int, after: int = 0) -> None:
         frame = codec.encode(RequestVoteReply(term, int(name[1:]), candidate, True))
-        self.rules.voted(name, Send(f"m{candidate}", frame, Channel.CONSENSUS, after))
+        self.rules.sent(name, Send(f"m{candidate}", frame, Channel.CONSENSUS, after))
 
     def broken(self) -> dict[str, str]:
         return {
@@ -200,11 +199,10 @@ def test_a_candidate_that_votes_for_another_is_caught_when_its_write_ends():
     bench = Bench()
     token = bench.writes("m3", durable=False)
     frame = codec.encode(RequestVote(2, 3, 1, 0, 0))
-    bench.rules.voted("m3", Send("m1", frame, Channel.CONSENSUS, token))
+    bench.rules.sent("m3", Send("m1", frame, Channel.CONSENSUS, token))
     bench.votes("m3", 2, 1)
     assert not bench.broken()
-    bench.durability.written("m3", Written(token))
-    bench.rules.written("m3")
+    bench.rules.written("m3", Written(token))
     assert bench.broken() == {"one vote per term": "m3 voted for m1 and for m3 in term 2"}
 
 
