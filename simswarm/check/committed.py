@@ -108,7 +108,7 @@ class CommittedStream:
         self._known.pop(manager, None)
 
     def applied(self, manager: str, changes: Sequence[Change], index: int) -> None:
-        if self._followed is not None and manager not in self._followed:
+        if not self.follows(manager):
             return
         self._known[manager] = index
         for each in self._each:

@@ -187,14 +187,9 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
             placed = {one.slot: None for one in left if one.node_id}
             if any(one.slot not in placed for one in left):
                 self.broken(f"{describe(task)} is removed, but one without a node stays")
-        if removed:
-            made = {
-                task_change.task.id: None
-                for task_change in history.task_changes
-                if task_change.is_new
-            }
-            for service_id in removed:
-                self._judge_order(history.services[service_id], made)
+        for service_id in removed:
+            made = {change.task.id for change in history.task_changes if change.is_new}
+            self._judge_order(history.services[service_id], made)
 
     def _judge_order(self, service: Service, made: Container[str]) -> None:
         """Check the order in which slots were removed, by their tasks before this entry."""

@@ -25,7 +25,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterator, Sequence
 
 from simswarm.base.time import SECOND, Duration
-from simswarm.base.values import Labels, label
+from simswarm.base.values import label
 from simswarm.check.committed_history import (
     RACE_WINDOW,
     CommittedHistory,
@@ -105,17 +105,10 @@ def first_unmet(constraints: Sequence[str], node: Node) -> str | None:
     for expression in constraints:
         equal = "==" in expression
         key, _, value = expression.partition("==" if equal else "!=")
-        holds = _holds(key.strip(), value.strip(), equal, node)
-        if not holds:
+        actual = _attribute(key.strip(), node)
+        if actual is None or (actual.lower() == value.strip().lower()) != equal:
             return expression
     return None
-
-
-def _holds(key: str, value: str, equal: bool, node: Node) -> bool:
-    actual = _attribute(key, node)
-    if actual is None:
-        return False
-    return (actual.lower() == value.lower()) == equal
 
 
 def _attribute(key: str, node: Node) -> str | None:
@@ -136,14 +129,10 @@ def _attribute(key: str, node: Node) -> str | None:
         case "node.platform.arch":
             return said.architecture if said else ""
     if key.lower().startswith("node.labels."):
-        return _label(node.spec.labels, key[len("node.labels.") :])
+        return label(node.spec.labels, key[len("node.labels.") :]) or ""
     if key.lower().startswith("engine.labels."):
-        return _label(said.engine_labels if said else (), key[len("engine.labels.") :])
+        return label(said.engine_labels if said else (), key[len("engine.labels.") :]) or ""
     return None
-
-
-def _label(pairs: Labels, key: str) -> str:
-    return label(pairs, key) or ""
 
 
 class TasksGoToEligibleNodes(HistoryInvariant):

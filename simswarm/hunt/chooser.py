@@ -8,9 +8,11 @@ Not here: the faults (`fault_generators.py`), the choice of their kinds (`draw.p
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TypeVar
 
 from simswarm.hunt.plan import CRASH_EVENTS, LEADER, MESSAGES, Loses, Plan
 
+T = TypeVar("T")
 Draw = Callable[[int, int], int]
 """Draws an integer from the first number to the second; the first is the simplest."""
 STATE_MESSAGES = (
@@ -38,6 +40,10 @@ class PlanChooser:
         """Draw an integer from `low` to `high`; `low` is the simplest."""
         return low if low == high else self._draw(low, high)
 
+    def pick(self, *options: T) -> T:
+        """Draw one of the options; the first is the simplest."""
+        return options[self.number(0, len(options) - 1)]
+
     def yes(self) -> bool:
         """Return True with a probability of one half."""
         return bool(self.number(0, 1))
@@ -56,13 +62,9 @@ class PlanChooser:
 
     def downtime(self) -> int:
         """Draw a downtime; it is often short enough to return in the same term."""
-        return (
-            10,
-            50,
-            self.election_timeout // 2,
-            self.election_timeout,
-            3 * self.election_timeout,
-        )[self.number(0, 4)]
+        return self.pick(
+            10, 50, self.election_timeout // 2, self.election_timeout, 3 * self.election_timeout
+        )
 
     def node(self) -> str:
         """Draw a target: a member, or in half of the cases the leader."""
@@ -71,11 +73,11 @@ class PlanChooser:
 
     def member(self) -> str:
         """Draw a member."""
-        return self.names[self.number(0, len(self.names) - 1)]
+        return self.pick(*self.names)
 
     def machine(self) -> str:
         """Draw a machine, which may not be a member at the beginning."""
-        return self.plan.machines[self.number(0, len(self.plan.machines) - 1)]
+        return self.pick(*self.plan.machines)
 
     def message(self) -> str:
         """Draw a type of message that members of this plan send."""
@@ -87,21 +89,14 @@ class PlanChooser:
         }
         unsent = tuple(beginning for beginning, sent in is_sent.items() if not sent)
         kinds = [kind for kind in (*MESSAGES, *STATE_MESSAGES) if not kind.startswith(unsent)]
-        return kinds[self.number(0, len(kinds) - 1)]
+        return self.pick(*kinds)
 
     def crash_event(self) -> str:
         """Draw an event at which a member crashes."""
-        plan = self.plan
-        never: tuple[str, ...] = ("effect",)
-        often: tuple[str, ...] = ()
-        if plan.snapshot_every:
-            often += ("snapshot", "stored")
-        else:
-            never += ("snapshot", "stored")
-        if not plan.spares:
-            never += ("config",)
-        moments = [event for event in (*CRASH_EVENTS, *often) if event not in never]
-        return moments[self.number(0, len(moments) - 1)]
+        snapshots = ("snapshot", "stored")  # listed again below, so that they are twice as likely
+        excluded = ["effect", *(() if self.plan.snapshot_every else snapshots)]
+        excluded += () if self.plan.spares else ("config",)
+        return self.pick(*(event for event in (*CRASH_EVENTS, *snapshots) if event not in excluded))
 
     def lose(self) -> Loses:
         """Draw the data that a crash loses."""

@@ -65,13 +65,13 @@ class Client:
         """The index that the answer must reflect at least."""
         self._last_seen: dict[str, str | None] = {}
 
-    def next(self, given: Command | None) -> None:
-        """Send the next command: `given`, or a random one."""
+    def next(self, _: None) -> None:
+        """Send a random command."""
         clients = self._clients
-        if given is None and clients.closing:
+        if clients.closing:
             return
         self._number += 1
-        self._command = command = given or self._draw_command()
+        self._command = command = self._draw_command()
         clients.open[self.name] = (command, clients.world.now)
         self._ask(command)
 
@@ -269,9 +269,9 @@ def check_linearizable(history: Sequence[Operation]) -> bool:
 def _explained(verdict: Verdict) -> str:
     window = verdict.window
     if window is None:
-        return "no order explains what clients were told"
+        return "no order explains the answers to clients"
     texts = "; ".join(_as_text(operation) for operation in window.operations)
-    return f"no order explains what clients were told of {window.key}: {texts}"
+    return f"no order explains the answers about {window.key}: {texts}"
 
 
 def _as_text(operation: Operation) -> str:

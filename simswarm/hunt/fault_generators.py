@@ -10,8 +10,7 @@ Invariants:
     I1. Every fault drawn is valid (`plan.validate`).
     I2. The simplest choice is the harmless one: early, short, everybody alike, nothing lost.
 
-Source: raft-and-faults catalogue of faults and its named mixes (X-churn, X-split-vote, X-member,
-X-transfer, …); FoundationDB's swizzle-clogging.
+Source: FoundationDB's swizzle-clogging.
 Not here: the choice of kinds (`draw.py`), of targets and times (`chooser.py`), and the effects of
 faults (`nemesis.py`).
 """
@@ -48,20 +47,17 @@ from simswarm.hunt.plan import (
     Transfer,
 )
 
-_EFFECTS = (3, 10, 30, 100)
-
-
 # ── processes ────────────────────────────────────────────────────────────────────────────────
 
 
 def _crash_on_event(c: PlanChooser) -> list[Fault]:
     on = c.crash_event()
-    node = (ANY, LEADER if on in ("append", "lead", "commit", "config") else ANY, c.member())
-    return [CrashOnEvent(c.at(), node[c.number(0, 2)], on, c.lose(), c.downtime(), c.number(1, 3))]
+    nodes = (ANY, LEADER if on in ("append", "lead", "commit", "config") else ANY, c.member())
+    return [CrashOnEvent(c.at(), c.pick(*nodes), on, c.lose(), c.downtime(), c.number(1, 3))]
 
 
 def _effect(c: PlanChooser) -> list[Fault]:
-    nth = c.number(1, _EFFECTS[c.number(0, 3)])
+    nth = c.number(1, c.pick(3, 10, 30, 100))
     return [CrashOnEvent(c.at(), c.node(), "effect", c.lose(), c.downtime(), nth)]
 
 
@@ -91,7 +87,7 @@ def _power_loss(c: PlanChooser) -> list[Fault]:
 def _slow(c: PlanChooser) -> list[Fault]:
     """Slow a member down: it answers, but late."""
     at, span, node = c.at(), c.span(), c.node()
-    step = (1, 3, 10)[c.number(0, 2)]
+    step = c.pick(1, 3, 10)
     faults: list[Fault] = [Slow(at, span, node, step)]
     if c.yes() and node != LEADER:
         faults.append(Link(at, span, node, ANY, latency=c.election_timeout // 8))
@@ -105,24 +101,22 @@ def _partition(c: PlanChooser) -> list[Fault]:
     # a member in neither group reaches both
     groups: list[list[str]] = [[], [], []]
     for name in c.plan.machines:
-        groups[(0, 0, 1, 1, 2)[c.number(0, 4)]].append(name)
+        groups[c.pick(0, 0, 1, 1, 2)].append(name)
     cut = tuple(tuple(group) for group in groups[:2])
     if not all(cut):
         return []
-    return [Partition(c.at(), c.span(), cut, (1, 1, 2, 4)[c.number(0, 3)])]
+    return [Partition(c.at(), c.span(), cut, c.pick(1, 1, 2, 4))]
 
 
 def _isolate(c: PlanChooser) -> list[Fault]:
     ways: tuple[Literal["both", "in", "out"], ...] = ("both", "both", "in", "out")
     company = min(c.number(0, 3) // 2, len(c.names) - 1)
-    return [Isolate(c.at(), c.span(), c.node(), ways[c.number(0, 3)], company)]
+    return [Isolate(c.at(), c.span(), c.node(), c.pick(*ways), company)]
 
 
 def _link(c: PlanChooser) -> list[Fault]:
-    loss = (0, 10, 40, 100)[c.number(0, 3)]
-    latency = (0, c.election_timeout // 10, c.election_timeout // 2, 2 * c.election_timeout)[
-        c.number(0, 3)
-    ]
+    loss = c.pick(0, 10, 40, 100)
+    latency = c.pick(0, c.election_timeout // 10, c.election_timeout // 2, 2 * c.election_timeout)
     return [
         Link(
             c.at(),
@@ -132,18 +126,16 @@ def _link(c: PlanChooser) -> list[Fault]:
             latency=latency,
             jitter=latency,
             loss=loss,
-            duplicate=(0, 10, 50)[c.number(0, 2)],
-            reorder=(0, 10, 50)[c.number(0, 2)],
-            burst=(0, 10)[c.number(0, 1)] if 0 < loss < 100 else 0,
+            duplicate=c.pick(0, 10, 50),
+            reorder=c.pick(0, 10, 50),
+            burst=c.pick(0, 10) if 0 < loss < 100 else 0,
         )
     ]
 
 
 def _weather(c: PlanChooser) -> list[Fault]:
     """Impair all links until the recovery begins."""
-    latency = (0, c.election_timeout // 50, c.election_timeout // 10, c.election_timeout // 3)[
-        c.number(0, 3)
-    ]
+    latency = c.pick(0, c.election_timeout // 50, c.election_timeout // 10, c.election_timeout // 3)
     return [
         Link(
             0,
@@ -152,10 +144,10 @@ def _weather(c: PlanChooser) -> list[Fault]:
             ANY,
             latency=latency,
             jitter=latency,
-            loss=(0, 2, 10, 30)[c.number(0, 3)],
-            duplicate=(0, 5, 30)[c.number(0, 2)],
-            reorder=(0, 5, 30)[c.number(0, 2)],
-            bandwidth=(0, 0, 100_000, 20_000)[c.number(0, 3)],
+            loss=c.pick(0, 2, 10, 30),
+            duplicate=c.pick(0, 5, 30),
+            reorder=c.pick(0, 5, 30),
+            bandwidth=c.pick(0, 0, 100000, 20000),
         )
     ]
 
@@ -186,10 +178,10 @@ def _swizzle(c: PlanChooser) -> list[Fault]:
 
 def _replay(c: PlanChooser) -> list[Fault]:
     kind = ANY if c.yes() else c.message()
-    delay = c.election_timeout * (1, 2, 4, 8)[c.number(0, 3)] // 2
+    delay = c.election_timeout * c.pick(1, 2, 4, 8) // 2
     # messages from the very beginning differ most from later ones
     at = 0 if c.number(0, 2) == 1 else c.at()
-    return [Replay(at, 2 * c.span(), kind, delay, (100, 30, 10)[c.number(0, 2)])]
+    return [Replay(at, 2 * c.span(), kind, delay, c.pick(100, 30, 10))]
 
 
 # ── disks and clocks ─────────────────────────────────────────────────────────────────────────
@@ -198,7 +190,7 @@ def _replay(c: PlanChooser) -> list[Fault]:
 def _disk(c: PlanChooser) -> list[Fault]:
     bad: tuple[Literal["", "error", "full", "failing"], ...] = ("", "error", "full", "failing")
     fault = bad[max(0, c.number(0, 4) - 1)]
-    slow = (20, 100, 400, 2_000)[c.number(0, 3)] if not fault else 0
+    slow = c.pick(20, 100, 400, 2000) if not fault else 0
     return [BadDisk(c.at(), c.span(), c.node(), slow, fault)]
 
 
@@ -209,9 +201,9 @@ def _corrupt(c: PlanChooser) -> list[Fault]:
 
 def _clock(c: PlanChooser) -> list[Fault]:
     if c.plan.reads == "lease":
-        drift = (0, LEASE_DRIFT, -LEASE_DRIFT, 2, -2)[c.number(0, 4)]
+        drift = c.pick(0, LEASE_DRIFT, -LEASE_DRIFT, 2, -2)
     else:
-        drift = (0, 5, -5, 100, -50)[c.number(0, 4)]
+        drift = c.pick(0, 5, -5, 100, -50)
     return [BadClock(c.at(), 2 * c.span(), c.node(), drift, c.number(-5000, 5000))]
 
 
@@ -244,7 +236,7 @@ def _laggard(c: PlanChooser) -> list[Fault]:
     """Let a member fall behind, and then disturb its recovery."""
     at, name = c.early(), c.member()
     span = max(10, min(c.span(), c.plan.fault_phase // 3))
-    back, again = at + span, c.election_timeout * (2, 4)[c.number(0, 1)]
+    back, again = at + span, c.election_timeout * c.pick(2, 4)
     faults: list[Fault] = []
     match c.number(0, 7):
         case 1 | 2:
@@ -253,12 +245,12 @@ def _laggard(c: PlanChooser) -> list[Fault]:
             # it has all entries, but the leader doesn't learn of it
             faults.append(Link(at, span, name, ANY, drop=("AppendEntriesReply",)))
             if c.yes():
-                faults.append(Burst(back - c.number(1, 4), LEADER, (5, 20, 60)[c.number(0, 2)]))
+                faults.append(Burst(back - c.number(1, 4), LEADER, c.pick(5, 20, 60)))
                 faults.append(Crash(back, name, "nothing", 10))
         case 4 | 5 | 6:
             # it crashes after it has received entries, before it can acknowledge them
-            faults.append(Burst(at, LEADER, (5, 20, 60)[c.number(0, 2)]))
-            nth = (1, 3, 10, 30)[c.number(0, 3)]
+            faults.append(Burst(at, LEADER, c.pick(5, 20, 60)))
+            nth = c.pick(1, 3, 10, 30)
             faults.append(CrashOnEvent(at, name, "append", "nothing", c.downtime(), nth))
         case _:
             faults.append(Isolate(at, span, name))
@@ -267,33 +259,29 @@ def _laggard(c: PlanChooser) -> list[Fault]:
     return [fault for fault in faults if fault.at < c.plan.fault_phase]
 
 
-def _disturb_recovery(c: PlanChooser, name: str, back: int, again: int) -> list[Fault]:
-    """Draw faults that disturb a member while it catches up."""
-    faults: list[Fault] = []
+def _disturb_recovery(c: PlanChooser, name: str, at: int, span: int) -> list[Fault]:
+    """Draw at most one fault that disturbs a member while it catches up."""
     match c.number(0, 9):
         case 1 | 9:
-            on = ("snapshot", "stored")[c.number(0, 1)]
-            faults.append(CrashOnEvent(back, name, on, "unsynced", c.downtime(), c.number(1, 2)))
+            on = c.pick("snapshot", "stored")
+            return [CrashOnEvent(at, name, on, "unsynced", c.downtime(), c.number(1, 2))]
         case 7:
-            on = ("append", "synced")[c.number(0, 1)]
-            faults.append(CrashOnEvent(back, name, on, c.lose(), c.downtime(), c.number(1, 8)))
+            on = c.pick("append", "synced")
+            return [CrashOnEvent(at, name, on, c.lose(), c.downtime(), c.number(1, 8))]
         case 2 | 8:
-            kinds = ("AppendEntries", "SnapshotChunk")[: 1 + (c.plan.snapshot_every > 0)]
-            kind, delay = (
-                kinds[c.number(0, len(kinds) - 1)],
-                c.election_timeout * c.number(1, 8) // 4,
-            )
-            faults.append(Replay(back if c.yes() else 0, again, kind, delay, 100))
+            kind = "SnapshotChunk" if c.plan.snapshot_every and c.yes() else "AppendEntries"
+            delay = c.election_timeout * c.number(1, 8) // 4
+            return [Replay(at if c.yes() else 0, span, kind, delay)]
         case 3:
-            late = c.election_timeout // (8, 4, 2)[c.number(0, 2)]
-            faults.append(Link(back, again, ANY, name, latency=late, jitter=late, reorder=50))
+            late = c.election_timeout // c.pick(8, 4, 2)
+            return [Link(at, span, ANY, name, latency=late, jitter=late, reorder=50)]
         case 4:
-            faults.append(Link(back, again, name, ANY, loss=(30, 60, 100)[c.number(0, 2)]))
+            return [Link(at, span, name, ANY, loss=c.pick(30, 60, 100))]
         case 5:
-            faults.append(Isolate(back + c.election_timeout // 4, c.span(), LEADER))
+            return [Isolate(at + c.election_timeout // 4, c.span(), LEADER)]
         case 6:
-            faults.append(BadDisk(back, again, name, (20, 100, 400)[c.number(0, 2)]))
-    return faults
+            return [BadDisk(at, span, name, c.pick(20, 100, 400))]
+    return []
 
 
 def _comeback(c: PlanChooser) -> list[Fault]:
@@ -303,18 +291,18 @@ def _comeback(c: PlanChooser) -> list[Fault]:
     tick, first = c.plan.tick, c.plan.election_ticks * c.plan.tick
     # mostly the largest group around it that leaves the others a majority
     most = max(0, (len(c.names) - 1) // 2 - 1)
-    begin, company = c.at() // 4, (most, most, 0, min(1, len(c.names) - 1))[c.number(0, 3)]
+    begin, company = c.at() // 4, c.pick(most, most, 0, min(1, len(c.names) - 1))
     at, away = begin + c.number(1, 4) * tick, first + c.election_timeout * c.number(1, 4) // 4
-    faults: list[Fault] = [Transfer(begin, name), Burst(at, name, (5, 1, 20)[c.number(0, 2)])]
+    faults: list[Fault] = [Transfer(begin, name), Burst(at, name, c.pick(5, 1, 20))]
     if c.plan.spares and c.yes():
         faults.append(_change(c, at))
-    cut = at + (0, 1, tick)[c.number(0, 2)]
+    cut = at + c.pick(0, 1, tick)
     faults.append(Isolate(cut, away, name, company=company))
     if c.number(0, 3):
         faults.append(Campaign(cut + first + tick, c.names[-1 - c.number(0, len(c.names) // 2)]))
     back = cut + away + tick
     if c.yes():
-        kind = ("AppendEntriesReply", ANY, "AppendEntries", "RequestVoteReply")[c.number(0, 3)]
+        kind = c.pick("AppendEntriesReply", ANY, "AppendEntries", "RequestVoteReply")
         delay = back - begin + c.election_timeout * c.number(0, 4) // 4
         faults.append(Replay(begin, cut + tick - begin, kind, delay))
     faults += [Transfer(back + turn * first // 2, name) for turn in range(4)]
@@ -326,7 +314,7 @@ def _split_vote(c: PlanChooser) -> list[Fault]:
     at = c.at()
     faults: list[Fault] = [Campaign(at, name) for name in c.names if c.yes()]
     if c.yes():
-        replies = ("PreVoteReply", "RequestVoteReply")[c.number(0, 1)]
+        replies = c.pick("PreVoteReply", "RequestVoteReply")
         faults.append(Link(at, c.span(), ANY, c.member(), loss=50, drop=(replies,)))
     return faults
 
@@ -335,7 +323,7 @@ def _crash_vote(c: PlanChooser) -> list[Fault]:
     """Let two members campaign in one term, and crash a voter between their requests."""
     at = c.at()
     faults: list[Fault] = []
-    late = (20, 50, 120)[c.number(0, 2)]
+    late = c.pick(20, 50, 120)
     if c.yes():
         # repeat the requests for votes later
         delay = c.election_timeout * c.number(1, 4) // 2
@@ -348,9 +336,7 @@ def _crash_vote(c: PlanChooser) -> list[Fault]:
             Campaign(at, first),
             Campaign(at, second),
             Link(at, late, second, ANY, latency=late),
-            CrashOnEvent(
-                at, ANY, ("voted", "vote")[c.number(0, 1)], "unsynced", 10, c.number(1, 2)
-            ),
+            CrashOnEvent(at, ANY, c.pick("voted", "vote"), "unsynced", 10, c.number(1, 2)),
         ]
         if c.yes():
             faults.append(BadDisk(at, late, c.member(), late // 2))
@@ -384,7 +370,7 @@ def _stale_leader(c: PlanChooser) -> list[Fault]:
     lease ends. Replies to the first leader may be late or repeated."""
     tick, first = c.plan.tick, c.plan.election_ticks * c.plan.tick
     # early enough for the others to do something
-    at, span = min(c.at(), max(0, c.plan.fault_phase - 2 * first)), first * (2, 3)[c.number(0, 1)]
+    at, span = min(c.at(), max(0, c.plan.fault_phase - 2 * first)), first * c.pick(2, 3)
     faults: list[Fault] = []
     # mostly it is the first one that leads
     first_one, *others = c.names
@@ -417,14 +403,14 @@ def _stale_leader(c: PlanChooser) -> list[Fault]:
             ]
             others_campaign = at + tick * c.number(1, max(2, c.plan.election_ticks - 3))
     if c.number(0, 3):
-        who = others[c.number(0, len(others) - 1)] if others and c.yes() else c.member()
+        who = c.pick(*others) if others and c.yes() else c.member()
         faults.append(Campaign(others_campaign, who))
     return faults
 
 
 def _burst(c: PlanChooser) -> list[Fault]:
     """Write many entries at once; the leader may be isolated or crash before they are committed."""
-    at, count = c.at(), (5, 20, 60)[c.number(0, 2)]
+    at, count = c.at(), c.pick(5, 20, 60)
     burst = Burst(at, LEADER, count)
     match c.number(0, 4):
         case 1 | 2:
@@ -472,8 +458,8 @@ def _members(c: PlanChooser) -> list[Fault]:
 
 def _change(c: PlanChooser, at: int) -> Change:
     spares = c.plan.machines[len(c.names) :]
-    spare = spares[c.number(0, len(spares) - 1)]
-    joint, span = c.number(0, 2) == 1, c.election_timeout * (2, 1, 6)[c.number(0, 2)]
+    spare = c.pick(*spares)
+    joint, span = c.number(0, 2) == 1, c.election_timeout * c.pick(2, 1, 6)
     match c.number(0, 9):
         case 0 | 1:
             return Change(at, "learn", spare, joint=joint, span=span)
@@ -502,7 +488,7 @@ KINDS: dict[str, tuple[Callable[[PlanChooser], list[Fault]], int]] = {
     "pause": (lambda c: [Pause(c.at(), c.node(), c.span())], 3),
     "pause_all": (lambda c: [Pause(c.at(), ANY, c.span())], 1),
     "slow": (_slow, 2),
-    "late": (lambda c: [Late(c.at(), 2 * c.span(), c.node(), (10, 50, 200)[c.number(0, 2)])], 2),
+    "late": (lambda c: [Late(c.at(), 2 * c.span(), c.node(), c.pick(10, 50, 200))], 2),
     "partition": (_partition, 3),
     "isolate": (_isolate, 4),
     "link": (_link, 3),
@@ -519,7 +505,7 @@ KINDS: dict[str, tuple[Callable[[PlanChooser], list[Fault]], int]] = {
     "churn": (_churn, 1),
     "laggard": (_laggard, 2),
     "comeback": (_comeback, 2),
-    "campaign": (lambda c: [Campaign(c.at(), (ANY, LEADER, c.member())[c.number(0, 2)])], 3),
+    "campaign": (lambda c: [Campaign(c.at(), c.pick(ANY, LEADER, c.member()))], 3),
     "split_vote": (_split_vote, 2),
     "crash_vote": (_crash_vote, 1),
     "transfer": (_transfer, 2),

@@ -15,8 +15,10 @@ repeated messages (`replays.py`), the members' state (`member_inspector.py`), ve
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from operator import call
 
 from simswarm.base.effects import Effect, Halt, Input, Written
 from simswarm.base.entropy import Entropy
@@ -24,7 +26,7 @@ from simswarm.base.time import MILLISECOND
 from simswarm.base.trace import TraceRecord
 from simswarm.base.values import replace
 from simswarm.hunt.member_inspector import MemberInspector
-from simswarm.hunt.node import MemberBooter, Refused
+from simswarm.hunt.node import MemberBooter, OperatorRequests, Refused
 from simswarm.hunt.operator import Operator
 from simswarm.hunt.plan import (
     ANY,
@@ -67,7 +69,6 @@ PERCENT = 10_000
 _CUT = LinkFault(loss=100 * PERCENT)
 _SOON = 1
 """One nanosecond: right after the step's effects."""
-_NEVER = 1 << 60
 _ENDS = {"vote": "voted", "snapshot": "stored"}
 """Events that write something, and the events at which its first write is durable."""
 _FOLDERS = {"log": ("wal/",), "snapshot": ("snap/",)}
@@ -92,13 +93,12 @@ class Nemesis:
         """Members whose disks are lost, or damaged so that they refuse to start."""
         self.removed: dict[str, None] = {}
         """Members that stopped after their removal from the group."""
-        self.fired: dict[str, int] = {}
+        self.fired: Counter[str] = Counter()
         """Number of faults of each kind that had an effect."""
         self.cuts: dict[FaultID, None] = {}
         """Network faults in force."""
-        orders = None if members is None else members.operator_requests
-        self.operator = Operator(world, plan, self._inspector, orders)
-        self.operator.fired = self.fired
+        requests = OperatorRequests() if members is None else members.operator_requests
+        self.operator = Operator(world, plan, self._inspector, requests, self.fired)
         self.replays = Replays(world, Entropy(plan.seed, "/replays"))
         self._quiet = False
         self._core: tuple[str, ...] = ()
@@ -130,7 +130,7 @@ class Nemesis:
             case Pause(_, node, span):
                 for name in self._resolve_all(node):
                     if self.world.pause(name):
-                        self._count("pause")
+                        self.fired["pause"] += 1
                         self._later(span, self.world.resume, name)
             case Corrupt(_, node):
                 self._corrupt(self._resolve(node), fault)
@@ -145,7 +145,7 @@ class Nemesis:
             case Reset(_, node, half_open):
                 self._reset(self._resolve(node), half_open=half_open)
             case Replay(_, span):
-                self._count("replay")
+                self.fired["replay"] += 1
                 self.replays.begin(fault)
                 self._later(span, self.replays.end, fault)
             case BadDisk() | BadClock() | Slow() | Late():
@@ -158,24 +158,21 @@ class Nemesis:
             case BadDisk():
                 self._disk(name, fault)
             case BadClock(_, _, _, drift, jump):
-                self._count("clock")
+                self.fired["clock"] += 1
                 self._drifting[name] = None
                 world.fault_clock(name, drift=drift * 10_000_000, jump=jump * MILLISECOND)
                 self._later(span, partial(world.fault_clock, name, drift=0))
             case Slow(step=step):
-                self._count("slow")
+                self.fired["slow"] += 1
                 world.set_service_time(name, step * MILLISECOND)
                 self._later(span, self._unless_quiet, world.set_service_time, name, 0)
             case Late(lateness=lateness):
-                self._count("late")
+                self.fired["late"] += 1
                 world.set_timer_lateness(name, Uniform(0, lateness * MILLISECOND))
                 self._later(span, self._unless_quiet, world.set_timer_lateness, name, None)
 
-    def _count(self, kind: str) -> None:
-        self.fired[kind] = self.fired.get(kind, 0) + 1
-
     def _later(self, span: int, function: Callable[..., object], *given: object) -> None:
-        self.world.env.call_in(span * MILLISECOND, _call, partial(function, *given))
+        self.world.env.call_in(span * MILLISECOND, call, partial(function, *given))
 
     def _unless_quiet(self, function: Callable[..., object], *given: object) -> None:
         if not self._quiet:
@@ -202,7 +199,7 @@ class Nemesis:
             if lose == "disk":
                 kind = "wipe"
                 self.lost[name] = None
-            self._count(kind)
+            self.fired[kind] += 1
             self._later(down, self._restart, name)
 
     def _restart(self, name: str) -> None:
@@ -226,7 +223,7 @@ class Nemesis:
         if not self.world.crash(name, "nothing"):
             return
         if self.world.damage_disk(name, 0, _FOLDERS[fault.where]):
-            self._count("corrupt")
+            self.fired["corrupt"] += 1
             self._damaged[name] = None
         self._later(fault.down, self._restart, name)
 
@@ -246,7 +243,7 @@ class Nemesis:
         if self._quiet or left < 1:
             return
         groups = [[name for name in group if name in self.world.hosts] for group in fault.groups]
-        self._count("partition")
+        self.fired["partition"] += 1
         self._heal_after(fault.span, self.world.partition(groups))
         self._later(2 * fault.span, self._partition, fault, left - 1)
 
@@ -258,22 +255,22 @@ class Nemesis:
         start = names.index(name)
         turned = names[start:] + names[:start]
         apart, others = turned[: 1 + fault.company], turned[1 + fault.company :]
-        if not others:
-            return
-        self._count("isolate")
-        if fault.way == "both":
-            id = self.world.partition([apart, others])
-        elif fault.way == "out":
-            id = self.world.set_link(apart, others, _CUT, oneway=True)
-        else:
-            id = self.world.set_link(others, apart, _CUT, oneway=True)
-        self._heal_after(fault.span, id)
+        if others:
+            self.fired["isolate"] += 1
+            self._heal_after(fault.span, self._cut(apart, others, fault.way))
+
+    def _cut(self, nodes: Sequence[str], others: Sequence[str], way: str) -> FaultID:
+        """Drop the messages between nodes and the others: `both` ways, or only `in` or `out`."""
+        if way == "both":
+            return self.world.partition([nodes, others])
+        sources, targets = (nodes, others) if way == "out" else (others, nodes)
+        return self.world.set_link(sources, targets, _CUT, oneway=True)
 
     def _link(self, fault: Link) -> None:
         sources, targets = self._resolve_all(fault.source), self._resolve_all(fault.target)
         if not sources or not targets:
             return
-        self._count("filter" if fault.drop else "clog" if fault.hold else "link")
+        self.fired["filter" if fault.drop else "clog" if fault.hold else "link"] += 1
         link = LinkFault(
             latency=fault.latency * MILLISECOND,
             jitter=fault.jitter * MILLISECOND,
@@ -290,7 +287,7 @@ class Nemesis:
     def _reset(self, name: str, *, half_open: bool) -> None:
         if not name:
             return
-        self._count("reset")
+        self.fired["reset"] += 1
         for other in self.world.hosts:
             if other != name:
                 self.world.reset_connections(name, other, half_open=half_open)
@@ -298,7 +295,7 @@ class Nemesis:
     # ── disks ────────────────────────────────────────────────────────────────────────────────
 
     def _disk(self, name: str, fault: BadDisk) -> None:
-        self._count("disk")
+        self.fired["disk"] += 1
         bad = DiskFault(
             slow=fault.slow * MILLISECOND,
             full=fault.fault == "full",
@@ -373,7 +370,7 @@ class Nemesis:
                 self._later(self.plan.max_election_timeout, self.world.restart, host.name)
             return
         if down is not None:
-            self._count("effect")
+            self.fired["effect"] += 1
             self._later(down, self._restart, host.name)
         elif host.disk.fault == DiskFault():
             self._later(self.plan.max_election_timeout, self._restart, host.name)
@@ -400,12 +397,8 @@ class Nemesis:
                 world.crash(name, "nothing")
             elif name not in self.lost and name not in self.removed:
                 world.restart(name)
-        if outside and plan.outside == "cut":
-            world.partition([list(core), outside])
-        elif outside and plan.outside == "mute":
-            world.set_link(outside, list(core), _CUT, oneway=True)
-        elif outside and plan.outside == "deaf":
-            world.set_link(list(core), outside, _CUT, oneway=True)
+        if outside and plan.outside != "down":
+            self._cut(core, outside, {"cut": "both", "mute": "in", "deaf": "out"}[plan.outside])
         for name in core:
             world.restart(name)
         if any(isinstance(fault, Link) and fault.bandwidth for fault in plan.faults):
@@ -461,8 +454,8 @@ class Nemesis:
         world = self.world
         host = world.host(name)
         world.resume(name)
-        if name in self._downtimes and host.up:
-            host.crash_at_effect(_NEVER, "nothing")
+        if name in self._downtimes:
+            world.cancel_pending_crash(name)
         if host.service_time:
             world.set_service_time(name, 0)
         if host.disk.fault != DiskFault():
@@ -471,7 +464,3 @@ class Nemesis:
             world.set_timer_lateness(name, None)
         if name in self._drifting:
             world.fault_clock(name, drift=0)
-
-
-def _call(function: Callable[[], object]) -> None:
-    function()

@@ -81,15 +81,6 @@ class Proposal(NamedTuple):
     outcome: Membership
 
 
-class ServedRead(NamedTuple):
-    """A read without an entry that was answered in the last step."""
-
-    applied_index: int
-    """The applied index that the read reflects."""
-    at_once: bool
-    """True if it was answered in the step that received it, without other members."""
-
-
 class OperatorRequests:
     """The operator's requests, shared by all members of a run."""
 
@@ -122,7 +113,9 @@ class HuntNode:
         """The entries that the last step applied, for checks."""
         self.restored = 0
         """The index of the snapshot that it installed in the last step; 0: none."""
-        self.served: list[ServedRead] = []
+        self.served: list[bool] = []
+        """For each read without an entry that the last step answered: True if the same step
+        received it."""
         self._waiting: dict[int, tuple[int, int]] = {}
         """Index → the term of the entry, and the call that waits for it."""
         self._reads: dict[int, tuple[int, str]] = {}
@@ -138,11 +131,6 @@ class HuntNode:
         self.consensus = Consensus(settings, disk, out, entropy, state_machine=self, owner=self)
         self.raw = self.consensus.raw
         self.wal = self.consensus.wal
-
-    @property
-    def recovered(self) -> tuple[bytes, ...]:
-        """The content of its log at boot, for checks."""
-        return self.consensus.recovered
 
     def forgotten_read(self) -> int:
         """Return the number of a read whose client waits although Raft has lost it; 0: none."""
@@ -161,7 +149,7 @@ class HuntNode:
             self.applied, self.served, self.restored = [], [], 0
         self._asked_now = self._asked
         consensus = self.consensus
-        # not `match`: for a class of msgspec's a miss costs ten times a hit
+        # not `match`: with msgspec's classes, each case that doesn't match is slow
         if type(given) is Deliver:
             self._on_message(given)
         elif type(given) is TimerFired:
@@ -170,25 +158,18 @@ class HuntNode:
             consensus.written(given)
         elif type(given) is Call:
             self.on_call(given)
-        else:
-            self._on_rarer(given)
+        elif type(given) is PeerLost:
+            consensus.peer_lost(given.target, given.channel)
+        elif type(given) is CallCancelled:
+            self._forget(given.id)
+        elif type(given) is Shutdown:
+            self._out.halt("asked to stop")
         consensus.process_ready()
         effects = self._out.drain()
         self._steps += 1
         if self.wal.barrier or self._steps % CHECKED_STEPS == 0:
             consensus.check_invariants()
         return effects
-
-    def _on_rarer(self, given: Input) -> None:
-        match given:
-            case PeerLost(target=target, channel=channel):
-                self.consensus.peer_lost(target, channel)
-            case CallCancelled(id=call):
-                self._forget(call)
-            case Shutdown():
-                self._out.halt("asked to stop")
-            case _:
-                pass
 
     def _on_message(self, given: Deliver) -> None:
         try:
@@ -212,7 +193,7 @@ class HuntNode:
                 self._refuse(call.id)
             return
         if command.client == OPERATOR:
-            self._on_order(call.id, command)
+            self._on_operator_request(call.id, command)
             return
         if self._life:
             data = stamped(command, self._out.now.wall // MILLISECOND)
@@ -276,7 +257,7 @@ class HuntNode:
             self._refuse(call)
             return
         registers = self.registers
-        self.served.append(ServedRead(registers.index, state.request > self._asked_now))
+        self.served.append(state.request > self._asked_now)
         self._out.reply(call, Done(registers.values.get(key), registers.index))
 
     def on_members_changed(self) -> None:
@@ -292,17 +273,17 @@ class HuntNode:
 
     # ── the operator ─────────────────────────────────────────────────────────────────────────
 
-    def _on_order(self, call: int, order: Command) -> None:
+    def _on_operator_request(self, call: int, request: Command) -> None:
         """Carry out a request of the operator, or refuse it."""
-        if order.number <= self._operator_requests.cancelled:
+        if request.number <= self._operator_requests.cancelled:
             self._refuse(call)
             return
-        match order.op:
+        match request.op:
             case "change":
-                self._on_change(call, decode_change(bytes.fromhex(order.input)))
+                self._on_change(call, decode_change(bytes.fromhex(request.input)))
                 return
             case "transfer":
-                done = self.consensus.raw.transfer_leadership(int(order.key[1:]))
+                done = self.consensus.raw.transfer_leadership(int(request.key[1:]))
             case "campaign":
                 self.raw.campaign()
                 done = True
@@ -333,9 +314,6 @@ class HuntNode:
 
 class Refused:
     """A member whose disk can't be read: it stops as soon as it has started."""
-
-    def __init__(self, reason: str) -> None:
-        self.reason = reason
 
     def step(self, given: Input, now: Now) -> list[Effect]:
         """Do nothing: the member has stopped."""
@@ -374,7 +352,7 @@ class MemberBooter:
             if name not in self.damaged:
                 raise
             out.halt(f"refused: {error.message}")
-            return Refused(error.message), out.drain()
+            return Refused(), out.drain()
         node.consensus.boot(campaign=False)
         node.consensus.process_ready()
         return node, out.drain()

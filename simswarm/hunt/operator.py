@@ -4,11 +4,11 @@
     Transfer, Campaign, Rotate ──> ask once
     Burst ──> many writes of a register that no client reads
 
-What the operator wants reaches a member as a call, like a client's command.
+A request reaches a member as a call, like a client's command.
 
 Invariants:
-    I1. An id is used once: who was to be removed is never added again, and a newcomer's disk is
-        empty.
+    I1. An id is used once: a member whose removal was requested is never added again, and a new
+        member's disk is empty.
     I2. The last voter stays.
 
 Source: THESIS 3.10, 4; raft-and-faults catalogue of faults (operator).
@@ -17,7 +17,9 @@ Not here: what a member does with it (`node.py`), when a change may be proposed 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from functools import partial
 
 from simswarm.base.time import MILLISECOND
@@ -39,79 +41,73 @@ from simswarm.raft.membership import ChangeKind, ConfChange, MemberChange, Trans
 from simswarm.raft.messages import Membership
 from simswarm.sim.world import World
 
+OnReply = Callable[[object], None] | None
 
+
+@dataclass(eq=False, repr=False)
 class Operator:
     """Sends membership changes and other requests to the leader."""
 
-    def __init__(
-        self,
-        world: World,
-        plan: Plan,
-        inspector: MemberInspector,
-        operator_requests: OperatorRequests | None = None,
-    ) -> None:
-        self._world = world
-        self._plan = plan
-        self._timeout = plan.max_election_timeout * MILLISECOND
-        """The time-out of a call."""
-        self._inspector = inspector
-        self._removed: dict[int, None] = {}
-        self._stopped = False
-        self._count = 0
-        self._operator_requests = operator_requests or OperatorRequests()
-        self.fired: dict[str, int] = {}
+    _world: World
+    _plan: Plan
+    _inspector: MemberInspector
+    _requests: OperatorRequests
+    _fired: Counter[str]
+    """Number of requests of each kind that had an effect."""
+    _removed: dict[int, None] = field(default_factory=dict)
+    _stopped: bool = False
+    _count: int = 0
 
     def stop(self) -> None:
         """Send no more requests, and cancel those that no member has received."""
         self._stopped = True
-        self._operator_requests.cancelled = self._count
+        self._requests.cancelled = self._count
 
-    def begin(self, order: Change | Transfer | Campaign | Rotate | Burst) -> None:
-        """Carry an order out."""
-        match order:
+    def begin(self, request: Change | Transfer | Campaign | Rotate | Burst) -> None:
+        """Send a request of the plan."""
+        match request:
             case Change(span=span):
-                self._attempt(order, self._world.now + span * MILLISECOND)
+                self._attempt(request, self._world.now + span * MILLISECOND)
             case Transfer(node=node):
-                leader = self._inspector.leader(self._world)
-                if leader:
-                    self._say(leader, TRANSFER, self._resolve(node))
+                if leader := self._inspector.leader(self._world):
+                    self._request(leader, TRANSFER, self._resolve(node))
             case Campaign(node=node):
                 for name in self._plan.machines if node == ANY else (self._resolve(node),):
                     if name:
-                        self._say(name, CAMPAIGN, name)
+                        self._request(name, CAMPAIGN, name)
             case Rotate(node=node):
                 if name := self._resolve(node):
-                    self._say(name, ROTATE, name)
+                    self._request(name, ROTATE, name)
             case Burst(node=node, count=count):
-                self._crowd(self._resolve(node), count)
+                self._write_burst(self._resolve(node), count)
 
     def change(self, change: ConfChange) -> None:
         """Ask the leader for a change of membership, once."""
-        leader = self._inspector.leader(self._world)
-        if leader:
-            self._ask(leader, change, _unheard)
+        if leader := self._inspector.leader(self._world):
+            self._ask(leader, change)
 
     def _resolve(self, node: str) -> str:
         return self._inspector.leader(self._world) if node == LEADER else node
 
-    def _say(self, name: str, op: str, subject: str) -> None:
-        self._count += 1
-        asked = Command(OPERATOR, self._count, op, subject)
-        if subject and self._world.host(name).up:
-            self._fire(op)
-            self._world.call(name, asked, _unheard, self._timeout)
+    def _call(self, name: str, command: Command, on_reply: OnReply = None) -> None:
+        timeout = self._plan.max_election_timeout * MILLISECOND
+        self._world.call(name, command, on_reply or (lambda _: None), timeout)
 
-    def _crowd(self, name: str, count: int) -> None:
+    def _request(self, name: str, op: str, subject: str) -> None:
+        self._count += 1
+        command = Command(OPERATOR, self._count, op, subject)
+        if subject and self._world.host(name).up:
+            self._fired[op] += 1
+            self._call(name, command)
+
+    def _write_burst(self, name: str, count: int) -> None:
         if not name or not self._world.host(name).up:
             return
-        self._fire("burst")
+        self._fired["burst"] += 1
         for _ in range(count):
             self._count += 1
-            asked = Command(CROWD, self._count, "write", "crowd", str(self._count))
-            self._world.call(name, asked, _unheard, self._timeout)
-
-    def _fire(self, kind: str) -> None:
-        self.fired[kind] = self.fired.get(kind, 0) + 1
+            command = Command(CROWD, self._count, "write", "crowd", str(self._count))
+            self._call(name, command)
 
     # ── membership ───────────────────────────────────────────────────────────────────────────
 
@@ -125,28 +121,28 @@ class Operator:
         if isinstance(node, HuntNode):
             change = self._change(wanted, node.raw.raft.membership)
             if change is not None:
-                self._newcomer(wanted)
+                self._boot_new_member(wanted)
                 self._ask(leader, change, partial(self._on_reply, wanted, until))
                 return
-        self._again(wanted, until)
+        self._retry(wanted, until)
 
     def _on_reply(self, wanted: Change, until: int, answer: object) -> None:
         if isinstance(answer, Done):
-            self._fire("change")
+            self._fired["change"] += 1
         else:
-            self._again(wanted, until)
+            self._retry(wanted, until)
 
-    def _again(self, wanted: Change, until: int) -> None:
+    def _retry(self, wanted: Change, until: int) -> None:
         attempt = partial(self._attempt, wanted)
         self._world.env.call_in(self._plan.tick * MILLISECOND, attempt, until)
 
-    def _ask(self, leader: str, change: ConfChange, on_reply: Callable[[object], None]) -> None:
+    def _ask(self, leader: str, change: ConfChange, on_reply: OnReply = None) -> None:
         self._count += 1
         text = members.encode_change(change).hex()
         command = Command(OPERATOR, self._count, CHANGE, "", text)
-        self._world.call(leader, command, on_reply, self._timeout)
+        self._call(leader, command, on_reply)
 
-    def _newcomer(self, change: Change) -> None:
+    def _boot_new_member(self, change: Change) -> None:
         """Start a new member before it is added to the group."""
         name = change.by if change.change == "replace" else change.node
         host = self._world.host(name) if change.change in ("add", "learn", "replace") else None
@@ -185,7 +181,3 @@ class Operator:
             return None
         transition = Transition.JOINT if wanted.joint else Transition.AUTO
         return ConfChange(tuple(parts), Transition.JOINT_EXPLICIT if wanted.stay else transition)
-
-
-def _unheard(answer: object) -> None:
-    """Ignore the answer."""

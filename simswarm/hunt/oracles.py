@@ -137,13 +137,13 @@ class Oracles:
         seen.led = seen.pending = 0
         seen.config, seen.snapshot = raft.membership, None
         seen.election.booted(raft)
-        seen.followed = self.safety.booted(host.name, node.recovered)
-        self.durability.booted(host.name, node.recovered)
+        seen.followed = self.safety.booted(host.name, node.consensus.recovered)
+        self.durability.booted(host.name, node.consensus.recovered)
         if (back := self.durability.durable(host.name)) < seen.kept:
             message = f"{host.name} had {seen.kept} durable entries when it crashed, now {back}"
             raise InvariantViolated("durable data is read back", message)
         self.ballots.booted(host.name, raft.term, raft.vote)
-        if any(type(effect) is Write for effect in effects) and node.recovered:
+        if any(type(effect) is Write for effect in effects) and node.consensus.recovered:
             self.count("torn tail cut")
         seen.member = self.rules.booted(host.name, raft, 0)
         self._check_step(seen, effects)
@@ -465,7 +465,7 @@ class Oracles:
         if raft.role is _LEADER and raft.log.term_at(raft.commit) != raft.term:
             message = f"{seen.name} answers a read, and has committed nothing in term {raft.term}"
             raise InvariantViolated("commits need a current-term entry", message)
-        for _, at_once in seen.node.served:
+        for at_once in seen.node.served:
             self.count("read without an entry")
             if seen.raft.role is not _LEADER:
                 self.count("read at a follower")

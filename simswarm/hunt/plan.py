@@ -438,8 +438,6 @@ class Plan(Value, frozen=True):
                 placed = [name for group in groups for name in group]
                 if len(placed) != len(dict.fromkeys(placed)):
                     raise InvalidSpec("hunt: a member is in two groups of a partition")
-            case _:
-                pass
 
 
 def targets(fault: Fault) -> tuple[str, ...]:

@@ -9,8 +9,8 @@
     no follower is stuck         in probing, or in receiving a snapshot
     a stable leader              without faults in the core, the same leader leads on in its term
 
-One write tests the first two rules. The others are checked every `_LOOK`, and all must hold at the
-same time in the end. Where messages travel as datagrams, they must hold again after a last write,
+One write tests the first two rules. The others are checked every `_CHECK_INTERVAL`, and all must
+hold at the same time. Where messages travel as datagrams, they must hold again after a last write,
 of whose messages half are lost.
 
 Invariants:
@@ -46,15 +46,14 @@ STREAM_RECOVERY = 6 * SECOND
 """Added to this limit: until then, streams on cut links break (`sim/network/streams.py`)."""
 SETTLE_TIMEOUTS, STABLE_TIMEOUTS = 2, 2
 """Maximum election timeouts until old faults have no effect, and for which the leader must last."""
-_LOOK = 50 * MILLISECOND
-_NEWS_LOST = LinkFault(loss=500_000)
-"""Loses half of the messages."""
+_CHECK_INTERVAL = 50 * MILLISECOND
+_HALF_LOST = LinkFault(loss=500_000)
 _REPLICATE = ProgressState.REPLICATE
 
 
 @dataclass(eq=False, repr=False)
 class Recovery:
-    """One core on its way back."""
+    """Checks that the core, the majority of members that was healed, recovers."""
 
     world: World
     plan: Plan
@@ -62,7 +61,7 @@ class Recovery:
     operator: Operator
     core: tuple[str, ...]
     inside: bool = True
-    """Look at members; otherwise only at what clients are told."""
+    """True to inspect the members' state; otherwise only answers to clients count."""
 
     @property
     def bound(self) -> int:
@@ -70,36 +69,36 @@ class Recovery:
         return RECOVERY_TIMEOUTS * self.plan.max_election_timeout * MILLISECOND + STREAM_RECOVERY
 
     def recover(self) -> None:
-        """Wait for all conditions above but the last, within the time limit.
+        """Wait for all conditions but a stable leader; raise `InvariantViolated` at the limit."""
+        deadline = self.world.now + self.bound
+        probe = Probe(self.world, self.clients, self.core, Command(0, 1, "write", "probe", "x"))
+        self.world.run(self.world.now + _CHECK_INTERVAL)
+        self._wait(probe, deadline, 0, "the healing")
 
-        Raises:
-            InvariantViolated: what doesn't hold.
-        """
+    def _wait(self, probe: Probe, deadline: int, next_request: int, since: str) -> None:
+        """Run until all conditions hold. From `next_request` on, request the remaining changes of
+        the membership once per election timeout."""
         world = self.world
-        until = world.now + self.bound
-        probe = Probe(world, self.clients, self.core, Command(0, 1, "write", "probe", "x"))
-        missing = ("a leader is elected", "")
-        ordered = 0
-        while world.now < until:
-            world.run(world.now + _LOOK)
-            if probe.output is None:
-                missing = ("progress", "no write commits")
-                if not leader_of(world) and self.inside:
-                    missing = ("a leader is elected", "there is none")
-            elif not self.inside or (missing := self._missing()) == ("", ""):
-                return
-            elif world.now > ordered:
-                ordered = world.now + self.plan.max_election_timeout * MILLISECOND
-                self._order()
-        raise InvariantViolated(
-            missing[0], f"{missing[1]} {self.bound // SECOND} s after the healing"
-        )
+        while unmet := self._first_unmet(probe):
+            if world.now >= deadline:
+                invariant, reason = unmet
+                raise InvariantViolated(
+                    invariant, f"{reason} {self.bound // SECOND} s after {since}"
+                )
+            if probe.output is not None and world.now > next_request:
+                next_request = world.now + self.clients.timeout
+                self._request_changes()
+            world.run(world.now + _CHECK_INTERVAL)
 
-    def _missing(self) -> tuple[str, str]:
-        """Return the first condition that is not met, and the reason; empty if all are."""
+    def _first_unmet(self, probe: Probe) -> tuple[str, str] | None:
+        """Return the first condition that is not met, and the reason."""
         leader = self._node(leader_of(self.world))
-        if leader is None:
+        if leader is None and self.inside:
             return ("a leader is elected", "there is none")
+        if probe.output is None:
+            return ("progress", "no write commits")
+        if leader is None or not self.inside:
+            return None
         raft = leader.raw.raft
         group = [f"m{id}" for id in members.member_ids(raft.membership)]
         inside = [name for name in self.core if name in group]
@@ -110,7 +109,7 @@ class Recovery:
             )
         if raft.membership.outgoing:
             return ("joint configurations end", "the configuration is joint")
-        if not self._is_level(inside):
+        if not self._have_same_state(inside):
             return ("members catch up", "members still differ")
         learners = [f"m{id}" for id in raft.membership.learners]
         if waiting := [name for name in inside if name in learners]:
@@ -121,9 +120,9 @@ class Recovery:
                 continue
             if seen.state is not _REPLICATE and seen.match < raft.last_index:
                 return ("no follower is stuck", f"{name} is sent nothing")
-        return ("", "")
+        return None
 
-    def _order(self) -> None:
+    def _request_changes(self) -> None:
         """Request the changes that remain: promote learners, end a joint configuration."""
         leader = self._node(leader_of(self.world))
         if leader is None:
@@ -132,27 +131,18 @@ class Recovery:
         if membership.outgoing:
             if not membership.auto_leave:
                 self.operator.change(members.LEAVE)
-        else:
-            here = [id for id in membership.learners if f"m{id}" in self.core]
-            if here:
-                self.operator.change(add_voter(here[0]))
+        elif learners := [id for id in membership.learners if f"m{id}" in self.core]:
+            self.operator.change(add_voter(learners[0]))
 
     def _node(self, name: str) -> HuntNode | None:
         node = self.world.host(name).node if name else None
         return node if isinstance(node, HuntNode) else None
 
-    def _is_level(self, inside: Sequence[str]) -> bool:
-        """Return True if these members have applied the same entries."""
-        nodes = [self._node(name) for name in inside]
-        first = nodes[0] if nodes else None
-        if first is None or first.registers.index == 0:
-            return False
-        return all(
-            node is not None
-            and node.registers.index == first.registers.index
-            and node.registers.values == first.registers.values
-            for node in nodes
-        )
+    def _have_same_state(self, names: Sequence[str]) -> bool:
+        """Return True if these members are up and have applied the same entries, at least one."""
+        nodes = [node for name in names if (node := self._node(name)) and node.registers.index]
+        states = [(node.registers.index, node.registers.values) for node in nodes]
+        return bool(states) and states.count(states[0]) == len(names)
 
     def read_all(self) -> None:
         """Check that all acknowledged writes can be read.
@@ -162,35 +152,25 @@ class Recovery:
         """
         read_all(self.world, self.clients, self.core)
 
-    def say_little(self) -> None:
+    def write_with_loss(self) -> None:
         """Write once more while some messages get lost. The members must learn that the entry is
         committed, although no later entry follows it.
 
         Raises:
-            InvariantViolated: what doesn't hold.
+            InvariantViolated: a condition isn't met in time.
         """
         world, core = self.world, self.core
         probe = Probe(world, self.clients, core, Command(-1, 1, "write", "probe", "y"))
-        lossy = world.set_link(core, core, _NEWS_LOST)
+        lossy = world.set_link(core, core, _HALF_LOST)
         world.run(world.now + self.plan.tick * MILLISECOND)
         world.heal(lossy)
-        until, missing = world.now + self.bound, ("", "")
-        ordered = world.now + self.plan.max_election_timeout * MILLISECOND
-        while world.now < until:
-            missing = ("progress", "no write commits") if probe.output is None else self._missing()
-            if missing == ("", ""):
-                return
-            if world.now > ordered:
-                # a change that was asked for long ago may have taken effect only now
-                ordered = world.now + self.plan.max_election_timeout * MILLISECOND
-                self._order()
-            world.run(world.now + _LOOK)
-        raise InvariantViolated(
-            missing[0], f"{missing[1]} {self.bound // SECOND} s after the last write"
+        # a change that was requested long ago may take effect only now
+        self._wait(
+            probe, world.now + self.bound, world.now + self.clients.timeout, "the last write"
         )
 
     def settle(self) -> None:
-        """Let pass what is left of what was wrong, until the core follows one leader.
+        """Wait until earlier faults have no effect, and the core follows one leader.
 
         Raises:
             InvariantViolated: there is none.
@@ -202,7 +182,7 @@ class Recovery:
             leader = self._node(leader_of(world))
             if leader is not None and all(self._follows(name, leader) for name in self.core):
                 return
-            world.run(world.now + _LOOK)
+            world.run(world.now + _CHECK_INTERVAL)
         raise InvariantViolated("a leader is elected", "there is none that the whole core follows")
 
     def _follows(self, name: str, leader: HuntNode) -> bool:
@@ -251,7 +231,7 @@ def read_all(
     core: tuple[str, ...],
     leader: Callable[[World], str] = leader_of,
 ) -> None:
-    """Read every register that clients have used; `leader` tells whom to ask first.
+    """Read every register that clients have used; `leader` returns the member to ask first.
 
     Raises:
         InvariantViolated: a register can't be read.
@@ -263,7 +243,7 @@ def read_all(
     ]
     until = world.now + RECOVERY_TIMEOUTS * clients.timeout
     while world.now < until and any(probe.output is None for probe in probes):
-        world.run(world.now + _LOOK // 5)
+        world.run(world.now + _CHECK_INTERVAL // 5)
     for probe in probes:
         if probe.output is None:
             raise InvariantViolated(
@@ -297,7 +277,7 @@ class Probe:
         self.world.call(target, self.command, self.on_reply, self.clients.timeout)
 
     def on_reply(self, answer: object) -> None:
-        """The member has answered, or it hasn't."""
+        """Record an answer, or ask again."""
         if isinstance(answer, Done):
             self.output = answer
             self.clients.check(self.command, answer, self._required)

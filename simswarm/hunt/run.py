@@ -241,7 +241,7 @@ class _Hunt(Trial):
         recovery.recover()
         recovery.read_all()
         if inside and plan.transport == "datagram":
-            recovery.say_little()
+            recovery.write_with_loss()
         if plan.stable and inside and plan.network != LOSSY:
             self.nemesis.reconnect()
             back = self.nemesis.reconnect_outsiders()

@@ -26,7 +26,7 @@ from simswarm.hunt.target import Target
 AHEAD = 2
 """Chunks in the queue beyond those that are running."""
 POLL_SECONDS = 0.2
-"""Seconds between two looks at the clock."""
+"""Seconds between two checks of the time budget."""
 
 
 @dataclass(frozen=True)
@@ -106,7 +106,7 @@ class FinishedSeeds:
             self._journal.forget()
         rows = self._journal.open(parameters)
         if rows and "end" in rows[-1]:
-            # it was seen through: the same question again is asked anew
+            # that search was complete, so this one starts again
             self._journal.forget()
             rows = self._journal.open(parameters)
         for row in rows:
@@ -143,13 +143,6 @@ class FinishedSeeds:
             size = min(most, last - at + 1)
             yield at, size
             at += size
-
-    def next_seed(self, first: int) -> int:
-        """Return the first unfinished seed."""
-        at = first
-        while at in self._chunks:
-            at += self._chunks[at]
-        return at
 
 
 # ── searching ────────────────────────────────────────────────────────────────────────────────
@@ -194,7 +187,7 @@ class Search:
     @property
     def next_seed(self) -> int:
         """The seed to continue with."""
-        return self.done.next_seed(self.first)
+        return next(self.done.left(self.first, self.last), (self.last + 1,))[0]
 
     def run(
         self, workers: Executor, count: int, on_figures: Callable[[Figures], None] | None = None
@@ -212,7 +205,7 @@ class Search:
                     running[workers.submit(run_chunk, chunk)] = chunk
             if not running:
                 return
-            # woken now and then, so that a signal is heard and a budget kept
+            # wake up regularly to handle signals and to check the time budget
             finished, _ = wait(running, timeout=POLL_SECONDS, return_when=FIRST_COMPLETED)
             for future in [future for future in running if future in finished]:
                 self.done.add(running.pop(future), executor.result_of(future))
@@ -237,4 +230,4 @@ class Search:
     @property
     def is_over(self) -> bool:
         """True if no seed is left."""
-        return next(self.done.left(self.first, self.last), None) is None
+        return self.next_seed > self.last

@@ -67,11 +67,13 @@ def _update(scenario: Scenario, service: ServiceSpec, up: Duration) -> Duration:
     mode = service.mode
     if isinstance(mode, ReplicatedJob):
         rounds = -(-slots // max(1, min(mode.max_concurrent, slots)))
-        return rounds * (up + _slowest_end(scenario) + BATCHES)
+        exits = [_longest(image.exit.after) for image in _images(scenario) if image.exit]
+        return rounds * (up + max(exits, default=0) + BATCHES)
     config = service.update or UpdateConfig(parallelism=1)
     at_once = config.parallelism or max(1, slots)
     grace = service.task.container.stop_grace
-    stop = min(defaults.STOP_GRACE if grace is None else grace, _slowest_stop(scenario))
+    slowest_stop = max(_longest(image.stop) for image in _images(scenario))
+    stop = min(defaults.STOP_GRACE if grace is None else grace, slowest_stop)
     slot = stop + up + 2 * BATCHES + config.delay
     monitor = defaults.UPDATE_MONITOR if config.monitor is None else config.monitor
     return -(-slots // at_once) * slot + max(monitor, config.delay + SECOND)
@@ -99,16 +101,6 @@ def _slowest_start(scenario: Scenario) -> Duration:
     return max(
         sum(_longest(part) for part in (image.pull, image.create, image.start, image.healthy))
         for image in _images(scenario)
-    )
-
-
-def _slowest_stop(scenario: Scenario) -> Duration:
-    return max(_longest(image.stop) for image in _images(scenario))
-
-
-def _slowest_end(scenario: Scenario) -> Duration:
-    return max(
-        0 if image.exit is None else _longest(image.exit.after) for image in _images(scenario)
     )
 
 

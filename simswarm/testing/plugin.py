@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import shlex
 import sys
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Generator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -132,8 +132,7 @@ def swarm(
     new_swarm: Callable[..., RecordedCluster],
 ) -> RecordedCluster:
     """A running swarm that the test controls, configured by the marker `simswarm`."""
-    said: Mapping[str, Any] = _marked(request.node)
-    settings = {name: value for name, value in said.items() if name not in _OURS}
+    settings = {name: value for name, value in _marked(request.node).items() if name not in _OURS}
     return new_swarm(seed=simswarm_seed, **settings)
 
 

@@ -2,7 +2,6 @@
 
     file ──Target──> seed ──draw──> events ──play──> RunOutcome ──shrink──> the smallest file
 
-Reading order: `target` (the whole), `drawing` (faults), `services` and `operating` (random services
-and commands), `failures` (when two runs fail in the same way), `control` (are the faults the
-cause?), `simplifications` (what the shrinker tries).
+Reading order: `target` (draws faults, runs and shrinks), `services` and `operating` (random
+services and commands), `failures` (compares failed runs), `simplifications` (for the shrinker).
 """

@@ -11,7 +11,6 @@ Not here: playing (`runner/runner.py`), verdicts of expectations (`runner/expect
 from __future__ import annotations
 
 import traceback
-from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, NamedTuple
@@ -121,6 +120,6 @@ def _moment(failure: Failure) -> tuple[bool, int]:
 
 
 def _bug(error: Exception) -> Failure:
-    last: Sequence[traceback.FrameSummary] = traceback.extract_tb(error.__traceback__)[-1:]
-    place = f"{Path(last[0].filename).name}, {last[0].name}" if last else "?"
+    last = traceback.extract_tb(error.__traceback__)[-1]
+    place = f"{Path(last.filename).name}, {last.name}"
     return Failure("bug", f"simswarm does not break ({type(error).__name__})", f"{error} ({place})")

@@ -302,9 +302,7 @@ def unusual(seed: int) -> Data:
     if any(str(event.get("docker")).startswith("node rm") for _, event in events):
         endless.add("global-job")
         for service in plot.services:
-            service.settles = service.settles and not (
-                service.mode == "global" and service.is_updated
-            )
+            service.settles &= not (service.mode == "global" and service.is_updated)
     if settling := [
         service.name for service in plot.services if service.settles and service.mode not in endless
     ]:

@@ -30,7 +30,7 @@ from typing import Any, TypeAlias
 
 from simswarm.base.errors import SimswarmError
 from simswarm.base.time import MILLISECOND, SECOND, Instant, format_duration
-from simswarm.hunt.shrinker import BUDGET, Items, Pass, Shrinker
+from simswarm.hunt.shrinker import BUDGET, Items, Shrinker
 from simswarm.hunt.swarm.failures import Failure, RunOutcome, run_scenario
 from simswarm.runner.faults.budget import keeps_quorum
 from simswarm.scenario.grammar.durations import duration
@@ -87,13 +87,9 @@ def _as_note(event: Event) -> Event:
     if event.verb not in FAULTS:
         return event
     data = event.model_dump(exclude_none=True, exclude_defaults=True)
-    action = data.pop(event.verb)
+    del data[event.verb]
     data.pop("for", None)
-    return Event.model_validate({**data, "note": f"no {event.verb} ({_names(action)})"})
-
-
-def _names(action: object) -> str:
-    return " ".join(str(action).split())[:40]
+    return Event.model_validate({**data, "note": f"no {event.verb}"})
 
 
 ScenarioShrinker: TypeAlias = Shrinker[Scenario, RunOutcome]
@@ -114,7 +110,14 @@ def scenario_shrinker(
         scenario.model_copy(update={"expect": _named(scenario.expect)}),
         outcome,
         EVENTS,
-        passes.all,
+        # expectations first: they keep the events that they name, and make the run long
+        (
+            passes.drop_expectations,
+            passes.end_early,
+            passes.open_windows,
+            Shrinker.leave_out,
+            passes.simplify,
+        ),
         passes.play,
         allowed=lambda smaller: not with_quorum or keeps_quorum(smaller),
         budget=budget,
@@ -129,15 +132,6 @@ class _Passes:
         self._failure = failure
         self._control = control
 
-    @property
-    def all(self) -> tuple[Pass[Scenario, RunOutcome], ...]:
-        """In their order. Expectations go first: they keep events that they name, and the run
-        long."""
-        return (
-            *(self._leave_out_expectations, self._end_early, self._open_windows),
-            *(Shrinker.leave_out, self._simplify),
-        )
-
     def play(self, scenario: Scenario) -> tuple[Scenario, RunOutcome] | None:
         """Return the scenario as read from its text, and its result, if it fails alike."""
         try:
@@ -151,7 +145,7 @@ class _Passes:
             return None
         return read, found
 
-    def _end_early(self, shrinker: ScenarioShrinker) -> None:
+    def end_early(self, shrinker: ScenarioShrinker) -> None:
         at = shrinker.result.like(self._failure).at
         if at is None or self._failure.kind == "bug":
             return
@@ -165,7 +159,7 @@ class _Passes:
                 if shrinker.attempt(best.model_copy(update={"until": end})):
                     return
 
-    def _open_windows(self, shrinker: ScenarioShrinker) -> None:
+    def open_windows(self, shrinker: ScenarioShrinker) -> None:
         """Let expectations hold to the end: an event that ends a window may never fire."""
         if shrinker.result.like(self._failure).at is None:
             return
@@ -175,14 +169,14 @@ class _Passes:
                 expect = shrinker.best.expect
                 _expecting(shrinker, (*expect[:position], longer, *expect[position + 1 :]))
 
-    def _leave_out_expectations(self, shrinker: ScenarioShrinker) -> None:
+    def drop_expectations(self, shrinker: ScenarioShrinker) -> None:
         if _expecting(shrinker, self._failed(shrinker.best)):
             return
         for position in reversed(range(len(shrinker.best.expect))):
             expect = shrinker.best.expect
             _expecting(shrinker, (*expect[:position], *expect[position + 1 :]))
 
-    def _simplify(self, shrinker: ScenarioShrinker) -> None:
+    def simplify(self, shrinker: ScenarioShrinker) -> None:
         """Try simpler forms of every part of the file. What was refused isn't tried again; what was
         taken changes what comes next."""
         refused = 0
