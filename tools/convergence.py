@@ -74,8 +74,10 @@ def chunk(number: int) -> list[Outcome]:
 def outcome(scenario: Drawn) -> Outcome:
     """Run one scenario, and continue for some time after it has converged."""
     (expected,) = scenario.parts["expect"]
-    bound = parse_duration(expected["converged"]["within"]) / SECOND
-    healed = 90 if "after" in expected["converged"] else 0
+    # a scenario without services only expects a leader
+    limits = expected.get("converged") or expected["leader_elected"]
+    bound = parse_duration(limits["within"]) / SECOND
+    healed = 90 if "after" in limits else 0
     kinds = Counter(key for event in scenario.events for key in event if key in KINDS)
     until = f"{healed + bound + QUIET:.0f}s"
     try:

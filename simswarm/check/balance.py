@@ -27,7 +27,7 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 
 from simswarm.base.time import MINUTE, Duration, Instant
-from simswarm.check.committed_history import CommittedHistory, HistoryInvariant, on_node
+from simswarm.check.committed_history import CommittedHistory, HistoryInvariant, is_live, on_node
 from simswarm.check.placement import has_room, obstacle
 from simswarm.check.tasks import describe
 from simswarm.model.constraints import Subject, label_key, label_of
@@ -239,4 +239,4 @@ def _fails(old: Task, task: Task) -> bool:
 
 def _is_active(task: Task | None) -> bool:
     """Return True if the scheduler counts this task when it compares nodes."""
-    return task is not None and on_node(task) and task.desired_state <= TaskState.COMPLETE
+    return task is not None and on_node(task) and is_live(task)

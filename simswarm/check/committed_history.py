@@ -45,6 +45,11 @@ def slot_of(task: Task) -> SlotKey:
     return task.service_id, task.slot, "" if task.slot else task.node_id
 
 
+def is_live(task: Task) -> bool:
+    """Return True if a task is desired to run or to complete, whatever its state is."""
+    return task.desired_state <= TaskState.COMPLETE
+
+
 def on_node(task: Task) -> bool:
     """Return True if a task uses resources of a node, and may run there."""
     return bool(task.node_id) and TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
@@ -79,7 +84,7 @@ class CommittedHistory:
     def __init__(
         self, clock: Callable[[], Instant], elections: Callable[[], int], stalls: LeaderStalls
     ) -> None:
-        """Args: `elections` returns the number of elections won so far."""
+        """`elections` returns the number of elections won so far."""
         self.clock = clock
         self._stalls = stalls
         self.deadlines = Deadlines(clock, stalls)
@@ -197,6 +202,10 @@ class CommittedHistory:
         """Return the other tasks of a slot as they were before this entry."""
         others = (task for task in self.tasks_in(slot_of(made)) if task.id != made.id)
         return [self.before(task) for task in others]
+
+    def new_tasks(self) -> list[Task]:
+        """Return the tasks that this entry creates."""
+        return [change.task for change in self.task_changes if change.is_new]
 
     def before(self, task: Task) -> Task:
         """Return a task as it was before this entry, or as it is if it is new."""

@@ -22,7 +22,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from simswarm.base.time import SECOND, Duration
-from simswarm.check.committed_history import CommittedHistory, HistoryInvariant
+from simswarm.check.committed_history import CommittedHistory, HistoryInvariant, is_live
 from simswarm.check.tasks import describe
 from simswarm.model.objects import Service, Task, TaskState
 from simswarm.model.specs import GlobalJob, ReplicatedJob
@@ -83,7 +83,7 @@ class JobsStayWithinLimits(HistoryInvariant):
         ]
         taken: dict[str | int, Task] = {}
         for task in tasks:
-            if task.desired_state <= TaskState.COMPLETE:
+            if is_live(task):
                 place = task.node_id if isinstance(mode, GlobalJob) else task.slot
                 other = taken.setdefault(place, task)
                 if other is not task:
@@ -103,4 +103,4 @@ def _has_failed(task: Task) -> bool:
 
 
 def _counts(task: Task) -> bool:
-    return task.status.state == TaskState.COMPLETE or task.desired_state <= TaskState.COMPLETE
+    return task.status.state == TaskState.COMPLETE or is_live(task)

@@ -26,6 +26,7 @@ from simswarm.check.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
+    is_live,
     keeps_tasks,
     on_node,
     slot_of,
@@ -134,7 +135,7 @@ class RunningTasksAreNotDeleted(HistoryInvariant):
         whatever their state, even if the slot gets a new task at that moment."""
         slot, revived = slot_of(made), self._revived
         others = self._history.neighbours(made)
-        if others and all(other.desired_state > TaskState.COMPLETE for other in others):
+        if others and not any(map(is_live, others)):
             revived.pop(slot, None)
             revived[slot] = self._history.now
         while revived and not self._is_fresh(first := next(iter(revived))):
@@ -147,12 +148,12 @@ class RunningTasksAreNotDeleted(HistoryInvariant):
         return revived is not None and not self._history.is_past(revived + RACE_WINDOW)
 
     def _is_needed(self, task: Task) -> bool:
-        if task.desired_state <= TaskState.COMPLETE:
+        if is_live(task):
             return True
         slot = slot_of(task)
         # a new iteration of a job abandons the slots of the last one
         lives_on = any(
-            other.desired_state <= TaskState.COMPLETE and other.job_iteration == task.job_iteration
+            is_live(other) and other.job_iteration == task.job_iteration
             for other in self._history.tasks_in(slot)
         )
         return lives_on and not self._is_fresh(slot)
@@ -188,7 +189,7 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
             if any(one.slot not in placed for one in left):
                 self.broken(f"{describe(task)} is removed, but one without a node stays")
         for service_id in removed:
-            made = {change.task.id for change in history.task_changes if change.is_new}
+            made = {task.id for task in history.new_tasks()}
             self._judge_order(history.services[service_id], made)
 
     def _judge_order(self, service: Service, made: Container[str]) -> None:
@@ -259,12 +260,12 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
 
     def _judge(self, node: Node) -> None:
         there = self._history.all_on(node.id)
-        if any(task.generic and task.desired_state <= TaskState.COMPLETE for task in there):
+        if any(task.generic and is_live(task) for task in there):
             return  # Docker 20.10 may stop looking at the first of these, even if it has finished
         for task in self._history.tasks_on(node.id):
             service = self._history.services.get(task.service_id)
             newer = service is not None and service.meta.version >= node.meta.version
-            if service is None or newer or task.desired_state > TaskState.COMPLETE:
+            if service is None or newer or not is_live(task):
                 continue
             if task.desired_state < TaskState.RUNNING:
                 continue  # a replacement that waits for its restart delay; replaced after it
@@ -285,9 +286,9 @@ class HistoryLimitIsRespected(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         cluster = self._history.cluster
-        for change in self._history.task_changes:
-            task, service = change.task, self._history.services.get(change.task.service_id)
-            if not change.is_new or service is None or service.job is not None or cluster is None:
+        for task in self._history.new_tasks():
+            service = self._history.services.get(task.service_id)
+            if service is None or service.job is not None or cluster is None:
                 continue
             policy = service.spec.task.restart
             limit = cluster.spec.task_history_limit
@@ -303,7 +304,7 @@ class HistoryLimitIsRespected(HistoryInvariant):
             1
             for other in self._history.tasks_in(slot_of(task))
             if other.status.state > TaskState.RUNNING
-            and other.desired_state > TaskState.COMPLETE
+            and not is_live(other)
             and (other.status.applied_at or other.status.timestamp) < since
         )
         if ended > limit + REAPED_WITHIN:

@@ -30,6 +30,7 @@ from simswarm.check.committed_history import (
     RACE_WINDOW,
     CommittedHistory,
     HistoryInvariant,
+    is_live,
     on_node,
 )
 from simswarm.check.tasks import describe
@@ -231,11 +232,7 @@ class PendingTasksAreScheduled(HistoryInvariant):
 
 
 def _is_pending(task: Task) -> bool:
-    return (
-        task.status.state == TaskState.PENDING
-        and not task.node_id
-        and task.desired_state <= TaskState.COMPLETE
-    )
+    return task.status.state == TaskState.PENDING and not task.node_id and is_live(task)
 
 
 def has_room(history: CommittedHistory, task: Task, node: Node) -> bool:
@@ -289,11 +286,7 @@ def _conflict_with_tasks(
         for other in history.tasks_on(node.id)
         if other.id != task.id and other.id not in later
     ]
-    same = [
-        other
-        for other in others
-        if other.service_id == task.service_id and other.desired_state <= TaskState.COMPLETE
-    ]
+    same = [other for other in others if other.service_id == task.service_id and is_live(other)]
     if limit and len(same) >= limit:
         return f"already has {len(same)} of its tasks (limit {limit})"
     if any(port in _host_ports(other) for other in others for port in ports):

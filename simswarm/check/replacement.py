@@ -26,6 +26,7 @@ from simswarm.check.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
+    is_live,
     keeps_tasks,
     slot_of,
     wait_of_fast_clock,
@@ -77,7 +78,7 @@ class Replacement:
         self.since: Instant = history.now
         self.leadership = history.leadership
         others = (task for task in history.tasks_in(slot_of(made)) if task.id != made.id)
-        crowded = any(task.desired_state <= TaskState.COMPLETE for task in others)
+        crowded = any(is_live(task) for task in others)
         # An updater starts its tasks at once, even if the update is over when they are written:
         # tasks of another spec and, in a slot with several tasks, the one that it keeps.
         updated = any(task.spec != made.spec for task in old)
@@ -110,7 +111,7 @@ def replacements(history: CommittedHistory) -> list[Replacement]:
     """Return the replacements in this entry."""
     ended: dict[SlotKey, list[Task]] = {}
     for task, old, _ in history.task_changes:
-        if old is not None and old.desired_state <= TaskState.COMPLETE < task.desired_state:
+        if old is not None and is_live(old) and not is_live(task):
             ended.setdefault(slot_of(old), []).append(old)
     return [
         Replacement(change.task, ended[slot_of(change.task)], history)
@@ -140,10 +141,10 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
                 it.awaited = [old for old in it.awaited if not is_lost(self._history, old)]
         for task, old, is_deleted in self._history.task_changes:
             if task.id not in self._pending:
-                if old is not None and old.desired_state <= TaskState.COMPLETE < task.desired_state:
+                if old is not None and is_live(old) and not is_live(task):
                     self._await_also(old)
                 continue
-            if is_deleted or task.desired_state > TaskState.COMPLETE:
+            if is_deleted or not is_live(task):
                 del self._pending[task.id]
             elif task.desired_state > TaskState.READY:
                 self._judge(task, self._pending.pop(task.id))
@@ -253,7 +254,7 @@ class EndedTasksAreRestarted(HistoryInvariant):
                 self._made.setdefault(slot_of(task), []).append(made)
             elif (
                 old is not None
-                and old.desired_state <= TaskState.COMPLETE
+                and is_live(old)
                 and task.desired_state == TaskState.SHUTDOWN
                 and old.status.state > TaskState.RUNNING
             ):
@@ -266,7 +267,7 @@ class EndedTasksAreRestarted(HistoryInvariant):
         self.checked += 1
         slot = self._history.tasks_in(slot_of(task))
         comes_back = _may_come_back(task) and self._has_attempts(task)
-        if comes_back and all(one.desired_state > TaskState.COMPLETE for one in slot):
+        if comes_back and not any(map(is_live, slot)):
             state = STATE_NAMES[task.status.state]
             self.broken(f"{describe(task)} is {state}, and is not replaced")
 
@@ -341,7 +342,7 @@ class NoReplacementWithoutReason(HistoryInvariant):
         if first_unmet(placement.constraints, node) is not None:
             return
         # ended tasks count as long as they were meant to run
-        there = [one for one in history.all_on(node.id) if one.desired_state <= TaskState.COMPLETE]
+        there = [one for one in history.all_on(node.id) if is_live(one)]
         wanted, has = [one.spec.reservations for one in there], node.description.resources
         if any(one.generic for one in there):
             return  # Docker 20.10 rejects the tasks whose named resources are still there
@@ -370,9 +371,7 @@ class NoReplacementWithoutReason(HistoryInvariant):
 
     def _judge(self, made: Task) -> None:
         history = self._history
-        wanted = [
-            task for task in history.neighbours(made) if task.desired_state <= TaskState.COMPLETE
-        ]
+        wanted = [task for task in history.neighbours(made) if is_live(task)]
         if len(wanted) != 1 or wanted[0].status.state != TaskState.RUNNING:
             return
         (old,) = wanted

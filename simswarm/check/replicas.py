@@ -28,6 +28,7 @@ from simswarm.check.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
+    is_live,
     keeps_tasks,
     on_node,
     slot_of,
@@ -89,7 +90,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         for change in changes:
             item = change.object
             if type(item) is Task:
-                if item.slot and item.desired_state > TaskState.COMPLETE:
+                if item.slot and not is_live(item):
                     deadlines.expect(self, item.service_id, TIME_LIMIT)
                 elif isinstance(change, Deleted):
                     if item.slot:  # a check that is due now would come before the new task
@@ -110,7 +111,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
 
     def _give_up(self, slot: SlotKey) -> None:
         """Note if a slot has lost its last live task."""
-        if all(task.desired_state > TaskState.COMPLETE for task in self._history.tasks_in(slot)):
+        if not any(map(is_live, self._history.tasks_in(slot))):
             self._given_up[slot] = None
 
     def _take_over(self) -> None:
@@ -145,12 +146,9 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
     def _count(self, service: Service, replicas: int) -> None:
         """Check the number of live tasks of a replicated service."""
         self.checked += 1
-        live: dict[int, None] = {}
-        for task in self._history.tasks_of(service.id):
-            if task.desired_state <= TaskState.COMPLETE:
-                live[task.slot] = None
+        live = {task.slot for task in self._history.tasks_of(service.id) if is_live(task)}
         given_up = {slot for id, slot, _ in self._given_up if id == service.id}
-        too_few = len(live.keys() | given_up) < replicas
+        too_few = len(live | given_up) < replicas
         too_few = too_few and _always_restarts(service.spec.task) and not is_updating(service)
         if too_few or len(live) > replicas:
             self.broken(f"{service.spec.name} has {len(live)} live tasks instead of {replicas}")
@@ -161,7 +159,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         self.checked += 1
         history, mode, current = self._history, job.spec.mode, list[Task]()
         for task in history.tasks_of(job.id):
-            if task.desired_state > TaskState.COMPLETE:
+            if not is_live(task):
                 continue
             if task.job_iteration == iteration:
                 current.append(task)
@@ -211,7 +209,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
             return
         self.checked += 1
         there = history.tasks_in((service.id, 0, node.id))
-        if all(task.desired_state > TaskState.COMPLETE for task in there):
+        if not any(map(is_live, there)):
             self.broken(f"{service.spec.name} has no live task on {node.name}")
 
 
@@ -255,11 +253,7 @@ class DelayedTasksAreStarted(HistoryInvariant):
                     self._expect(task)
             elif waits and waits.pop(task.id, None) is not None:
                 history.deadlines.met(self, task.id)
-            elif (
-                waits
-                and change.old is not None
-                and change.old.desired_state <= TaskState.COMPLETE < task.desired_state
-            ):
+            elif waits and change.old is not None and is_live(change.old) and not is_live(task):
                 self._await(task)
 
     def _await(self, stopped: Task) -> None:
@@ -309,7 +303,7 @@ class EndedTasksAreReaped(HistoryInvariant):
         """Schedule checks for tasks that should stop or be deleted, and for removed services."""
         deadlines = self._history.deadlines
         for task, _, is_deleted in self._history.task_changes:
-            if task.desired_state <= TaskState.COMPLETE:
+            if is_live(task):
                 continue
             if is_deleted:
                 deadlines.met(self, task.id)

@@ -77,17 +77,9 @@ class OneLiveTaskPerSlot(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
-        made = {
-            task_change.task.id: task_change.task
-            for task_change in history.task_changes
-            if task_change.is_new
-        }
+        made = {task.id: task for task in history.new_tasks()}
         grown = {slot_of(task): task for task in made.values() if is_wanted(task)}
-        deleted = [
-            task_change.task
-            for task_change in history.task_changes
-            if grown and task_change.is_deleted
-        ]
+        deleted = [task for task, _, is_deleted in history.task_changes if grown and is_deleted]
         for slot, task in grown.items():
             self.checked += 1
             there = (*history.tasks_in(slot), *(one for one in deleted if slot_of(one) == slot))
@@ -133,11 +125,8 @@ def _may_start_first(service: Service) -> bool:
 
     A rollback, or an updater that has just been replaced, uses the previous spec.
     """
-    specs = (
-        [service.spec] if service.previous_spec is None else [service.spec, service.previous_spec]
-    )
     return any(
         config is not None and config.order == UpdateOrder.START_FIRST
-        for spec in specs
+        for spec in filter(None, (service.spec, service.previous_spec))
         for config in (spec.update, spec.rollback)
     )

@@ -90,7 +90,7 @@ class RemovedNodesAreNotServed(HistoryInvariant):
             if type(change) is Deleted and type(change.object) is NodeObject:
                 self._removed.setdefault(manager, {})[change.object.id] = self._history.now
 
-    def given(self, manager: str, target: Host, frame: bytes) -> None:
+    def check_message(self, manager: str, target: Host, frame: bytes) -> None:
         """Check a message that only nodes may get."""
         self.checked += 1
         removed = self._removed.get(manager)
@@ -148,7 +148,8 @@ class Trust:
         try:
             if type(given) is Deliver:
                 if not given.identity.node_id:
-                    self._meet(given.source, host)
+                    if source := self._hosts.get(given.source):
+                        self.believed.met(source, host)
                 elif codec.tag_of(given.frame) == SESSION:
                     self.believed.checked += 1
                 elif codec.tag_of(given.frame) == FROM_LEADER:
@@ -159,11 +160,6 @@ class Trust:
                 if type(effect) is Send and codec.tag_of(effect.frame) in GIFTS:
                     target = self._hosts.get(effect.target)
                     if target is not None:
-                        self.removed.given(host.name, target, effect.frame)
+                        self.removed.check_message(host.name, target, effect.frame)
         except Exception as error:  # as in `monitor.py`, a failing checker must not end the run
             stop(self.invariants, error)
-
-    def _meet(self, source: str, target: Host) -> None:
-        other = self._hosts.get(source)
-        if other is not None:
-            self.believed.met(other, target)

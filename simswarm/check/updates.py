@@ -27,6 +27,7 @@ from simswarm.base.time import SECOND, Duration, Instant
 from simswarm.check.committed_history import (
     CommittedHistory,
     HistoryInvariant,
+    is_live,
     keeps_tasks,
     slot_of,
     wait_of_fast_clock,
@@ -259,9 +260,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
         """Check that the old task is shut down in the same entry (stop-first), or after the new one
         runs (start-first)."""
         others = self._history.tasks_in(slot_of(made))
-        runs_on = any(
-            one.id != made.id and one.desired_state <= TaskState.COMPLETE for one in others
-        )
+        runs_on = any(one.id != made.id and is_live(one) for one in others)
         start_first = config.order == UpdateOrder.START_FIRST
         if runs_on != start_first:
             how = "beside a running task" if runs_on else "after a running task was stopped"
@@ -272,9 +271,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
         """Return True if the slot had a task that ran or was starting, and that only an update
         replaces."""
         history = self._history
-        wanted = [
-            task for task in history.neighbours(made) if task.desired_state <= TaskState.COMPLETE
-        ]
+        wanted = [task for task in history.neighbours(made) if is_live(task)]
         return (
             len(wanted) == 1
             and wanted[0].status.state <= TaskState.RUNNING
@@ -297,7 +294,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
             run.running[task.id] = self._history.now
         else:
             self._failed(run, task, self._history.now)
-        if task.status.state >= TaskState.RUNNING or task.desired_state > TaskState.COMPLETE:
+        if task.status.state >= TaskState.RUNNING or not is_live(task):
             del run.under_way[task.id]
             run.last = self._history.now
             if task.status.state >= TaskState.RUNNING:
@@ -355,7 +352,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
         if forgives or not isinstance(service.spec.mode, Replicated):
             return
         for task in self._history.tasks_of(service.id):
-            wanted = task.desired_state <= TaskState.COMPLETE
+            wanted = is_live(task)
             if wanted and task.spec.container != service.spec.task.container:
                 message = (
                     f"update of {service.spec.name} is complete, but {describe(task)} is outdated"

@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simswarm.base.time import SECOND, Duration, Instant
-from simswarm.check.committed_history import CommittedHistory, HistoryInvariant, on_node
+from simswarm.check.committed_history import CommittedHistory, HistoryInvariant, is_live, on_node
 from simswarm.check.tasks import describe
 from simswarm.model.objects import Task, TaskState, Volume
 from simswarm.model.specs import Availability
@@ -132,7 +132,7 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
             return
         self.checked += 1
         for task in self._tasks(volume.id):
-            if task.desired_state <= TaskState.COMPLETE:
+            if is_live(task):
                 self.broken(f"{describe(task)} still uses the drained volume {volume.spec.name}")
 
     def _tasks(self, id: str) -> Iterator[Task]:

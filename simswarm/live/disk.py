@@ -31,7 +31,7 @@ from collections import deque
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import TypeVar
 from urllib.parse import quote, unquote
 
 from simswarm.base.effects import Write, WriteMode
@@ -54,12 +54,8 @@ _OLD_NAMES = {"seat": "membership"}
 """Files that earlier versions have written under another name."""
 
 
-class Durable(Protocol):
-    """Receives the results of writes."""
-
-    def __call__(self, write: Write, error: str | None) -> None:
-        """Called when a write is durable, or has failed."""
-        ...
+Durable = Callable[[Write, str | None], None]
+"""Called with a write and its error, or None if it is durable."""
 
 
 class LiveDisk:
@@ -223,14 +219,12 @@ class LiveDisk:
         began = time.monotonic()
         while True:
             try:
-                opened = opening()
+                return opening()
             except OSError as error:
                 if error.errno not in SHORTAGES or time.monotonic() - began > DESCRIPTOR_SECONDS:
                     raise
                 self._is_short = True
                 time.sleep(0.05)
-            else:
-                return opened
 
     async def close(self) -> None:
         """Wait for current writes, and release the directory."""

@@ -274,31 +274,22 @@ class FormalTrace:
             return
         leads = seen.role is Role.LEADER
         match heard:
-            case RequestVote():
-                if any(_grants(effect, heard) for effect in effects):
-                    self._record(seen, "grant", message=said)
-            case RequestVoteReply(granted=True):
-                if seen.role is Role.CANDIDATE:
-                    self._record(seen, "count", message=said)
-            case AppendEntries():
-                if not leads:
-                    self._record(seen, "merge", message=said)
-                    seen.role = Role.FOLLOWER
-            case InstallSnapshot():
-                if not leads:
-                    self._record(seen, "install", message=said)
-                    seen.role = Role.FOLLOWER
-            case LeaderHeartbeat():
-                news = raft.log.committed > seen.commit or seen.role is not Role.FOLLOWER
-                if news and not leads:
+            case RequestVote() if any(_grants(effect, heard) for effect in effects):
+                self._record(seen, "grant", message=said)
+            case RequestVoteReply(granted=True) if seen.role is Role.CANDIDATE:
+                self._record(seen, "count", message=said)
+            case AppendEntries() | InstallSnapshot() if not leads:
+                action = "merge" if isinstance(heard, AppendEntries) else "install"
+                self._record(seen, action, message=said)
+                seen.role = Role.FOLLOWER
+            case LeaderHeartbeat() if not leads:
+                if raft.log.committed > seen.commit or seen.role is not Role.FOLLOWER:
                     self._record(seen, "learn", message=said)
                     seen.role = Role.FOLLOWER
-            case AppendEntriesReply(rejected=False, index=index, source=source):
-                if leads and seen.matched.get(source, 0) < index <= len(seen.log):
+            case AppendEntriesReply(rejected=False, index=index, source=source) if leads:
+                if seen.matched.get(source, 0) < index <= len(seen.log):
                     seen.matched[source] = index
                     self._record(seen, "acknowledged", message=said)
-            case _:
-                pass
 
     def _effects(self, seen: Seen, effects: Sequence[Effect]) -> None:
         """Record the writes and messages of the step."""
@@ -417,12 +408,8 @@ def _whole(chunk: SnapshotChunk) -> InstallSnapshot:
 
 def _completes(effects: Sequence[Effect]) -> bool:
     """Return True if the last chunk of a snapshot has arrived: the member then acknowledges it."""
-    for effect in effects:
-        if type(effect) is Send:
-            step_events = codec.decode(effect.frame)
-            if isinstance(step_events, SnapshotStatus):
-                return step_events.arrived
-    return False
+    sent = (codec.decode(effect.frame) for effect in effects if type(effect) is Send)
+    return next((status.arrived for status in sent if isinstance(status, SnapshotStatus)), False)
 
 
 def _message(consensus: Consensus, given: Deliver, effects: Sequence[Effect]) -> RaftMessage | None:

@@ -27,7 +27,7 @@ import contextlib
 import shutil
 import time
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from simswarm.base.effects import Field, Reply
 from simswarm.base.errors import SimswarmError, Unavailable, Unsupported
@@ -65,7 +65,6 @@ from simswarm.sim.network.faults import LinkFault, NetworkFaults
 from simswarm.sim.recorder import Recorder, RecordSink
 from simswarm.store import Change
 
-T = TypeVar("T")
 LAG: Duration = 30 * MILLISECOND
 """Longer than a step and the writing of its records take, unless `live.slow_step` is recorded."""
 TURN_SECONDS = 0.005
@@ -297,7 +296,7 @@ class LiveWorld(BaseWorld[LiveHost]):
                 self._on_listening(host)
             case Answer(id, frame, last):
                 # After the observations that led to it.
-                self._later(self._calls.replied, Reply(id, frame, last))
+                self.env.call_at(time.monotonic_ns(), self._calls.replied, Reply(id, frame, last))
             case _:
                 pass
 
@@ -353,10 +352,6 @@ class LiveWorld(BaseWorld[LiveHost]):
                 self.on_raft(node, seen)
             case Observed(kind=kind, fields=fields):
                 self._recorder.record(node, kind, fields)
-
-    def _later(self, function: Callable[[T], object], argument: T) -> None:
-        """Call a function when the observed time has reached the machine's."""
-        self.env.call_at(time.monotonic_ns(), function, argument)
 
     def run(self, until: Instant) -> None:
         """Let time pass until the observed time is `until`."""
@@ -434,28 +429,20 @@ class LiveWorld(BaseWorld[LiveHost]):
         """Return the nodes that should run but don't."""
         return [name for name, host in self.hosts.items() if host.should_run and not host.booted]
 
-    def _wait(self, ready: Callable[[], bool]) -> None:
-        """Let time pass until a condition is true.
+    def wait_booted(self) -> None:
+        """Let time pass until every started process runs its node.
 
         Raises:
             Unavailable: a node didn't start in time.
         """
         limit = time.monotonic() + CONNECT_SECONDS
-        while not ready():
+        while self.missing():
             self.run(time.monotonic_ns())
             missing = self.missing()
             dead = [name for name in missing if not self.hosts[name].up]
             if missing and (dead or time.monotonic() > limit):
                 name = (dead or missing)[0]
                 raise Unavailable(f"{name} did not start: {self.hosts[name].log_tail()}")
-
-    def wait_booted(self) -> None:
-        """Let time pass until every started process runs its node.
-
-        Raises:
-            Unavailable: one of them doesn't start.
-        """
-        self._wait(lambda: not self.missing())
 
     def _on_bug(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")
