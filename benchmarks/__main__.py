@@ -31,13 +31,13 @@ def measure(names: Sequence[str], count: int, *, tiny: bool = False) -> Report:
     report = Report({**describe(), "pinned": pin()}, count)
     for name in PARTS:
         if name in names:
-            _say(name)
+            _log(name)
             report.add_part(name, PARTS[name]())
     cases = [case for case in CASES if case.name in names]
-    taken = rounds(cases, count, tiny=tiny, say=_say)
+    taken = rounds(cases, count, tiny=tiny, log=_log)
     for case in cases:
         if not report.add_swarm(case.tiny() if tiny else case, taken[case.name]):
-            _say(f"profile  {case.name}")
+            _log(f"profile  {case.name}")
             report.profiles[case.name] = run(case, profile=True).profile
     report.add_pairs(taken)
     return report
@@ -51,7 +51,7 @@ def write(report: Report, folder: Path) -> None:
     (folder / "benchmarks.md").write_text(report.as_markdown())
 
 
-def _say(line: str) -> None:
+def _log(line: str) -> None:
     print(line, file=sys.stderr, flush=True)
 
 

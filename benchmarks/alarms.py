@@ -35,24 +35,24 @@ TARGETS: dict[str, tuple[str, str]] = {
 """The target's name in its catalogue, and the command that hunts one seed again."""
 PERIOD = 30.0
 """Seconds between two lines of progress."""
-Say = Callable[[str], None]
+Log = Callable[[str], None]
 
 
 class Progress:
     """Prints the progress and every alarm."""
 
-    def __init__(self, name: str, search: Search, say: Say) -> None:
-        self._name, self._search, self._say = name, search, say
+    def __init__(self, name: str, search: Search, log: Log) -> None:
+        self._name, self._search, self._log = name, search, log
         self._before = search.figures.runs
-        self._told = 0
+        self._reported = 0
         self._began = self._last = time.monotonic()
 
     def add(self, figures: Figures) -> None:
         """Add finished hunts."""
-        for seed, invariant, message in figures.failed[self._told :]:
+        for seed, invariant, message in figures.failed[self._reported :]:
             again = TARGETS[self._name][1].format(seed)
-            self._say(f"ALARM  seed {seed}: {invariant}: {message}\n       {again}")
-        self._told = len(figures.failed)
+            self._log(f"ALARM  seed {seed}: {invariant}: {message}\n       {again}")
+        self._reported = len(figures.failed)
         now = time.monotonic()
         if now - self._last < PERIOD:
             return
@@ -60,7 +60,7 @@ class Progress:
         wanted = self._search.last - self._search.first + 1
         rate = (figures.runs - self._before) / (now - self._began)
         left = (wanted - figures.runs) / rate / 60 if rate else 0.0
-        self._say(f"{self.summary()}, about {left:.0f} min left")
+        self._log(f"{self.summary()}, about {left:.0f} min left")
 
     def summary(self) -> str:
         """Return the progress in one line."""
@@ -72,17 +72,17 @@ class Progress:
         )
 
 
-def hunt(name: str, count: int, folder: Path, workers: Workers, say: Say) -> int:
+def hunt(name: str, count: int, folder: Path, workers: Workers, log: Log) -> int:
     """Hunt the correct code; return the number of alarms, including those of earlier calls."""
     target: Target = CONTROLS[TARGETS[name][0]].control[TARGETS[name][0]]
     search = Search(target, 1, count, keep_going=True, folder=folder)
-    progress = Progress(name, search, say)
+    progress = Progress(name, search, log)
     search.run(workers, workers.count, progress.add)
-    say(progress.summary())
+    log(progress.summary())
     return len(search.figures.failed)
 
 
-def state_of_the_code() -> str:
+def code_hash() -> str:
     """Return a short hash of the simulator and the scenarios that are hunted."""
     digest = sha256()
     hunted = (ROOT / "scenarios" / "hunting").glob("*.yaml")
@@ -93,28 +93,28 @@ def state_of_the_code() -> str:
 
 def main() -> int:
     """Run the command."""
-    words = argparse.ArgumentParser(
+    parser = argparse.ArgumentParser(
         prog="python -m benchmarks.alarms",
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    words.add_argument("target", choices=tuple(TARGETS))
-    words.add_argument("--hunts", type=int, default=1000, metavar="N", help="seeds 1 to N")
-    words.add_argument("-j", "--jobs", type=int, default=2, help="processes")
-    words.add_argument("--journal", type=Path, default=ROOT / ".simswarm" / "alarms")
-    given = words.parse_args()
-    workers = process_pool(given.jobs)
+    parser.add_argument("target", choices=tuple(TARGETS))
+    parser.add_argument("--hunts", type=int, default=1000, metavar="N", help="seeds 1 to N")
+    parser.add_argument("-j", "--jobs", type=int, default=2, help="processes")
+    parser.add_argument("--journal", type=Path, default=ROOT / ".simswarm" / "alarms")
+    args = parser.parse_args()
+    workers = process_pool(args.jobs)
     try:
-        folder = given.journal / state_of_the_code()
-        return 1 if hunt(given.target, given.hunts, folder, workers, _say) else 0
+        folder = args.journal / code_hash()
+        return 1 if hunt(args.target, args.hunts, folder, workers, _log) else 0
     except KeyboardInterrupt:
-        _say("stopped; the same command continues")
+        _log("stopped; the same command continues")
         return 130
     finally:
         workers.shutdown(wait=False, cancel_futures=True)
 
 
-def _say(line: str) -> None:
+def _log(line: str) -> None:
     print(line, file=sys.stderr, flush=True)
 
 

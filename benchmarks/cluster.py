@@ -24,7 +24,7 @@ from simswarm.base.time import MILLISECOND, SECOND, Duration
 
 HOUR = 3600
 TICK: Duration = 50 * MILLISECOND
-PATIENCE = 600
+TIME_LIMIT = 600
 """Simulated seconds within which all tasks must run."""
 SLICE: Duration = SECOND // 2
 
@@ -149,7 +149,7 @@ class Figures:
 
 def measure(case: Case, *, profile: bool = False) -> Figures:
     """Run a case in this process."""
-    yardstick = bare_calls()
+    call_rate = bare_calls()
     swarm = Swarm(case.managers, case.workers, tick=case.tick, watched=case.watched)
     writes = Writes(swarm, case.writes) if case.writes else None
     faults = Faults(swarm) if case.faults else None
@@ -174,9 +174,11 @@ def measure(case: Case, *, profile: bool = False) -> Figures:
         case.seconds,
         cpu,
         world.steps - steps,
-        yardstick,
+        call_rate,
         max_rss(),
-        checked=sum(one.checked for one in swarm.monitor.invariants) if swarm.monitor else 0,
+        checked=sum(invariant.checked for invariant in swarm.monitor.invariants)
+        if swarm.monitor
+        else 0,
         writes=writes.committed if writes is not None else 0,
         failed_writes=writes.failed if writes is not None else 0,
         faults=faults.injected if faults is not None else 0,
@@ -191,7 +193,7 @@ def _create_tasks(swarm: Swarm, case: Case) -> float:
     began, world = process_time(), swarm.world
     services = Services(swarm, case.services, case.replicas)
     services.create()
-    wanted, deadline = case.services * case.replicas, world.now + PATIENCE * SECOND
+    wanted, deadline = case.services * case.replicas, world.now + TIME_LIMIT * SECOND
     while swarm.running_tasks() < wanted:
         if world.now > deadline or services.refused:
             raise RuntimeError(f"{case.name}: {swarm.running_tasks()} of {wanted} tasks run")

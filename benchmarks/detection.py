@@ -37,9 +37,9 @@ from simswarm.campaign.executor import process_pool
 from simswarm.hunt.mutants import Mutant
 from simswarm.hunt.target import Target
 
-APART = 1_000_000
+SEED_DISTANCE = 1_000_000
 """Difference between the first seeds of two searches for the same bug."""
-LOOK = 2.0
+CHECKPOINT_SECONDS = 2.0
 """CPU seconds after which a search records its progress."""
 CHUNK = 100
 """Number of hunts of the correct code per line of the journal."""
@@ -64,10 +64,10 @@ def probe(
     """Run seeds in this process until one violates an invariant or the budget is used up.
 
     Args:
-        target: What to hunt.
+        target: The system under test.
         first: The first seed.
-        cpu_seconds: Of this process; looked at after every run.
-        most: How many seeds.
+        cpu_seconds: The budget of this process, checked after every run.
+        most: The maximum number of seeds.
     """
     begun = time.process_time()
     tried = 0
@@ -99,7 +99,7 @@ class Job:
         return self.part, self.mutant, self.repeat
 
 
-def carry_out(job: Job) -> Line:
+def run_job(job: Job) -> Line:
     """Run a job in a worker."""
     if job.part == "control":
         return _control(job)
@@ -109,7 +109,7 @@ def carry_out(job: Job) -> Line:
 def _search(job: Job) -> Line:
     target = BUGS[job.mutant].targets[job.part]
     hunted, right = target(job.mutant), target("")
-    limit, first = min(job.cpu, LOOK), job.first
+    limit, first = min(job.cpu, CHECKPOINT_SECONDS), job.first
     spent, alarms = 0.0, 0
     found: Line = {}
     while not found and spent < limit:
@@ -172,19 +172,19 @@ def _line(job: Job, figures: dict[str, Any]) -> Line:
 # ── the remaining work ───────────────────────────────────────────────────────────────────────
 
 
-def searches(journal: Journal, given: argparse.Namespace) -> Iterator[Job]:
+def searches(journal: Journal, args: argparse.Namespace) -> Iterator[Job]:
     """Return the next part of every unfinished search, the shortest searches first."""
-    wanted = [id for id in given.only or BUGS if given.equivalent or not _mutant(id).equivalent]
-    for part in given.parts:
-        budget = given.cpu if part == "main" else given.cpu_others
-        repeats = given.repeats if part == "main" else 1
+    wanted = [id for id in args.only or BUGS if args.equivalent or not _mutant(id).equivalent]
+    for part in args.parts:
+        budget = args.cpu if part == "main" else args.cpu_others
+        repeats = args.repeats if part == "main" else 1
         for repeat in range(repeats):
             for id in wanted:
                 if part not in BUGS[id].targets:
                     continue
                 done = journal.search(part, id, repeat)
                 if not done.found and done.cpu < budget:
-                    first = 1 + APART * (repeat + 1) + done.runs
+                    first = 1 + SEED_DISTANCE * (repeat + 1) + done.runs
                     yield Job(part, id, repeat, first, budget - done.cpu)
 
 
@@ -192,9 +192,9 @@ def _mutant(id: str) -> Mutant:
     return BUGS[id].bugs[id]
 
 
-def shrinks(journal: Journal, given: argparse.Namespace) -> Iterator[Job]:
+def shrinks(journal: Journal, args: argparse.Namespace) -> Iterator[Job]:
     """Return the failures of first searches that aren't reduced yet."""
-    for id in given.only or BUGS:
+    for id in args.only or BUGS:
         found = journal.search("main", id, 0)
         if found.found and not journal.small(id):
             yield Job("shrink", id, 0, found.seed)
@@ -213,7 +213,7 @@ def controls(journal: Journal, count: int, only: Sequence[str] = ()) -> Iterator
                 yield Job("control", first=first, profile=profile, count=min(CHUNK, each - start))
 
 
-class Bench:
+class JobRunner:
     """Runs several jobs at a time and records their results."""
 
     def __init__(self, journal: Journal, executor: Executor, workers: int, until: float) -> None:
@@ -230,7 +230,7 @@ class Bench:
             late = time.monotonic() >= self._until
             while waiting and not late and len(running) < self._workers:
                 job = waiting.pop()
-                running[self._executor.submit(carry_out, job)] = job
+                running[self._executor.submit(run_job, job)] = job
             if not running:
                 return
             finished, _ = wait(running, return_when=FIRST_COMPLETED)
@@ -238,7 +238,7 @@ class Bench:
                 job = running.pop(future)
                 line = future.result() | {"first": job.first}
                 self._journal.add(line)
-                _say(line)
+                _log(line)
 
     @property
     def late(self) -> bool:
@@ -248,56 +248,56 @@ class Bench:
 
 def main() -> int:
     """Run the command."""
-    given = _options()
-    journal = Journal(given.journal)
-    if not given.page:
-        pool = process_pool(given.jobs)
-        until = time.monotonic() + given.minutes * 60
+    args = _options()
+    journal = Journal(args.journal)
+    if not args.page:
+        pool = process_pool(args.jobs)
+        until = time.monotonic() + args.minutes * 60
         with pool:
-            bench = Bench(journal, pool, pool.count, until)
-            if given.control:
-                bench.run(list(controls(journal, given.control, given.only)))
+            runner = JobRunner(journal, pool, pool.count, until)
+            if args.control:
+                runner.run(list(controls(journal, args.control, args.only)))
             else:
-                _find_all(bench, journal, given)
-    problems = write_pages(journal, given.out)
+                _find_all(runner, journal, args)
+    problems = write_pages(journal, args.out)
     for problem in problems:
         sys.stderr.write(f"detection: {problem}\n")
     return 1 if problems else 0
 
 
-def _find_all(bench: Bench, journal: Journal, given: argparse.Namespace) -> None:
-    while not bench.late and (left := list(searches(journal, given))):
-        bench.run(left)
-    if "main" in given.parts and not bench.late:
-        bench.run(list(shrinks(journal, given)))
+def _find_all(runner: JobRunner, journal: Journal, args: argparse.Namespace) -> None:
+    while not runner.late and (left := list(searches(journal, args))):
+        runner.run(left)
+    if "main" in args.parts and not runner.late:
+        runner.run(list(shrinks(journal, args)))
 
 
 def _options() -> argparse.Namespace:
-    words = argparse.ArgumentParser(
+    parser = argparse.ArgumentParser(
         prog="python -m benchmarks.detection",
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    words.add_argument("--cpu", type=float, default=60.0, help="CPU-seconds of a main search")
-    words.add_argument("--cpu-others", type=float, default=3.0, help="of the other searches")
-    words.add_argument("--repeats", type=int, default=1, help="main searches for each bug")
-    words.add_argument(
+    parser.add_argument("--cpu", type=float, default=60.0, help="CPU-seconds of a main search")
+    parser.add_argument("--cpu-others", type=float, default=3.0, help="of the other searches")
+    parser.add_argument("--repeats", type=int, default=1, help="main searches for each bug")
+    parser.add_argument(
         "--only", nargs="*", default=[], metavar="ID", help="only these bugs or profiles"
     )
-    words.add_argument("--parts", nargs="*", default=list(PARTS), choices=PARTS)
-    words.add_argument("--equivalent", action="store_true", help="also bugs that can't be found")
-    words.add_argument(
+    parser.add_argument("--parts", nargs="*", default=list(PARTS), choices=PARTS)
+    parser.add_argument("--equivalent", action="store_true", help="also bugs that can't be found")
+    parser.add_argument(
         "--control", type=int, default=0, metavar="N", help="N hunts of the correct code"
     )
-    words.add_argument("--page", action="store_true", help="only write the pages")
-    words.add_argument("--minutes", type=float, default=1e9, help="start no work after this time")
-    words.add_argument("-j", "--jobs", type=int, default=1, help="processes")
-    words.add_argument("--journal", type=Path, default=ROOT / ".simswarm" / "detection.jsonl")
-    words.add_argument("--out", type=Path, default=ROOT / "results")
-    return words.parse_args()
+    parser.add_argument("--page", action="store_true", help="only write the pages")
+    parser.add_argument("--minutes", type=float, default=1e9, help="start no work after this time")
+    parser.add_argument("-j", "--jobs", type=int, default=1, help="processes")
+    parser.add_argument("--journal", type=Path, default=ROOT / ".simswarm" / "detection.jsonl")
+    parser.add_argument("--out", type=Path, default=ROOT / "results")
+    return parser.parse_args()
 
 
-def _say(line: Line) -> None:
+def _log(line: Line) -> None:
     what = line.get("invariant") or f"{line['runs']} runs"
     head = f"{line['part']:8} {line['mutant'] or line.get('profile')} {line['repeat']}"
     sys.stderr.write(f"{head}: {what}, {line['cpu']:.2f} s\n")

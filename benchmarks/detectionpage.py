@@ -62,15 +62,15 @@ class Row:
 
     def cpu(self, part: str) -> list[Search]:
         """Return the bug's searches with their CPU seconds."""
-        return [Search(one.cpu, one.found) for one in self.parts[part]]
+        return [Search(done.cpu, done.found) for done in self.parts[part]]
 
     def hunts(self, part: str) -> list[Search]:
         """Return the bug's searches with their number of hunts."""
-        return [Search(one.runs, one.found) for one in self.parts[part]]
+        return [Search(done.runs, done.found) for done in self.parts[part]]
 
     def found(self, part: str) -> int:
         """Return the number of searches that found the bug."""
-        return sum(one.found for one in self.parts[part])
+        return sum(done.found for done in self.parts[part])
 
     @property
     def counts(self) -> bool:
@@ -174,7 +174,7 @@ def _summary(rows: Sequence[Row], control: Control) -> list[str]:
     safety = _safety(rows)
     searched = [row for row in rows if row.counts]
     lines = []
-    for words, some in (
+    for title, some in (
         ("safety bugs", safety),
         ("all bugs that can be found, rare ones included", searched),
     ):
@@ -184,13 +184,13 @@ def _summary(rows: Sequence[Row], control: Control) -> list[str]:
         low, high = share_interval(len(found), len(some))
         middle = sorted(median(row.cpu("main")) for row in some)[(len(some) - 1) // 2]
         lines.append(
-            f"- {words}: **{len(found)} of {len(some)}** ({len(found) / len(some):.0%}; 95 % "
+            f"- {title}: **{len(found)} of {len(some)}** ({len(found) / len(some):.0%}; 95 % "
             f"interval {low:.0%} to {high:.0%}) are found within {BUDGETS[-1]} CPU-seconds by "
             f"half of the searches or more; the median bug in **{_number(middle)} CPU-seconds**."
             + _cut_short([row for row in some if row not in found])
         )
     ever = [row for row in searched if row.found("main")]
-    spent = sum(one.cpu for row in searched for one in row.parts["main"])
+    spent = sum(search.cpu for row in searched for search in row.parts["main"])
     lines.append(
         f"- {len(ever)} of {len(searched)} are found by at least one search; all main searches "
         f"together took {spent / 60:,.0f} CPU-minutes."
@@ -200,7 +200,7 @@ def _summary(rows: Sequence[Row], control: Control) -> list[str]:
 
 def _cut_short(rows: Sequence[Row]) -> str:
     """Describe the searches that were stopped before the target's time."""
-    spent = [sum(one.cpu for one in row.parts["main"]) for row in rows]
+    spent = [sum(search.cpu for search in row.parts["main"]) for row in rows]
     early = [cpu for cpu in spent if cpu < BUDGETS[-1]]
     if not early:
         return ""
@@ -224,7 +224,7 @@ def _budgets(rows: Sequence[Row]) -> list[str]:
         if not searches:
             continue
         # after the last search has ended without a finding, the curve is unknown
-        known = min((one.spent for one in searches if not one.found), default=BUDGETS[-1])
+        known = min((search.spent for search in searches if not search.found), default=BUDGETS[-1])
         cells = []
         for budget in BUDGETS:
             share, low, high = found_by(searches, budget)
@@ -274,8 +274,8 @@ def _missed(rows: Iterable[Row]) -> list[str]:
         return [*lines, "Nothing: every search found its bug.", ""]
     lines += ["Searches that ended without a finding, and what they spent.", ""]
     for row in missed:
-        failed = [one for one in row.parts["main"] if not one.found]
-        spent = ", ".join(f"{one.cpu:.0f} s ({one.runs:,} hunts)" for one in failed)
+        failed = [search for search in row.parts["main"] if not search.found]
+        spent = ", ".join(f"{search.cpu:.0f} s ({search.runs:,} hunts)" for search in failed)
         lines.append(f"- {row.mutant.id}, {row.mutant.mutation}: {spent}.")
     return [*lines, ""]
 
@@ -289,7 +289,7 @@ def _equivalent(rows: Iterable[Row]) -> list[str]:
     ]
     for row in rows:
         if row.mutant.equivalent:
-            runs = sum(one.runs for one in row.parts["main"])
+            runs = sum(search.runs for search in row.parts["main"])
             looked = f" Looked for all the same in {runs:,} hunts." if runs else ""
             if row.found("main"):
                 looked += " **Found: the argument is wrong.**"
@@ -300,7 +300,7 @@ def _equivalent(rows: Iterable[Row]) -> list[str]:
 
 
 def _invariants(searches: Iterable[Searched]) -> list[str]:
-    return list(dict.fromkeys(one.invariant for one in searches if one.found))
+    return list(dict.fromkeys(search.invariant for search in searches if search.found))
 
 
 def _interval(estimate: Mean) -> str:
@@ -339,8 +339,8 @@ def _cells(row: Row, part: str) -> dict[str, object]:
         "part": part,
         "searches": len(searches),
         "found": row.found(part),
-        "hunts": sum(one.runs for one in searches),
-        "cpu_seconds": round(sum(one.cpu for one in searches), 3),
+        "hunts": sum(search.runs for search in searches),
+        "cpu_seconds": round(sum(search.cpu for search in searches), 3),
         "invariants": "; ".join(_invariants(searches)),
         "seam": mutant.changes,
         "rule": mutant.rule,

@@ -117,35 +117,35 @@ def keyed(text: str) -> Iterator[Event]:
 
 def operations(events: Iterator[Event]) -> Iterator[Operation]:
     """Pair starts and ends to operations."""
-    open_ones: dict[int, Event] = {}
+    pending: dict[int, Event] = {}
     for event in events:
         if event.type == "invoke":
-            open_ones[event.process] = event
+            pending[event.process] = event
             continue
-        asked = open_ones.pop(event.process, None)
-        if asked is None or asked.op != event.op:
+        invocation = pending.pop(event.process, None)
+        if invocation is None or invocation.op != event.op:
             raise BadLog(f"{event.line}: ends what process {event.process} did not start")
         if event.type == "info":
-            yield _operation(asked, None)
+            yield _operation(invocation, None)
         elif event.type == "ok" or event.op == "cas":
-            yield _operation(asked, event)
-    for asked in open_ones.values():
-        yield _operation(asked, None)
+            yield _operation(invocation, event)
+    for invocation in pending.values():
+        yield _operation(invocation, None)
 
 
-def _operation(asked: Event, answer: Event | None) -> Operation:
+def _operation(invocation: Event, answer: Event | None) -> Operation:
     output = None
-    if answer is not None and asked.op == "read":
+    if answer is not None and invocation.op == "read":
         output = answer.value
-    elif answer is not None and asked.op == "cas":
+    elif answer is not None and invocation.op == "cas":
         output = answer.type == "ok"
     return Operation(
-        client=asked.process,
-        op=asked.op,
-        key=asked.key,
-        input=None if asked.op == "read" else asked.value,
+        client=invocation.process,
+        op=invocation.op,
+        key=invocation.key,
+        input=None if invocation.op == "read" else invocation.value,
         output=output,
-        start=asked.line,
+        start=invocation.line,
         end=None if answer is None else answer.line,
     )
 
@@ -166,18 +166,18 @@ def measure(folder: Path, steps: int, ndjson: Path | None = None) -> list[Row]:
     for path in sorted((*folder.glob("*.log"), *folder.glob("c10-*.txt"))):
         history, register = convert(path)
         if ndjson is not None:
-            _keep(history, ndjson / f"{path.stem}.ndjson")
+            _save(history, ndjson / f"{path.stem}.ndjson")
         before = process_time()
         verdict = check(history, register, steps=steps)
         rows.append(Row(path.name, verdict, known.get(path.name, ""), process_time() - before))
     return rows
 
 
-def _keep(history: Sequence[Operation], path: Path) -> None:
+def _save(history: Sequence[Operation], path: Path) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     with path.open("w") as out:
-        for one in history:
-            fields = {name: getattr(one, name) for name in one.__struct_fields__}
+        for operation in history:
+            fields = {name: getattr(operation, name) for name in operation.__struct_fields__}
             out.write(json.dumps(fields) + "\n")
 
 
@@ -187,10 +187,10 @@ def table(rows: Sequence[Row]) -> str:
     for row in rows:
         window = row.verdict.window
         size = "" if window is None else str(len(window.operations))
-        words = row.verdict.result + ("" if row.agrees else f"  EXPECTED {row.expected}")
+        verdict_text = row.verdict.result + ("" if row.agrees else f"  EXPECTED {row.expected}")
         lines.append(
             f"{row.file:14} {row.verdict.operations:10} {row.verdict.steps:9} {size:>6} "
-            f"{row.seconds:7.3f}  {words}"
+            f"{row.seconds:7.3f}  {verdict_text}"
         )
     compared = sum(row.expected != "" for row in rows)
     agree = sum(row.expected != "" and row.agrees for row in rows)
@@ -211,14 +211,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument(
         "--ndjson", type=Path, metavar="FOLDER", help="folder for the converted histories"
     )
-    given = parser.parse_args(arguments)
+    args = parser.parse_args(arguments)
     try:
-        rows = measure(given.folder, given.steps, given.ndjson)
+        rows = measure(args.folder, args.steps, args.ndjson)
     except BadLog as error:
         sys.stderr.write(f"{error}\n")
         return 2
     if not rows:
-        sys.stderr.write(f"{given.folder}: no *.log and no c10-*.txt\n")
+        sys.stderr.write(f"{args.folder}: no *.log and no c10-*.txt\n")
         return 2
     sys.stdout.write(table(rows) + "\n")
     return 0 if all(row.agrees for row in rows) else 1

@@ -55,7 +55,7 @@ expect:
 until: 20s
 """
 NODES = ("m1", "m2", "m3", "w1", "w2")
-NAMED = {
+CAUSES = {
     "disk full": ("No space left",),
     "slow disk": ("its disk", "was stalled"),
     "no descriptors": ("file descriptor", "Too many open files"),
@@ -107,18 +107,18 @@ class Outcome:
                 yield f"{self.verdict} although {', '.join(self.unobserved)} was not observed"
             if (self.verdict == "fail") is not self.case.breaks:
                 yield f"{self.verdict}, but a healthy machine gives the opposite"
-        elif not any(words in self.cause for words in NAMED[self.case.fault]):
+        elif not any(arguments in self.cause for arguments in CAUSES[self.case.fault]):
             yield f"{self.verdict} without naming the cause: {self.cause or 'no reason given'}"
 
 
 def draw(number: int) -> Case:
     """Return the case with this number; it is always the same."""
-    chance = random.Random(number)
-    fault = list(NAMED)[number % len(NAMED)]
-    lasts = {"disk full": 20.0, "killed process": 0.0}.get(fault, chance.uniform(0.5, 7))
-    hit = NODES if fault == "no descriptors" and chance.random() < 0.5 else (chance.choice(NODES),)
-    breaks = number // len(NAMED) % 2 == 0
-    return Case(number, fault, chance.uniform(1, 17 - min(lasts, 7)), lasts, hit, breaks)
+    rng = random.Random(number)
+    fault = list(CAUSES)[number % len(CAUSES)]
+    lasts = {"disk full": 20.0, "killed process": 0.0}.get(fault, rng.uniform(0.5, 7))
+    hit = NODES if fault == "no descriptors" and rng.random() < 0.5 else (rng.choice(NODES),)
+    breaks = number // len(CAUSES) % 2 == 0
+    return Case(number, fault, rng.uniform(1, 17 - min(lasts, 7)), lasts, hit, breaks)
 
 
 # ── one run ──────────────────────────────────────────────────────────────────────────────────
@@ -131,17 +131,17 @@ def run(case: Case, folder: Path) -> Outcome:
     _mount(case.fault, folder, disk)
     (folder / "run.yaml").write_text(SCENARIO.replace("LIMIT", "3" if case.breaks else "9"))
     state = StateFolder("default", disk)
-    words = ["--dir", str(disk), "--trace", "trace.ndjson", "--out", "out", "--format", "json"]
-    with (folder / "said").open("wb") as said, (folder / "result").open("wb") as result:
+    arguments = ["--dir", str(disk), "--trace", "trace.ndjson", "--out", "out", "--format", "json"]
+    with (folder / "stderr").open("wb") as stderr, (folder / "result").open("wb") as result:
         process = subprocess.Popen(
-            _simswarm("run", "run.yaml", "--engine", "none", "--keep", *words),
+            _simswarm("run", "run.yaml", "--engine", "none", "--keep", *arguments),
             cwd=folder,
             stdout=result,
-            stderr=said,
+            stderr=stderr,
         )
     try:
         with contextlib.suppress(ProcessLookupError, NotFound):  # the run ended early
-            _hurt(case, state, process)
+            _inject(case, state, process)
         with contextlib.suppress(subprocess.TimeoutExpired):
             process.wait(LIMIT_SECONDS)
         return _outcome(case, state, folder)
@@ -151,11 +151,11 @@ def run(case: Case, folder: Path) -> Outcome:
         clean(folder)
 
 
-def _simswarm(*words: str) -> list[str]:
-    return [sys.executable, "-m", "simswarm", "live", *words]
+def _simswarm(*arguments: str) -> list[str]:
+    return [sys.executable, "-m", "simswarm", "live", *arguments]
 
 
-def _hurt(case: Case, state: StateFolder, process: subprocess.Popen[bytes]) -> None:
+def _inject(case: Case, state: StateFolder, process: subprocess.Popen[bytes]) -> None:
     """Wait until the right time, then cause the fault."""
     while not (state.exists and state.load().origin):
         if process.poll() is not None:
@@ -173,7 +173,7 @@ def _hurt(case: Case, state: StateFolder, process: subprocess.Popen[bytes]) -> N
             _freeze(state.root, case.lasts)
         case "no descriptors":
             pids += [process.pid] * (len(case.nodes) > 1)
-            _starve(pids, case.lasts)
+            _limit_descriptors(pids, case.lasts)
         case "killed process":
             for pid in pids:
                 os.kill(pid, signal.SIGKILL)
@@ -188,7 +188,7 @@ def _freeze(disk: Path, seconds: float) -> None:
     subprocess.run(["sh", "-c", script], start_new_session=True, check=False)
 
 
-def _starve(pids: Sequence[int], seconds: float) -> None:
+def _limit_descriptors(pids: Sequence[int], seconds: float) -> None:
     """Prevent processes from opening files for some time."""
     before = {}
     for pid in pids:
@@ -201,13 +201,17 @@ def _starve(pids: Sequence[int], seconds: float) -> None:
 
 
 def _outcome(case: Case, state: StateFolder, folder: Path) -> Outcome:
-    said = (folder / "result").read_text(), (folder / "said").read_text(errors="replace")
+    outputs = (folder / "result").read_text(), (folder / "stderr").read_text(errors="replace")
     try:
-        result = json.loads(said[0])
+        result = json.loads(outputs[0])
         assert "expectations" in result
     except (ValueError, AssertionError):  # the command failed
-        return Outcome(case, "none", "".join(said)[-500:])
-    doubts = [one["message"] for one in result["expectations"] if one["verdict"] == "undecided"]
+        return Outcome(case, "none", "".join(outputs)[-500:])
+    doubts = [
+        expectation["message"]
+        for expectation in result["expectations"]
+        if expectation["verdict"] == "undecided"
+    ]
     cause = result["live"].get("undecided") or "; ".join(doubts)
     trace = [json.loads(line) for line in (folder / "trace.ndjson").read_bytes().splitlines()]
     unobserved = ()
@@ -219,7 +223,11 @@ def _outcome(case: Case, state: StateFolder, folder: Path) -> Outcome:
 
 def _is_observed(state: StateFolder, node: str, end: int, trace: list[Any]) -> bool:
     """Return True if a node's trace reaches the end of the run, or a recorded crash."""
-    life = [one["kind"] for one in trace if one["node"] == node and "process." in one["kind"]]
+    life = [
+        record["kind"]
+        for record in trace
+        if record["node"] == node and "process." in record["kind"]
+    ]
     if life and life[-1] == "process.crash":
         return True
     for text in state.trace_file(node).read_bytes().splitlines():
@@ -292,12 +300,12 @@ def measure(count: int, jobs: int, journal: Path, work: Path) -> None:
                 outcome = future.result()
                 file.write(json.dumps(asdict(outcome)) + "\n")
                 file.flush()
-                _say(f"{done}/{len(runs)}", outcome)
+                _log(f"{done}/{len(runs)}", outcome)
         finally:
             pool.shutdown(wait=False, cancel_futures=True)
 
 
-def _say(done: str, outcome: Outcome) -> None:
+def _log(done: str, outcome: Outcome) -> None:
     case = outcome.case
     what = f"{case.fault} at {case.at:.1f} s for {case.lasts:.1f} s"
     print(f"{done:>8}  {what:40} {outcome.verdict:10}", outcome.cause[-110:], flush=True)
@@ -340,12 +348,12 @@ def page(outcomes: Sequence[Outcome]) -> str:
         "thing happens to the machine. Half of the scenarios fail on a healthy machine.",
         "",
         f"**{len(wrong)} problems.** Of {short} runs whose fault ended within {SHORT:.0f} s (full "
-        f"disks left out), {decided} have a verdict; at least {WANTED_SHARE:.0%} shall.",
+        f"disks left out), {decided} have a verdict; at least {WANTED_SHARE:.0%} must.",
         "",
         "| fault | runs | pass | fail | undecided | no result |",
         "| --- | ---: | ---: | ---: | ---: | ---: |",
     ]
-    for fault in NAMED:
+    for fault in CAUSES:
         verdicts = [outcome.verdict for outcome in outcomes if outcome.case.fault == fault]
         counts = [verdicts.count(word) for word in ("pass", "fail", "undecided", "none")]
         lines.append(f"| {fault} | {len(verdicts)} | {' | '.join(map(str, counts))} |")
@@ -363,24 +371,24 @@ def page(outcomes: Sequence[Outcome]) -> str:
 
 
 def main() -> int:
-    words = argparse.ArgumentParser(
+    parser = argparse.ArgumentParser(
         prog="python -m benchmarks.hostfaults",
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    words.add_argument("--runs", type=int, default=100)
-    words.add_argument("-j", "--jobs", type=int, default=2 * (os.cpu_count() or 1))
-    words.add_argument("--page", action="store_true", help="only write the page")
-    words.add_argument("--journal", type=Path, default=ROOT / ".simswarm" / "hostfaults.ndjson")
-    words.add_argument("--out", type=Path, default=PAGE)
-    given = words.parse_args()
-    if not given.page:
+    parser.add_argument("--runs", type=int, default=100)
+    parser.add_argument("-j", "--jobs", type=int, default=2 * (os.cpu_count() or 1))
+    parser.add_argument("--page", action="store_true", help="only write the page")
+    parser.add_argument("--journal", type=Path, default=ROOT / ".simswarm" / "hostfaults.ndjson")
+    parser.add_argument("--out", type=Path, default=PAGE)
+    args = parser.parse_args()
+    if not args.page:
         work = ROOT / ".simswarm" / "hostfaults"
-        measure(given.runs, given.jobs, given.journal, work)
-    done = read_journal(given.journal)
-    outcomes = [done[number] for number in sorted(done) if number < given.runs]
-    given.out.write_text(page(outcomes))
-    print(f"\n{given.out}: {len(outcomes)} runs")
+        measure(args.runs, args.jobs, args.journal, work)
+    done = read_journal(args.journal)
+    outcomes = [done[number] for number in sorted(done) if number < args.runs]
+    args.out.write_text(page(outcomes))
+    print(f"\n{args.out}: {len(outcomes)} runs")
     wrong = problems(outcomes)
     for problem in wrong:
         print(f"hostfaults: {problem}", file=sys.stderr)

@@ -67,13 +67,13 @@ def _store(world: World) -> Store:
 
 def _certificates() -> float:
     """Return the CPU seconds for the certificates alone."""
-    chance = Entropy(1)
-    root = create_root(chance, WALL_EPOCH)
+    entropy = Entropy(1)
+    root = create_root(entropy, WALL_EPOCH)
     begun = time.process_time()
     for number in range(WORKERS):
-        request = new_request(new_private_key(chance))
+        request = new_request(new_private_key(entropy))
         subject = Subject(f"n{number}", WORKER, "swarm")
-        verify(issue(root, request, subject, WALL_EPOCH, chance), root.certificate, WALL_EPOCH)
+        verify(issue(root, request, subject, WALL_EPOCH, entropy), root.certificate, WALL_EPOCH)
     return time.process_time() - begun
 
 

@@ -33,7 +33,7 @@ from simswarm.hunt.run import Outcome, play
 
 EVERY, SPAN = 3_000, 1_500
 """Time between faults, and duration of a fault, in milliseconds."""
-THINKS = (1000, 400, 200, 100)
+THINK_TIMES = (1000, 400, 200, 100)
 """Times between the client's operations, in milliseconds."""
 LOAD = 400
 """The case that is compared with the target."""
@@ -51,7 +51,7 @@ class Row:
     name: str
     simulated: float
     cpu: float
-    yardstick: float
+    call_rate: float
     steps: int
     operations: int
 
@@ -68,7 +68,7 @@ class Row:
     @property
     def idle(self) -> float:
         """The speed of an idle core in relation to this one."""
-        return IDLE_CORE / self.yardstick
+        return IDLE_CORE / self.call_rate
 
 
 def plan(seconds: int, think: int) -> Plan:
@@ -118,20 +118,20 @@ def measure(name: str, rounds: int, run: Callable[[], Sequence[Outcome]]) -> Row
         simulated = sum(outcome.at for outcome in outcomes) / SECOND
         steps = sum(outcome.steps for outcome in outcomes)
         operations = sum(outcome.counters.get("operations", 0) for outcome in outcomes)
-        yardstick = (before + bare_calls()) / 2
-        found.append(Row(name, simulated, cpu, yardstick, steps, operations))
-    return min(found, key=lambda row: row.cpu * row.yardstick)
+        call_rate = (before + bare_calls()) / 2
+        found.append(Row(name, simulated, cpu, call_rate, steps, operations))
+    return min(found, key=lambda row: row.cpu * row.call_rate)
 
 
 def share_of_oracles(seconds: int, rounds: int) -> float:
     """Return the share of the checks in a run's time: compare a run with all checks with one that
     checks only clients' answers."""
-    shares, asked = [], plan(seconds, LOAD)
+    shares, loaded = [], plan(seconds, LOAD)
     for _ in range(rounds):
         costs = []
-        for who in ("all", "clients", "all"):
+        for oracles in ("all", "client", "all"):
             begun = process_time()
-            play(asked, oracles="all" if who == "all" else "clients")
+            play(loaded, oracles=oracles)
             costs.append(process_time() - begun)
         shares.append(1 - 2 * costs[1] / (costs[0] + costs[2]))
     return sorted(shares)[len(shares) // 2]
@@ -141,33 +141,38 @@ def rows_of(seconds: int, rounds: int) -> list[Row]:
     """Return all measurements."""
     found = [measure("idle, tick 1 s", rounds, lambda: [play(idle(20 * seconds))])]
     found.append(measure("faults, no load", rounds, lambda: [play(plan(seconds, 0))]))
-    for think in THINKS:
+    for think in THINK_TIMES:
         name = f"faults, an operation every {think} ms"
         found.append(measure(name, rounds, lambda think=think: [play(plan(seconds, think))]))
     name = f"the same for {LONGER} times as long"
-    found.append(measure(name, rounds, lambda: [play(plan(LONGER * seconds, THINKS[-1]))]))
+    found.append(measure(name, rounds, lambda: [play(plan(LONGER * seconds, THINK_TIMES[-1]))]))
     plans = [plan_of(seed) for seed in range(1, HUNTS + 1)]
     name = f"{HUNTS} drawn hunts"
-    found.append(measure(name, rounds, lambda: [play(one, digest=False) for one in plans]))
+    found.append(measure(name, rounds, lambda: [play(plan, digest=False) for plan in plans]))
     return found
 
 
-def asked(rows: Sequence[Row], oracles: float) -> list[str]:
+def target_table(rows: Sequence[Row], oracles: float) -> list[str]:
     """Compare the results with the targets, here and on an idle core."""
-    calm = rows[0]
+    unloaded = rows[0]
     loaded = next(row for row in rows if row.name.endswith(f"every {LOAD} ms"))
     busy, longer, hunts = rows[-3:]
     hunt = 1000 * hunts.cpu / HUNTS
     # the cost of the later part of the longer run, adjusted for the machine's speed at that time
-    later = (longer.cpu * longer.yardstick - busy.cpu * busy.yardstick) / (
+    later = (longer.cpu * longer.call_rate - busy.cpu * busy.call_rate) / (
         longer.steps - busy.steps
     )
-    growth = later / (busy.event * busy.yardstick)
+    growth = later / (busy.event * busy.call_rate)
     each = f"{hunts.simulated / HUNTS:.1f} simulated s, {hunts.steps / HUNTS:.0f} events"
     speed = "simulated s a CPU s"
     load = f"{loaded.operations / loaded.simulated:.0f} operations a second"
     lines = [
-        ("idle, Swarm's constants", f"≥ 2,000 {speed}", calm.speed, calm.speed * calm.idle),
+        (
+            "idle, Swarm's constants",
+            f"≥ 2,000 {speed}",
+            unloaded.speed,
+            unloaded.speed * unloaded.idle,
+        ),
         (f"50 ms tick, faults, {load}", f"≥ 200 {speed}", loaded.speed, loaded.speed * loaded.idle),
     ]
     head = ["| what | asked for | measured | on an idle core |", "| --- | --- | ---: | ---: |"]
@@ -186,7 +191,7 @@ def asked(rows: Sequence[Row], oracles: float) -> list[str]:
 def page(rows: Sequence[Row], oracles: float) -> str:
     """Return the tables as Markdown."""
     machine = ", ".join(f"{key} {value}" for key, value in describe().items())
-    speeds = sorted(row.yardstick / 1e6 for row in rows)
+    speeds = sorted(row.call_rate / 1e6 for row in rows)
     columns = ("run", "simulated s / CPU s", "events / simulated s", "operations / simulated s")
     columns += ("µs an event", "plain calls an event")
     lines = [
@@ -196,7 +201,7 @@ def page(rows: Sequence[Row], oracles: float) -> str:
         f"Meanwhile this machine made {speeds[0]:.0f} to {speeds[-1]:.0f} million plain calls a CPU"
         f" second; an idle core makes {IDLE_CORE / 1e6:.0f}.",
         "",
-        *asked(rows, oracles),
+        *target_table(rows, oracles),
         "",
         f"| {' | '.join(columns)} |",
         "| --- |" + " ---: |" * (len(columns) - 1),
@@ -208,7 +213,7 @@ def page(rows: Sequence[Row], oracles: float) -> str:
             f"{row.steps / row.simulated:.0f}",
             f"{row.operations / row.simulated:.1f}",
             f"{row.event * 1e6:.1f}",
-            f"{row.event * row.yardstick:.0f}",
+            f"{row.event * row.call_rate:.0f}",
         )
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join(lines) + "\n"
@@ -224,14 +229,14 @@ def main() -> None:
         "--rounds", type=int, default=5, help="number of rounds, of which the best counts"
     )
     parser.add_argument("--out", type=Path, default=Path("results/members.md"))
-    given = parser.parse_args()
+    args = parser.parse_args()
     pin()
     collect_seldom()
     play(plan(10, 100))
-    oracles = share_of_oracles(given.seconds, given.rounds)
-    text = page(rows_of(given.seconds, given.rounds), oracles)
-    given.out.parent.mkdir(parents=True, exist_ok=True)
-    given.out.write_text(text)
+    oracles = share_of_oracles(args.seconds, args.rounds)
+    text = page(rows_of(args.seconds, args.rounds), oracles)
+    args.out.parent.mkdir(parents=True, exist_ok=True)
+    args.out.write_text(text)
     print(text, end="")
 
 

@@ -80,18 +80,18 @@ def completed(mutants: Sequence[Mutant], before: Sequence[Mapping[str, str]]) ->
     known: dict[tuple[str, str], list[Mapping[str, str]]] = {}
     for row in before:
         known.setdefault((row["file"], row["function"]), []).append(row)
-    count = Counter((one.file, one.place) for one in mutants)
+    count = Counter((mutant.file, mutant.place) for mutant in mutants)
     seen: Counter[tuple[str, str]] = Counter()
     found = []
-    for one in mutants:
-        function = one.file, one.place
+    for candidate in mutants:
+        function = candidate.file, candidate.place
         rows, at = known.get(function, []), seen[function]
         seen[function] += 1
-        if one.status == UNTRIED and len(rows) == count[function]:
+        if candidate.status == UNTRIED and len(rows) == count[function]:
             row = rows[at]
             texts = row["before"], row["after"], row["status"]
-            one = Mutant(one.file, one.place, *texts, float(row["seconds"]))
-        found.append(one)
+            candidate = Mutant(candidate.file, candidate.place, *texts, float(row["seconds"]))
+        found.append(candidate)
     return found
 
 
@@ -119,11 +119,11 @@ def reasons(path: Path = REASONS) -> dict[str, str]:
 
 def faults(mutants: Sequence[Mutant], why: Mapping[str, str]) -> list[str]:
     """Return what is wrong with the list of reasons, or with the run."""
-    survivors = {one.key for one in mutants if one.status == SURVIVED}
+    survivors = {mutant.key for mutant in mutants if mutant.status == SURVIVED}
     wrong = [f"survivor without a reason: {key}" for key in sorted(survivors - why.keys())]
     wrong += [f"reason without a survivor: {key}" for key in sorted(why.keys() - survivors)]
-    untried = sum(one.status == UNTRIED for one in mutants)
-    cut_off = sum(one.status == CUT_OFF for one in mutants)
+    untried = sum(mutant.status == UNTRIED for mutant in mutants)
+    cut_off = sum(mutant.status == CUT_OFF for mutant in mutants)
     wrong += [f"{untried} mutants were not tried"] if untried else []
     return wrong + ([f"{cut_off} mutants were cut off: try them again"] if cut_off else [])
 
@@ -131,14 +131,14 @@ def faults(mutants: Sequence[Mutant], why: Mapping[str, str]) -> list[str]:
 def share(mutants: Sequence[Mutant]) -> float:
     """Return the percentage that the tests noticed, including changes that made them run without
     end."""
-    noticed = sum(one.status in (KILLED, TIMED_OUT) for one in mutants)
+    noticed = sum(mutant.status in (KILLED, TIMED_OUT) for mutant in mutants)
     return 100 * noticed / len(mutants)
 
 
 def as_markdown(mutants: Sequence[Mutant], why: Mapping[str, str], tool: str) -> str:
     """Return the report; `tool` is the program that made the mutants."""
-    minutes = sum(one.seconds for one in mutants) / 60
-    count = Counter(one.status for one in mutants)
+    minutes = sum(mutant.seconds for mutant in mutants) / 60
+    count = Counter(mutant.status for mutant in mutants)
     lines = [
         "# What the tests of Raft miss",
         "",
@@ -166,20 +166,20 @@ def as_markdown(mutants: Sequence[Mutant], why: Mapping[str, str], tool: str) ->
         "| file | mutants | failing test | without end | survived | noticed |",
         "| --- | ---: | ---: | ---: | ---: | ---: |",
     ]
-    for file in sorted({one.file for one in mutants}):
-        own = [one for one in mutants if one.file == file]
-        count = Counter(one.status for one in own)
+    for file in sorted({mutant.file for mutant in mutants}):
+        own = [mutant for mutant in mutants if mutant.file == file]
+        count = Counter(mutant.status for mutant in own)
         lines.append(
             f"| `{file}` | {len(own)} | {count[KILLED]} | {count[TIMED_OUT]}"
             f" | {count[SURVIVED]} | {share(own):.1f} % |"
         )
     lines += ["", "## Survivors", ""]
-    survivors = [one for one in mutants if one.status == SURVIVED]
+    survivors = [mutant for mutant in mutants if mutant.status == SURVIVED]
     for reason in dict.fromkeys(why.values()):
-        own = [one for one in survivors if why.get(one.key) == reason]
+        own = [mutant for mutant in survivors if why.get(mutant.key) == reason]
         if own:
             lines += [f"{reason}", ""]
-            lines += [f"- `{one.place}`: `{one.before}` → `{one.after}`" for one in own]
+            lines += [f"- `{mutant.place}`: `{mutant.before}` → `{mutant.after}`" for mutant in own]
             lines.append("")
     return "\n".join(lines)
 
@@ -190,11 +190,19 @@ def write(mutants: Sequence[Mutant], why: Mapping[str, str], tool: str, folder: 
     with (folder / "mutation-raft.csv").open("w", newline="") as file:
         table = csv.writer(file, lineterminator="\n")
         table.writerow(["file", "function", "status", "seconds", "before", "after", "reason"])
-        for one in mutants:
-            reason = why.get(one.key, "") if one.status == SURVIVED else ""
-            seconds = f"{one.seconds:.2f}"
+        for mutant in mutants:
+            reason = why.get(mutant.key, "") if mutant.status == SURVIVED else ""
+            seconds = f"{mutant.seconds:.2f}"
             table.writerow(
-                [one.file, one.place, one.status, seconds, one.before, one.after, reason]
+                [
+                    mutant.file,
+                    mutant.place,
+                    mutant.status,
+                    seconds,
+                    mutant.before,
+                    mutant.after,
+                    reason,
+                ]
             )
 
 

@@ -44,7 +44,7 @@ class Report:
         for bare, watched in PAIRS:
             if bare in taken and watched in taken:
                 sides = zip(taken[watched], taken[bare], strict=True)
-                value = median(one.cpu / other.cpu for one, other in sides)
+                value = median(side.cpu / other.cpu for side, other in sides)
                 self._ratio(f"{watched}: CPU time with invariants, to without", value)
 
     def add_part(self, name: str, result: Json) -> None:
@@ -98,10 +98,10 @@ class Report:
 def summary(case: Case, figures: Sequence[Figures]) -> Json:
     """Return the medians of one case over its rounds, and compare them with the targets."""
     first = figures[0]
-    cpu = median(one.cpu for one in figures)
+    cpu = median(figure.cpu for figure in figures)
     speed = first.simulated / cpu
-    rss = max(one.rss for one in figures)
-    creation = median(one.creation_cpu for one in figures)
+    rss = max(figure.rss for figure in figures)
+    creation = median(figure.creation_cpu for figure in figures)
     created = first.tasks / creation if creation else None
     row: Json = {
         "name": case.name,
@@ -109,11 +109,11 @@ def summary(case: Case, figures: Sequence[Figures]) -> Json:
         "simulated_seconds": first.simulated,
         "cpu_seconds": round(cpu, 3),
         "simulated_seconds_per_cpu_second": round(speed, 2),
-        "spread": [round(first.simulated / one.cpu, 2) for one in figures],
+        "spread": [round(first.simulated / figure.cpu, 2) for figure in figures],
         "events_per_simulated_second": round(first.steps / first.simulated, 2),
         "events_per_cpu_second": round(first.steps / cpu),
         "bare_calls_per_event": round(
-            median(one.bare_calls * one.cpu / one.steps for one in figures), 1
+            median(figure.bare_calls * figure.cpu / figure.steps for figure in figures), 1
         ),
         "max_rss_mib": round(rss / 2**20),
         "invariant_checks": first.checked,
@@ -157,8 +157,8 @@ def _targets(
 
 
 def _sentence(machine: Mapping[str, str | int]) -> str:
-    said = "; ".join(f"{name} {value}" for name, value in machine.items())
-    return f"{said[:1].upper()}{said[1:]}."
+    details = "; ".join(f"{name} {value}" for name, value in machine.items())
+    return f"{details[:1].upper()}{details[1:]}."
 
 
 def _swarm_table(rows: Sequence[Json]) -> str:

@@ -15,7 +15,7 @@ from pathlib import Path
 from benchmarks.cluster import Case, Figures
 
 ROOT = Path(__file__).resolve().parents[1]
-Say = Callable[[str], None]
+Log = Callable[[str], None]
 
 
 def run(case: Case, *, tiny: bool = False, profile: bool = False) -> Figures:
@@ -33,7 +33,7 @@ def run(case: Case, *, tiny: bool = False, profile: bool = False) -> Figures:
 
 
 def rounds(
-    cases: Sequence[Case], count: int, *, tiny: bool, say: Say
+    cases: Sequence[Case], count: int, *, tiny: bool, log: Log
 ) -> dict[str, Sequence[Figures]]:
     """Measure all cases `count` times, in alternating rounds.
 
@@ -45,8 +45,8 @@ def rounds(
         for case in cases:
             figures = run(case, tiny=tiny)
             taken[case.name].append(figures)
-            say(f"round {number}  {case.name:16} {figures.cpu:7.2f} s of CPU")
+            log(f"round {number}  {case.name:16} {figures.cpu:7.2f} s of CPU")
     for name, all_figures in taken.items():
-        if len({one.digest for one in all_figures}) > 1:
+        if len({figure.digest for figure in all_figures}) > 1:
             raise RuntimeError(f"{name}: rounds with different digests")
     return dict(taken)

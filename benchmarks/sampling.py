@@ -30,7 +30,7 @@ class Sampler:
 
     def start(self) -> None:
         self._running = True
-        signal.signal(signal.SIGPROF, self._look)
+        signal.signal(signal.SIGPROF, self._sample)
         signal.setitimer(signal.ITIMER_PROF, INTERVAL, INTERVAL)
 
     def stop(self) -> None:
@@ -39,7 +39,7 @@ class Sampler:
             signal.setitimer(signal.ITIMER_PROF, 0)
             signal.signal(signal.SIGPROF, signal.SIG_DFL)
 
-    def _look(self, signum: int, frame: FrameType | None) -> None:
+    def _sample(self, signum: int, frame: FrameType | None) -> None:
         if frame is not None:
             code = frame.f_code
             self._hits[_module(code.co_filename), code.co_qualname] += 1

@@ -49,7 +49,7 @@ SIZES = ((100, 1_000), (300, 3_000), (1_000, 10_000), (1_000, 100_000))
 """(workers, tasks)."""
 TINY = ((5, 20), (10, 40))
 SLICE: Duration = SECOND // 2
-PATIENCE: Duration = 3600 * SECOND
+TIME_LIMIT: Duration = 3600 * SECOND
 QUIET: Duration = 600 * SECOND
 
 
@@ -65,7 +65,7 @@ class Phase:
 
 
 @dataclass(frozen=True)
-class Life:
+class Measurement:
     """The measurement of one size."""
 
     workers: int
@@ -86,7 +86,7 @@ class Life:
         return sum(phase.steps for phase in self.phases)
 
 
-class Giant:
+class LargeSwarm:
     """A large swarm and the operations on it."""
 
     def __init__(self, workers: int, tasks: int) -> None:
@@ -95,13 +95,13 @@ class Giant:
         self.wanted = tasks
         self._zone = [f"w{number}" for number in range(1, workers // 5 + 1)]
 
-    def life(self) -> Iterator[tuple[str, Callable[[], None], Callable[[], bool]]]:
+    def phases(self) -> Iterator[tuple[str, Callable[[], None], Callable[[], bool]]]:
         """Return for each phase its name, the function that starts it, and the one that says
         whether it is over."""
         yield "create", self._create, lambda: self._running("app:1") == self.wanted
         yield "update", self._update, self._is_updated
         yield "outage", self._outage, lambda: self._running("app:2", self._zone) == self.wanted
-        yield "recovery", self._recover, self._is_whole
+        yield "recovery", self._recover, self._has_recovered
         until = self.world.now + QUIET
         yield "quiet", lambda: None, lambda: self.world.now >= until
 
@@ -134,7 +134,7 @@ class Giant:
         for name in self._zone:
             self.world.boot(name)
 
-    def _is_whole(self) -> bool:
+    def _has_recovered(self) -> bool:
         nodes = self._store().find(Node)
         ready = all(node.status.state is NodeState.READY for node in nodes)
         return ready and self._running("app:2") == self.wanted
@@ -172,21 +172,21 @@ def _spec(name: str, image: str, replicas: int) -> ServiceSpec:
     return ServiceSpec(name, task, Replicated(replicas), update=pace)
 
 
-def live(workers: int, tasks: int) -> Life:
+def measure(workers: int, tasks: int) -> Measurement:
     """Measure one size in this process.
 
     Raises:
         RuntimeError: a phase does not end, or an invariant is violated.
     """
     collect_seldom()  # as in sweeps; else garbage collection would slow down a random phase
-    giant = Giant(workers, tasks)
-    world, phases = giant.world, []
-    for name, begin, is_over in giant.life():
+    large = LargeSwarm(workers, tasks)
+    world, phases = large.world, []
+    for name, begin, is_over in large.phases():
         started, steps, cpu = world.now, world.steps, process_time()
         begin()
         spent = process_time() - cpu
         while not is_over():
-            if world.now - started > PATIENCE:
+            if world.now - started > TIME_LIMIT:
                 raise RuntimeError(f"{workers} workers, {tasks} tasks: {name} does not end")
             cpu = process_time()
             world.run(world.now + SLICE)
@@ -195,12 +195,12 @@ def live(workers: int, tasks: int) -> Life:
         print(
             f"{workers:,} workers, {tasks:,} tasks: {name}, {spent:,.1f} s of CPU", file=sys.stderr
         )
-    if problems := giant.swarm.problems():
+    if problems := large.swarm.problems():
         raise RuntimeError(f"an invariant is broken: {problems[0]}")
-    return Life(workers, tasks, phases, max_rss(), world.digest)
+    return Measurement(workers, tasks, phases, max_rss(), world.digest)
 
 
-def measured(workers: int, tasks: int) -> Life:
+def measure_in_subprocess(workers: int, tasks: int) -> Measurement:
     """Measure one size in a process of its own."""
     command = [sys.executable, "-m", "benchmarks.scale", "--one", str(workers), str(tasks)]
     done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
@@ -208,21 +208,21 @@ def measured(workers: int, tasks: int) -> Life:
         raise RuntimeError(f"{workers} workers, {tasks} tasks: not measured")
     found = json.loads(done.stdout)
     found["phases"] = [Phase(**phase) for phase in found["phases"]]
-    return Life(**found)
+    return Measurement(**found)
 
 
-def growth(small: Life, large: Life) -> list[tuple[str, float, float, float]]:
+def growth(small: Measurement, large: Measurement) -> list[tuple[str, float, float, float]]:
     """Return for each phase the growth of events and of CPU time from the small to the large swarm,
     and the growth that n log n allows."""
     n, m = small.workers, large.workers
     allowed = m * math.log(m) / (n * math.log(n))
     rows = []
-    for one, other in zip(small.phases, large.phases, strict=True):
-        rows.append((one.name, other.steps / one.steps, other.cpu / one.cpu, allowed))
+    for figure, other in zip(small.phases, large.phases, strict=True):
+        rows.append((figure.name, other.steps / figure.steps, other.cpu / figure.cpu, allowed))
     return rows
 
 
-def page(lives: Sequence[Life], options: str = "") -> str:
+def page(sizes: Sequence[Measurement], options: str = "") -> str:
     """Return the text of `results/scale.md`."""
     about = "; ".join(f"{key} {value}" for key, value in describe().items())
     lines = [
@@ -237,25 +237,25 @@ def page(lives: Sequence[Life], options: str = "") -> str:
         "| workers | tasks | phase | simulated s | CPU s | events | events per CPU s |",
         "| ---: | ---: | --- | ---: | ---: | ---: | ---: |",
     ]
-    for life in lives:
-        whole = Phase("**all**", sum(x.simulated for x in life.phases), life.cpu, life.steps)
-        lines += [_row(life, phase) for phase in (*life.phases, whole)]
+    for size in sizes:
+        whole = Phase("**all**", sum(x.simulated for x in size.phases), size.cpu, size.steps)
+        lines += [_row(size, phase) for phase in (*size.phases, whole)]
     lines += ["", "| workers | tasks | MiB |", "| ---: | ---: | ---: |"]
-    lines += [f"| {x.workers:,} | {x.tasks:,} | {x.memory / 2**20:,.0f} |" for x in lives]
-    even = [life for life in lives if life.tasks == 10 * life.workers]
+    lines += [f"| {x.workers:,} | {x.tasks:,} | {x.memory / 2**20:,.0f} |" for x in sizes]
+    even = [size for size in sizes if size.tasks == 10 * size.workers]
     if len(even) > 1:
         lines += _growth_table(even[0], even[-1])
     return "\n".join(lines) + "\n"
 
 
-def _row(life: Life, phase: Phase) -> str:
+def _row(size: Measurement, phase: Phase) -> str:
     return (
-        f"| {life.workers:,} | {life.tasks:,} | {phase.name} | {phase.simulated:,.1f} | "
+        f"| {size.workers:,} | {size.tasks:,} | {phase.name} | {phase.simulated:,.1f} | "
         f"{phase.cpu:,.1f} | {phase.steps:,} | {phase.steps / phase.cpu:,.0f} |"
     )
 
 
-def _growth_table(small: Life, large: Life) -> list[str]:
+def _growth_table(small: Measurement, large: Measurement) -> list[str]:
     lines = [
         "",
         f"## From {small.workers:,} to {large.workers:,} workers",
@@ -274,21 +274,21 @@ def main() -> None:
     parser.add_argument("--one", nargs=2, type=int, metavar=("WORKERS", "TASKS"))
     parser.add_argument("--tiny", action="store_true", help="small swarms, to test the code")
     parser.add_argument("--up-to", type=int, metavar="TASKS", help="leave out larger swarms")
-    asked = parser.parse_args()
-    if asked.one:
+    args = parser.parse_args()
+    if args.one:
         pin()
-        print(json.dumps(asdict(live(*asked.one))))
+        print(json.dumps(asdict(measure(*args.one))))
         return
-    options = "" if asked.up_to is None else f" --up-to {asked.up_to}"
-    lives: list[Life] = []
-    for workers, tasks in TINY if asked.tiny else SIZES:
-        if asked.up_to is not None and tasks > asked.up_to:
+    options = "" if args.up_to is None else f" --up-to {args.up_to}"
+    sizes: list[Measurement] = []
+    for workers, tasks in TINY if args.tiny else SIZES:
+        if args.up_to is not None and tasks > args.up_to:
             continue
-        lives.append(measured(workers, tasks))
-        if not asked.tiny:  # write after each size, because the last one takes long
-            (ROOT / "results" / "scale.md").write_text(page(lives, options))
-    if asked.tiny:
-        print(page(lives))
+        sizes.append(measure_in_subprocess(workers, tasks))
+        if not args.tiny:  # write after each size, because the last one takes long
+            (ROOT / "results" / "scale.md").write_text(page(sizes, options))
+    if args.tiny:
+        print(page(sizes))
 
 
 if __name__ == "__main__":

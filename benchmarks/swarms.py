@@ -52,7 +52,7 @@ class Swarm:
             self.world.observers.append(self.monitor)
         self.managers = [f"m{number}" for number in range(1, managers + 1)]
         members = tuple(Member(number, name, name) for number, name in enumerate(self.managers, 1))
-        configs = [_config(one.name, members, one.raft_id == 1, tick) for one in members]
+        configs = [_config(member.name, members, member.raft_id == 1, tick) for member in members]
         configs += [_config(f"w{n}", members, None, tick) for n in range(1, workers + 1)]
         for config, identity in prepare_swarm(configs, Entropy(SEED), WALL_EPOCH):
             self.world.add(config, identity=identity)
@@ -72,7 +72,11 @@ class Swarm:
     def problems(self) -> list[str]:
         """Return the violations, and the invariants whose checker has stopped."""
         watched = self.monitor.invariants if self.monitor is not None else ()
-        stopped = [f"{one.name}: stopped: {one.stopped}" for one in watched if one.stopped]
+        stopped = [
+            f"{invariant.name}: stopped: {invariant.stopped}"
+            for invariant in watched
+            if invariant.stopped
+        ]
         return self.violations + stopped
 
     def leader(self) -> str | None:
@@ -179,7 +183,7 @@ class Faults:
     power, or is cut off with one follower, or every link loses messages."""
 
     PERIOD = 3 * SECOND
-    LASTS = 1500 * MILLISECOND
+    DURATION = 1500 * MILLISECOND
     LOSS = LinkFault(loss=50_000, jitter=2 * MILLISECOND)
 
     def __init__(self, swarm: Swarm) -> None:
@@ -191,16 +195,16 @@ class Faults:
 
     def begin(self) -> None:
         """Start the faults; they never end."""
-        self._world.env.call_in(self.PERIOD, self._strike, None)
+        self._world.env.call_in(self.PERIOD, self._inject, None)
 
-    def _strike(self, _: None) -> None:
-        kinds: list[Callable[[str], None]] = [self._crash, self._cut_off, self._jam]
+    def _inject(self, _: None) -> None:
+        kinds: list[Callable[[str], None]] = [self._crash, self._cut_off, self._lose_messages]
         leader = self._swarm.leader() or self._swarm.managers[0]
         kinds[self._turn % len(kinds)](leader)
         self._turn += 1
         self.injected += 1
-        self._world.env.call_in(self.LASTS, self._end, None)
-        self._world.env.call_in(self.PERIOD, self._strike, None)
+        self._world.env.call_in(self.DURATION, self._end, None)
+        self._world.env.call_in(self.PERIOD, self._inject, None)
 
     def _crash(self, leader: str) -> None:
         self._world.crash(leader, "unsynced")
@@ -210,7 +214,7 @@ class Faults:
         others = [name for name in self._swarm.managers if name != leader]
         self._world.partition([[leader, *others[:1]], others[1:]])
 
-    def _jam(self, leader: str) -> None:
+    def _lose_messages(self, leader: str) -> None:
         names = self._swarm.managers
         self._world.set_link(names, names, self.LOSS)
 

@@ -86,30 +86,30 @@ def outcome(scenario: Drawn) -> Outcome:
         return Outcome(scenario.text, kinds, 0, bound, [f"{type(error).__name__}: {error}"])
     (judged,) = run.expectations
     measured = judged.measured if isinstance(judged.measured, float) else bound
-    wrong = broken(run) + restless(run, healed + measured)
+    wrong = broken(run) + late_tasks(run, healed + measured)
     return Outcome(scenario.text, kinds, measured, bound, wrong)
 
 
 KINDS = ("crash", "pause", "partition", "link", "drain", "scale", "update", "rollback", "container")
 
 
-def restless(run: Run, since: float) -> list[str]:
+def late_tasks(run: Run, since: float) -> list[str]:
     """Return the tasks that a converged swarm has created."""
-    made = [
+    created = [
         record
         for record in run.trace.records("task.state")
         if record.get("from") is None and record.t / SECOND > since
     ]
-    return [f"at rest, and yet a task was made: {record}" for record in made[:1]]
+    return [f"a task was created after the swarm had converged: {record}" for record in created[:1]]
 
 
 def page(outcomes: Sequence[Outcome]) -> str:
     """Return the results as Markdown."""
     machine = describe()
-    shares = sorted(one.measured / one.bound for one in outcomes)
-    times = sorted(one.measured for one in outcomes)
-    kinds: Counter[str] = sum((one.events for one in outcomes), Counter())
-    wrong = [one for one in outcomes if one.wrong]
+    shares = sorted(outcome.measured / outcome.bound for outcome in outcomes)
+    times = sorted(outcome.measured for outcome in outcomes)
+    kinds: Counter[str] = sum((outcome.events for outcome in outcomes), Counter())
+    wrong = [outcome for outcome in outcomes if outcome.wrong]
     happened = ", ".join(f"{count:,} × {kind}" for kind, count in kinds.most_common())
     rows = [
         f"| {name} | {_quantile(times, share):.1f} s | {_quantile(shares, share):.0%} |"
@@ -140,28 +140,28 @@ def _quantile(values: Sequence[float], share: float) -> float:
 
 def main() -> int:
     """Run the scenarios, write the page and print the failures."""
-    words = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    words.add_argument("--runs", type=int, default=1000)
-    words.add_argument("--first", type=int, default=0, help="the first chunk")
-    words.add_argument("-j", "--jobs", type=int, default=2)
-    words.add_argument("--out", type=Path, default=ROOT / "results")
-    given = words.parse_args()
-    numbers = range(given.first, given.first + -(-given.runs // CHUNK))
+    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser.add_argument("--runs", type=int, default=1000)
+    parser.add_argument("--first", type=int, default=0, help="the first chunk")
+    parser.add_argument("-j", "--jobs", type=int, default=2)
+    parser.add_argument("--out", type=Path, default=ROOT / "results")
+    args = parser.parse_args()
+    numbers = range(args.first, args.first + -(-args.runs // CHUNK))
     outcomes: list[Outcome] = []
-    with process_pool(given.jobs) as pool:
+    with process_pool(args.jobs) as pool:
         for done in pool.map(chunk, numbers):
             outcomes += done
-            bad = sum(bool(one.wrong) for one in outcomes)
+            bad = sum(bool(outcome.wrong) for outcome in outcomes)
             print(f"{len(outcomes)} runs, {bad} wrong", file=sys.stderr, flush=True)
-    for one in outcomes:
-        if one.wrong:
+    for result in outcomes:
+        if result.wrong:
             FAILURES.mkdir(parents=True, exist_ok=True)
-            path = FAILURES / f"rest-{sha256(one.text.encode()).hexdigest()[:8]}.yaml"
-            path.write_text(f"# {one.wrong[0]}\n{one.text}")
-            print(f"{path}: {one.wrong[0]}")
-    given.out.mkdir(exist_ok=True)
-    (given.out / "convergence.md").write_text(page(outcomes))
-    return 1 if any(one.wrong for one in outcomes) else 0
+            path = FAILURES / f"rest-{sha256(result.text.encode()).hexdigest()[:8]}.yaml"
+            path.write_text(f"# {result.wrong[0]}\n{result.text}")
+            print(f"{path}: {result.wrong[0]}")
+    args.out.mkdir(exist_ok=True)
+    (args.out / "convergence.md").write_text(page(outcomes))
+    return 1 if any(outcome.wrong for outcome in outcomes) else 0
 
 
 if __name__ == "__main__":

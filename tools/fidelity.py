@@ -69,8 +69,8 @@ def section(name: str, found: Comparison) -> list[str]:
 
 def row(name: str, found: Comparison, seeds: int) -> str:
     """Return a recording's row in the table at the top."""
-    verdicts = [one.verdict for one in found.rows]
-    counts = [verdicts.count(one) for one in ("equal", "inside", "shown", "different")]
+    verdicts = [row.verdict for row in found.rows]
+    counts = [verdicts.count(verdict) for verdict in ("equal", "inside", "shown", "different")]
     return "| " + " | ".join(str(cell) for cell in (name, seeds, len(verdicts), *counts)) + " |"
 
 
@@ -92,23 +92,23 @@ def main() -> None:
         "--only", default="", help="Recordings to compare again; the others keep their results."
     )
     parser.add_argument("--out", type=Path, default=ROOT / "results")
-    chosen = parser.parse_args()
-    page, data_file = chosen.out / "fidelity.md", chosen.out / "fidelity.json"
+    args = parser.parse_args()
+    page, data_file = args.out / "fidelity.md", args.out / "fidelity.json"
     names = sorted(path.name.removesuffix(".jsonl.gz") for path in RECORDINGS.iterdir())
-    parts = earlier(page) if chosen.only else {}
+    parts = earlier(page) if args.only else {}
     data = json.loads(data_file.read_text()) if parts else {}
     with process_pool() as pool:
         for name in names:
-            if chosen.only in name:
-                found = judge(name, chosen.seeds, pool)
+            if args.only in name:
+                found = judge(name, args.seeds, pool)
                 print(f"{name}: {summary(found)}", flush=True)
                 text = "\n".join(section(name, found)).rstrip()
-                parts[name] = row(name, found, chosen.seeds), text
-                facts = [one.fields() for one in found.rows if one.verdict != "equal"]
+                parts[name] = row(name, found, args.seeds), text
+                facts = [row.fields() for row in found.rows if row.verdict != "equal"]
                 data[name] = found.fields() | {"facts": facts}
     parts = dict(sorted(parts.items()))
     table = [TABLE, *(line for line, _ in parts.values())]
-    chosen.out.mkdir(parents=True, exist_ok=True)
+    args.out.mkdir(parents=True, exist_ok=True)
     page.write_text(
         "\n\n".join([HEAD.rstrip(), "\n".join(table), *(s for _, s in parts.values())]) + "\n"
     )

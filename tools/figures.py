@@ -184,10 +184,10 @@ def split_votes(samples: dict[str, Sample]) -> list[str]:
     later = [t for t, count in zip(after, elections, strict=True) if count > 1]
     lines = [f"The first vote was split in {split} of {total} runs ({split / total:.1%}; "
              f"95 % interval {low:.1%} to {high:.1%})."]  # fmt: skip
-    for words, found in (("not split", at_once), ("split", later)):
+    for label, found in (("not split", at_once), ("split", later)):
         if found:
             span = f"{min(found):.2f} to {max(found):.2f} s"
-            lines.append(f"When it was {words}, there was a new leader {span} after the crash.")
+            lines.append(f"When it was {label}, there was a new leader {span} after the crash.")
     return [*lines, ""]
 
 
@@ -196,7 +196,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", type=int, default=500)
     parser.add_argument("--out", type=Path, default=ROOT / "results")
-    chosen = parser.parse_args()
+    args = parser.parse_args()
     recorded = json.loads((Path(__file__).parent / "recorded.json").read_text())
     lines = ["# Distributions, beside a real swarm", ""]
     lines += ["Written by `python -m tools.figures`; what was recorded is in "
@@ -204,20 +204,20 @@ def main() -> None:
     figures: dict[str, object] = {}
     with process_pool() as pool:
         for study in STUDIES:
-            found = collect(study, range(1, chosen.seeds + 1), pool)
+            found = collect(study, range(1, args.seeds + 1), pool)
             samples: dict[str, Sample] = found["samples"]
             lines += report(study, found, recorded[study.scenario])
             if study.scenario == "e-leader-crash":
                 lines += split_votes(samples)
             shown = {name: samples[name] for name in study.shown}
-            ecdf(study.title, "seconds", shown).save(chosen.out / study.scenario)
+            ecdf(study.title, "seconds", shown).save(args.out / study.scenario)
             figures[study.scenario] = quantile_rows(samples)
             print(f"{study.scenario}: {found['passed']} of {found['runs']} passed")
     notes = Path(__file__).with_name("differences.md")
     lines += notes.read_text().splitlines() if notes.exists() else []
-    chosen.out.mkdir(parents=True, exist_ok=True)
-    (chosen.out / "distributions.md").write_text("\n".join(lines).rstrip() + "\n")
-    (chosen.out / "distributions.json").write_text(json.dumps(figures, indent=1) + "\n")
+    args.out.mkdir(parents=True, exist_ok=True)
+    (args.out / "distributions.md").write_text("\n".join(lines).rstrip() + "\n")
+    (args.out / "distributions.json").write_text(json.dumps(figures, indent=1) + "\n")
 
 
 if __name__ == "__main__":

@@ -77,10 +77,10 @@ def split_share() -> float:
 
 def _elections() -> Iterator[tuple[float, bool]]:
     phases = _grid(12)
-    for h, one, other in product(phases, phases, [phase + 1 / 24 for phase in phases]):
-        for patience, others_patience in product(range(10, 20), repeat=2):
-            asks, rival = one + patience - 1, other + others_patience - 1
-            first, second = (asks, other) if asks < rival else (rival, one)
+    for h, own, other in product(phases, phases, [phase + 1 / 24 for phase in phases]):
+        for timeout, other_timeout in product(range(10, 20), repeat=2):
+            asks, rival = own + timeout - 1, other + other_timeout - 1
+            first, second = (asks, other) if asks < rival else (rival, own)
             yield first - h, int(first - second) + 1 >= 10
 
 
@@ -126,7 +126,9 @@ def _down_after(subject: str) -> Reader:
 
 
 def _elected(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
-    won = [one for one in records if one.kind == "raft.role" and one.get("role") == "leader"]
+    won = [
+        first for first in records if first.kind == "raft.role" and first.get("role") == "leader"
+    ]
     if won[-1].get("term") == won[0].get("term") + 1:  # otherwise the first vote was refused
         yield won[-1].t / 1e9 - start
 
@@ -140,21 +142,21 @@ def _down_after_election(records: Sequence[TraceRecord], start: float) -> Iterat
 def _restarted(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
     """Return the time from a task's end, when its replacement is created, until the replacement may
     run."""
-    made: dict[object, float] = {}
+    created: dict[object, float] = {}
     for record in records:
         if record.kind != "task.state":
             continue
         if record.get("from") is None:
-            made[record.get("task")] = record.t / 1e9
+            created[record.get("task")] = record.t / 1e9
         elif record.get("from") == record.get("to") and record.get("desired") == "running":
-            yield record.t / 1e9 - made[record.get("task")]
+            yield record.t / 1e9 - created[record.get("task")]
 
 
 def _update_steps(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
     """Return the time from the start of a new task until the next slot is updated."""
     ran = _times(records, "task.state", start, to="running")
-    made = _times(records, "task.state", start, to="new")
-    yield from (later - earlier for earlier, later in zip(ran, made[1:], strict=False))
+    created = _times(records, "task.state", start, to="new")
+    yield from (later - earlier for earlier, later in zip(ran, created[1:], strict=False))
 
 
 WORKER = """
@@ -270,10 +272,10 @@ def page(rows: Sequence[dict[str, object]], seeds: int, split: str) -> str:
         if "quantiles" not in row:
             continue
         quantiles = row["quantiles"]
-        rule = " | ".join(f"{one['rule']:.2f}" for one in quantiles)
+        rule = " | ".join(f"{first['rule']:.2f}" for first in quantiles)
         runs = " | ".join(
-            f"{one['runs']:.2f} ({one['interval'][0]:.2f}–{one['interval'][1]:.2f})"
-            for one in quantiles
+            f"{first['runs']:.2f} ({first['interval'][0]:.2f}–{first['interval'][1]:.2f})"
+            for first in quantiles
         )
         lines.append(f"| {row['timer']} | | rule | {rule} | | |")
         lines.append(f"| | {row['values']} | runs | {runs} | {row['p_value']:.2f} | {verdict} |")
@@ -296,20 +298,20 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", type=int, default=200)
     parser.add_argument("--out", type=Path, default=ROOT / "results")
-    chosen = parser.parse_args()
+    args = parser.parse_args()
     rows, split = [], ""
     with process_pool() as pool:
         for number, timer in enumerate(TIMERS):
-            values = sample(number, chosen.seeds, pool)
+            values = sample(number, args.seeds, pool)
             rows.append(judge(values, timer))
             print(f"{timer.title}: {'follows' if rows[-1]['follows'] else 'DIFFERS'}", flush=True)
             if timer.rule is first_election:
-                refused = chosen.seeds - len(values)
-                split = (f"The first vote was refused in {refused} of {chosen.seeds} runs; "
+                refused = args.seeds - len(values)
+                split = (f"The first vote was refused in {refused} of {args.seeds} runs; "
                          f"the rule says {split_share():.1%}.")  # fmt: skip
-    chosen.out.mkdir(parents=True, exist_ok=True)
-    (chosen.out / "timers.md").write_text(page(rows, chosen.seeds, split))
-    (chosen.out / "timers.json").write_text(json.dumps(rows, indent=1) + "\n")
+    args.out.mkdir(parents=True, exist_ok=True)
+    (args.out / "timers.md").write_text(page(rows, args.seeds, split))
+    (args.out / "timers.json").write_text(json.dumps(rows, indent=1) + "\n")
 
 
 if __name__ == "__main__":

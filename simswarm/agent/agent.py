@@ -119,14 +119,14 @@ class Agent:
             self._worker.on_timer(key)
         self.finish()
 
-    def engine_result(self, given: EngineResult) -> None:
+    def engine_result(self, result: EngineResult) -> None:
         if not self._stopped:
-            if given.owner == LOGS_OWNER:
-                self._logs.on_result(given.id)
-            elif given.owner == VOLUME_OWNER:
-                self._worker.volumes.on_result(given.id, given.outcome)
+            if result.owner == LOGS_OWNER:
+                self._logs.on_result(result.id)
+            elif result.owner == VOLUME_OWNER:
+                self._worker.volumes.on_result(result.id, result.outcome)
             else:
-                self._worker.on_result(given.id, given.outcome)
+                self._worker.on_result(result.id, result.outcome)
             self.finish()
 
     def engine_event(self, occurrence: EngineOccurrence) -> None:

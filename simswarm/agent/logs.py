@@ -98,8 +98,10 @@ class LogPublisher:
         if container is None or not container.id or task.id in reading.tasks:
             return
         if asked.selector.matches(task):
-            how = asked.options
-            order = ReadLog(container.id, task.id, asked.id, how.tail, how.since, how.follow)
+            options = asked.options
+            order = ReadLog(
+                container.id, task.id, asked.id, options.tail, options.since, options.follow
+            )
             command = self._out.run_engine(order, LOGS_OWNER)
             reading.tasks[task.id] = reading.commands[command] = None
             self._commands[command] = reading

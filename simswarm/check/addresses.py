@@ -26,11 +26,11 @@ from simswarm.model.networks import Attachment
 from simswarm.model.objects import Network, Node, Service, StoredObject, Task, TaskState
 from simswarm.store import Change, Deleted, Updated
 
-Thing = tuple[str, str, str]
+Allocation = tuple[str, str, str]
 """A kind (such as address or port), the network or protocol that it belongs to, and its value."""
 
 
-def things(item: StoredObject) -> Iterator[Thing]:
+def allocations_of(item: StoredObject) -> Iterator[Allocation]:
     """Return the addresses, ports and ids that this object owns exclusively."""
     if isinstance(item, Task):
         if item.networks and item.status.state <= TaskState.RUNNING:
@@ -39,9 +39,9 @@ def things(item: StoredObject) -> Iterator[Thing]:
         yield from _addresses(item.attachments)
     elif isinstance(item, Service):
         if item.endpoint is not None:
-            for one in item.endpoint.virtual:
-                if one.address:
-                    yield "address", one.network_id, one.address
+            for vip in item.endpoint.virtual:
+                if vip.address:
+                    yield "address", vip.network_id, vip.address
             for port in item.endpoint.ports:
                 if port.mode == "ingress":
                     yield "port", port.protocol, str(port.published)
@@ -54,13 +54,13 @@ def things(item: StoredObject) -> Iterator[Thing]:
                 yield "VXLAN id", "", id
 
 
-def _addresses(attachments: tuple[Attachment, ...]) -> Iterator[Thing]:
+def _addresses(attachments: tuple[Attachment, ...]) -> Iterator[Allocation]:
     for attachment in attachments:
         for address in attachment.addresses:
             yield "address", attachment.network_id, address
 
 
-def called(item: StoredObject) -> str:
+def display_name(item: StoredObject) -> str:
     """Return the object's name for messages."""
     if isinstance(item, Task):
         return describe(item)
@@ -68,22 +68,24 @@ def called(item: StoredObject) -> str:
     return f"{type(item).__name__.lower()} {name}"
 
 
-def _lasting(item: StoredObject) -> dict[tuple[str, str], str]:
+def _stable_allocations(item: StoredObject) -> dict[tuple[str, str], str]:
     """Return what a node or service must keep while its spec asks for the same: its address in each
     network, and the ports that Swarm has chosen. Swarm chooses ports again if their number
     changes."""
-    found = {(kind, where): which for kind, where, which in things(item) if kind == "address"}
+    found = {
+        (kind, scope): value for kind, scope, value in allocations_of(item) if kind == "address"
+    }
     if isinstance(item, Service) and item.endpoint is not None and item.endpoint.spec is not None:
         ports = item.endpoint.ports
-        left_open = [
+        unspecified = [
             (port.protocol, port.target)
             for port in item.endpoint.spec.ports
             if port.mode == "ingress" and not port.published
         ]
         for port in ports:
-            if port.mode == "ingress" and (port.protocol, port.target) in left_open:
-                which = f"{port.protocol} {port.target} of {len(ports)}"
-                found["port", which] = str(port.published)
+            if port.mode == "ingress" and (port.protocol, port.target) in unspecified:
+                value = f"{port.protocol} {port.target} of {len(ports)}"
+                found["port", value] = str(port.published)
     return found
 
 
@@ -95,62 +97,62 @@ class AddressesAreUnique(HistoryInvariant):
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
-        self._owners: dict[Thing, dict[str, str]] = {}
-        """Thing → ids and names of its owners."""
+        self._owners: dict[Allocation, dict[str, str]] = {}
+        """Allocation → ids and names of its owners."""
         self._networks: dict[str, Network] = {}
-        self.given = 0
+        self.allocated = 0
         """Number of addresses and ports that have an owner."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        touched: dict[Thing, None] = {}
+        touched: dict[Allocation, None] = {}
         for change in changes:
             item = change.object
-            if type(item) is Task and _has_nothing(change, item):
+            if type(item) is Task and _has_no_networks(change, item):
                 continue
             if isinstance(change, Updated):
-                self._take(change.old)
+                self._remove_owner(change.old)
                 if type(item) is not Task:
-                    self._judge_lasting(change.old, item)
+                    self._check_unchanged(change.old, item)
             if isinstance(change, Deleted):
-                self._take(item)
+                self._remove_owner(item)
             else:
-                touched.update(self._give(item))
+                touched.update(self._add_owner(item))
             if isinstance(item, Network):
                 self._follow(change, item)
-        for thing in touched:
-            owners = self._owners.get(thing, {})
+        for allocation in touched:
+            owners = self._owners.get(allocation, {})
             if len(owners) > 1:
-                kind, where, which = thing
-                of = f" of {where}" if kind == "port" else self._of_network(where)
+                kind, scope, value = allocation
+                of = f" of {scope}" if kind == "port" else self._of_network(scope)
                 names = " and ".join(owners.values())
-                self.broken(f"{kind} {which}{of} is allocated to {names}")
+                self.broken(f"{kind} {value}{of} is allocated to {names}")
 
-    def _judge_lasting(self, old: StoredObject, new: StoredObject) -> None:
+    def _check_unchanged(self, old: StoredObject, new: StoredObject) -> None:
         """Report an address or port that was replaced by another one."""
-        before, after = _lasting(old), _lasting(new)
+        before, after = _stable_allocations(old), _stable_allocations(new)
         if isinstance(new, Service) and before.keys() != after.keys():
             return
-        for place, which in after.items():
-            had = before.get(place, which)
-            if had != which:
-                self.broken(f"{called(new)} got {place[0]} {which} instead of {had}")
+        for place, value in after.items():
+            had = before.get(place, value)
+            if had != value:
+                self.broken(f"{display_name(new)} got {place[0]} {value} instead of {had}")
 
-    def _give(self, item: StoredObject) -> dict[Thing, None]:
-        got: dict[Thing, None] = {}
-        for thing in things(item):
+    def _add_owner(self, item: StoredObject) -> dict[Allocation, None]:
+        got: dict[Allocation, None] = {}
+        for allocation in allocations_of(item):
             self.checked += 1
-            self._owners.setdefault(_owned(thing), {})[item.id] = called(item)
-            self.given += thing[0] in ("address", "port")
-            got[_owned(thing)] = None
+            self._owners.setdefault(_owner_key(allocation), {})[item.id] = display_name(item)
+            self.allocated += allocation[0] in ("address", "port")
+            got[_owner_key(allocation)] = None
         return got
 
-    def _take(self, item: StoredObject) -> None:
-        for thing in things(item):
-            owners = self._owners[_owned(thing)]
+    def _remove_owner(self, item: StoredObject) -> None:
+        for allocation in allocations_of(item):
+            owners = self._owners[_owner_key(allocation)]
             owners.pop(item.id, None)
-            self.given -= thing[0] in ("address", "port")
+            self.allocated -= allocation[0] in ("address", "port")
             if not owners:
-                del self._owners[_owned(thing)]
+                del self._owners[_owner_key(allocation)]
 
     def _follow(self, change: Change, network: Network) -> None:
         if isinstance(change, Deleted):
@@ -170,25 +172,25 @@ class AddressesAreUnique(HistoryInvariant):
         return "" if not id else f" of network {id if network is None else network.spec.name}"
 
 
-def _has_nothing(change: Change, task: Task) -> bool:
+def _has_no_networks(change: Change, task: Task) -> bool:
     """Return True if a task has no networks, now or before: the usual case."""
     old = change.old if type(change) is Updated else None
     return not task.networks and (type(old) is not Task or not old.networks)
 
 
-def _owned(thing: Thing) -> Thing:
+def _owner_key(allocation: Allocation) -> Allocation:
     """Return the key for owners: a gateway's address must differ from all other addresses."""
-    return ("address", *thing[1:]) if thing[0] == "gateway" else thing
+    return ("address", *allocation[1:]) if allocation[0] == "gateway" else allocation
 
 
-def _share_addresses(one: Network, other: Network) -> bool:
+def _share_addresses(first: Network, other: Network) -> bool:
     """Return True if any of their subnets overlap, unless both were requested with an address
     range."""
     return any(
         ipaddress.ip_network(a.subnet, strict=False).overlaps(
             ipaddress.ip_network(b.subnet, strict=False)
         )
-        for a in one.subnets
+        for a in first.subnets
         for b in other.subnets
         if not a.range and not b.range and (":" in a.subnet) == (":" in b.subnet)
     )
@@ -197,16 +199,16 @@ def _share_addresses(one: Network, other: Network) -> bool:
 class AddressesAreReleased(Invariant):
     """The leader's allocator holds nothing that no object in the store has."""
 
-    def __init__(self, given: AddressesAreUnique) -> None:
-        super().__init__("addresses and ports are released", given.clock)
-        self._given = given
-        self._said = 0
+    def __init__(self, addresses: AddressesAreUnique) -> None:
+        super().__init__("addresses and ports are released", addresses.clock)
+        self._addresses = addresses
+        self._reported = 0
 
     def compare(self, name: str, allocated: int) -> None:
         """Compare the number of addresses and ports that the leader's allocator has given out with
         the store, at a time when the allocator is idle."""
         self.checked += 1
-        lost = allocated - self._given.given
-        if lost > 0 and lost != self._said:
+        lost = allocated - self._addresses.allocated
+        if lost > 0 and lost != self._reported:
             self.broken(f"{name} holds {lost} addresses or ports that nothing uses")
-        self._said = max(lost, 0)
+        self._reported = max(lost, 0)

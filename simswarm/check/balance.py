@@ -34,8 +34,8 @@ from simswarm.model.constraints import Subject, label_key, label_of
 from simswarm.model.objects import Node, Task, TaskState
 from simswarm.store import Change
 
-FAILURES_FORGIVEN = 5
-LATELY: Duration = 4 * MINUTE
+MAX_RECENT_FAILURES = 5
+FAILURE_WINDOW: Duration = 4 * MINUTE
 """The scheduler remembers failures for five minutes; this is less, because clocks differ."""
 Version = tuple[str, int | None]
 """Service id and version of its spec."""
@@ -67,14 +67,14 @@ class _Tree:
         """Return the group of a node at a level."""
         return self._places[node_id][:depth]
 
-    def fullness(self, node_id: str) -> list[int]:
+    def task_counts(self, node_id: str) -> list[int]:
         """Return the number of tasks in each group that contains the node."""
         place = self._places[node_id]
         return [self.counts[place[:depth]] for depth in range(1, len(place) + 1)]
 
-    def parting(self, one: str, other: str) -> int:
+    def first_differing_level(self, first: str, other: str) -> int:
         """Return the first level at which two nodes are in different groups."""
-        pairs = zip(self._places[one], self._places[other], strict=True)
+        pairs = zip(self._places[first], self._places[other], strict=True)
         return next((depth for depth, (a, b) in enumerate(pairs, 1) if a != b), 1)
 
 
@@ -89,7 +89,7 @@ class TasksAreSpreadEvenly(HistoryInvariant):
         """Service id → node id → number of its active tasks there."""
         self._failures: dict[Version, dict[str, deque[Instant]]] = {}
         """Version → node id → times at which its last tasks failed there."""
-        self._left: dict[str, Instant] = {}
+        self._last_task_end: dict[str, Instant] = {}
         """Node id → when a task there last ended or was told to stop."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
@@ -107,19 +107,19 @@ class TasksAreSpreadEvenly(HistoryInvariant):
                     new = placed.setdefault(task.service_id, {})
                     new.setdefault(task.node_id, []).append(task)
             elif was and not is_active:
-                self._leave(task)
+                self._uncount(task)
             if not is_active:
-                self._left[task.node_id] = at
+                self._last_task_end[task.node_id] = at
                 if old is not None and _fails(old, task):
                     failures = self._failures.setdefault((task.service_id, task.spec_version), {})
-                    times = failures.setdefault(task.node_id, deque(maxlen=FAILURES_FORGIVEN))
+                    times = failures.setdefault(task.node_id, deque(maxlen=MAX_RECENT_FAILURES))
                     times.append(at)
         for tasks in placed.values():
-            self._judge(tasks)
+            self._check_spread(tasks)
             if self._failures:
-                self._judge_failures(tasks)
+                self._check_failures(tasks)
 
-    def _leave(self, task: Task) -> None:
+    def _uncount(self, task: Task) -> None:
         on_nodes = self._counts[task.service_id]
         on_nodes[task.node_id] -= 1
         if not on_nodes[task.node_id]:
@@ -127,7 +127,7 @@ class TasksAreSpreadEvenly(HistoryInvariant):
             if not on_nodes:
                 del self._counts[task.service_id]
 
-    def _judge(self, tasks: Mapping[str, Sequence[Task]]) -> None:
+    def _check_spread(self, tasks: Mapping[str, Sequence[Task]]) -> None:
         """Check the task that went to the fullest place."""
         self.checked += 1
         some = next(iter(tasks.values()))[0]
@@ -141,12 +141,12 @@ class TasksAreSpreadEvenly(HistoryInvariant):
         if not levels and (most < 2 or all(on_nodes.get(id, 0) > most - 2 for id in nodes)):
             return
         tree = _Tree(nodes, levels, on_nodes)
-        chosen = max((id for id in tasks if id in nodes), key=tree.fullness, default="")
+        chosen = max((id for id in tasks if id in nodes), key=tree.task_counts, default="")
         for id in nodes if chosen else ():
             task = tasks[chosen][-1]
-            depth = tree.parting(chosen, id)
+            depth = tree.first_differing_level(chosen, id)
             here, there = tree.place(chosen, depth), tree.place(id, depth)
-            if tree.counts[there] > tree.counts[here] - 2 or not self._takes(id, task):
+            if tree.counts[there] > tree.counts[here] - 2 or not self._is_eligible(id, task):
                 continue
             if depth <= len(levels) and tree.counts[here] <= self._share(tree, here, task):
                 continue
@@ -175,11 +175,11 @@ class TasksAreSpreadEvenly(HistoryInvariant):
                 return True  # it comes between them, and the chosen one is the last
         return False
 
-    def _judge_failures(self, tasks: Mapping[str, Sequence[Task]]) -> None:
+    def _check_failures(self, tasks: Mapping[str, Sequence[Task]]) -> None:
         """Report tasks on a node where the present leader has seen many tasks of their version
         fail. Swarm doesn't return to a better node that has got one of the tasks."""
         history = self._history
-        since = max(history.led_since, history.now - LATELY)
+        since = max(history.led_since, history.now - FAILURE_WINDOW)
         for node_id, (task, *_) in tasks.items():
             failed = self._failed(task, node_id)
             if (
@@ -189,7 +189,8 @@ class TasksAreSpreadEvenly(HistoryInvariant):
             ):
                 continue
             better = next(
-                (id for id in history.nodes if id not in tasks and self._takes(id, task)), None
+                (id for id in history.nodes if id not in tasks and self._is_eligible(id, task)),
+                None,
             )
             if better is not None:
                 names = f"{history.nodes[node_id].name}, not to {history.nodes[better].name}"
@@ -201,7 +202,7 @@ class TasksAreSpreadEvenly(HistoryInvariant):
         return self._failures.get((task.service_id, task.spec_version), {}).get(node_id, ())
 
     def _has_failed_often(self, task: Task, node_id: str) -> bool:
-        return len(self._failed(task, node_id)) >= FAILURES_FORGIVEN
+        return len(self._failed(task, node_id)) >= MAX_RECENT_FAILURES
 
     def _share(self, tree: _Tree, here: Place, task: Task) -> int:
         """Return how many tasks a branch may have: Swarm divides them between the branches that it
@@ -210,19 +211,19 @@ class TasksAreSpreadEvenly(HistoryInvariant):
         for id in self._history.nodes:
             place = tree.place(id, len(here))
             if place[:-1] == here[:-1] and not is_open.get(place):
-                is_open[place] = self._takes(id, task)
-        left = sum(1 for at in self._left.values() if self._history.is_recent(at))
+                is_open[place] = self._is_eligible(id, task)
+        left = sum(1 for at in self._last_task_end.values() if self._history.is_recent(at))
         every = [tree.counts[place] for place in is_open]
         some = [tree.counts[place] for place, takes in is_open.items() if takes]
         return max(-(-(sum(counts) + left) // len(counts)) for counts in (every, some))
 
-    def _takes(self, node_id: str, task: Task) -> bool:
+    def _is_eligible(self, node_id: str, task: Task) -> bool:
         """Return True if the scheduler could have chosen this node, as far as it knew."""
         history = self._history
         node = history.nodes[node_id]
         return (
             not self._has_failed_often(task, node.id)
-            and not history.is_recent(self._left.get(node.id, 0))
+            and not history.is_recent(self._last_task_end.get(node.id, 0))
             and not history.has_just_changed(node.id)
             and not obstacle(history, task, node)
             and has_room(history, task, node)

@@ -31,7 +31,7 @@ from simswarm.store import Change, Created, Deleted, Store, Updated
 KEPT = 10_000
 """Maximum number of entries kept to be undone. Only entries that some manager hasn't applied are
 kept."""
-SOME = 64
+SPARE_ENTRIES = 64
 """Number of entries that may be kept without need, so that deleting them is rarely attempted."""
 
 
@@ -68,7 +68,7 @@ class CommittedStream:
         """Last index that each manager has applied, also of managers that are down."""
         self._recent: deque[tuple[int, Sequence[Change]]] = deque()
         """Entries that some manager hasn't applied yet, and a few more."""
-        self._tidy_at = SOME
+        self._prune_at = SPARE_ENTRIES
         self._followed: dict[str, None] | None = None
         """After `--force-new-cluster`: the members of the new group. None: all managers."""
 
@@ -116,8 +116,8 @@ class CommittedStream:
         if index > self.index:
             self.index = index
             self._recent.append((index, changes))
-            if len(self._recent) > self._tidy_at:
-                self._tidy()
+            if len(self._recent) > self._prune_at:
+                self._prune()
             for first in self._committed:
                 first(changes, index)
 
@@ -126,21 +126,21 @@ class CommittedStream:
         applied."""
         while self._recent and self._recent[-1][0] > index:
             _, changes = self._recent.pop()
-            contrary = [_contrary(change) for change in reversed(changes)]
+            inverse = [_inverse(change) for change in reversed(changes)]
             for first in self._committed:
-                first(contrary, index)
+                first(inverse, index)
         self.index = index
         self._followed = {manager: None}
         self._known = {manager: index}
 
-    def _tidy(self) -> None:
+    def _prune(self) -> None:
         everywhere = min(self._known.values())
         while self._recent and (self._recent[0][0] <= everywhere or len(self._recent) > KEPT):
             self._recent.popleft()
-        self._tidy_at = 2 * len(self._recent) + SOME
+        self._prune_at = 2 * len(self._recent) + SPARE_ENTRIES
 
 
-def _contrary(change: Change) -> Change:
+def _inverse(change: Change) -> Change:
     match change:
         case Created(new):
             return Deleted(new)

@@ -90,7 +90,7 @@ class CommittedHistory:
         self.deadlines = Deadlines(clock, stalls)
         """Checks that are due at a certain time."""
         self.elections = elections
-        self._won: tuple[int, Instant] = (0, 0)
+        self._last_election: tuple[int, Instant] = (0, 0)
         """The number of elections won, and when a commit first showed that number."""
         self.leadership = 0
         """Number of changes of the leader."""
@@ -100,16 +100,16 @@ class CommittedHistory:
         self.nodes: dict[str, Node] = {}
         self.earlier: dict[str, tuple[Node | None, Instant]] = {}
         """Node id → the node before its last change, and the time of that change."""
-        self._back: dict[str, Instant] = {}
+        self._available_since: dict[str, Instant] = {}
         """Node id → when the node last became able to keep tasks."""
-        self._returned: dict[str, Instant] = {}
+        self._available_since_wall: dict[str, Instant] = {}
         """The same by the leader's clock, which also sets the timestamps of tasks."""
         self.services: dict[str, Service] = {}
         self.tasks: dict[str, Task] = {}
         self.task_changes: list[TaskChange] = []
         """The changes of tasks in this entry."""
         self.volumes: dict[str, Volume] = {}
-        self._was: dict[str, Task] = {}
+        self._previous: dict[str, Task] = {}
         """The previous versions of the tasks that this entry has changed."""
         self._by_node: dict[str, dict[str, None]] = {}
         self._by_service: dict[str, dict[str, None]] = {}
@@ -128,17 +128,17 @@ class CommittedHistory:
     def is_past(self, due: Instant) -> bool:
         """Return True if this time has passed for the present leader, and it has been able to work
         since."""
-        return self.clock() >= max(due, self._won[1], self._stalls.until + CATCH_UP)
+        return self.clock() >= max(due, self._last_election[1], self._stalls.until + CATCH_UP)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         now = self.clock()
         self._stalls.committed(index)
-        if self.elections() != self._won[0]:
-            self._won = self.elections(), now
-        if now > self._won[1]:
+        if self.elections() != self._last_election[0]:
+            self._last_election = self.elections(), now
+        if now > self._last_election[1]:
             # entries that are committed with a new leader's first one come from its predecessor
-            self.leadership, self.led_since = self._won
-        self._was.clear()
+            self.leadership, self.led_since = self._last_election
+        self._previous.clear()
         self.task_changes = []
         for change in changes:
             item, gone = change.object, isinstance(change, Deleted)
@@ -152,20 +152,20 @@ class CommittedHistory:
                     before = self.nodes.get(item.id)
                     self.earlier[item.id] = before, now
                     if keeps_tasks(item) and not keeps_tasks(before):
-                        self._back[item.id] = now
-                        self._returned[item.id] = item.meta.updated_at
-                    _keep(self.nodes, item.id, item, gone=gone)
+                        self._available_since[item.id] = now
+                        self._available_since_wall[item.id] = item.meta.updated_at
+                    _put_or_delete(self.nodes, item.id, item, gone=gone)
                 case Service():
-                    _keep(self.services, item.id, item, gone=gone)
+                    _put_or_delete(self.services, item.id, item, gone=gone)
                 case Volume():
-                    _keep(self.volumes, item.id, item, gone=gone)
+                    _put_or_delete(self.volumes, item.id, item, gone=gone)
                 case Cluster():
                     self.cluster = item
 
     def _task(self, task: Task, old: Task | None, *, gone: bool) -> None:
-        _keep(self.tasks, task.id, task, gone=gone)
+        _put_or_delete(self.tasks, task.id, task, gone=gone)
         if old is not None:
-            self._was.setdefault(task.id, old)
+            self._previous.setdefault(task.id, old)
         # a job's task in slot 0 gets its slot key from its node, once it has one
         if old is not None and slot_of(old) != slot_of(task):
             _index(self._by_slot, slot_of(old), task.id, gone=True)
@@ -181,13 +181,13 @@ class CommittedHistory:
     def is_steady(self, node_id: str) -> bool:
         """Return True if a node has kept its tasks for some time, so that no decision can rest on
         another state."""
-        back = self._back.get(node_id, 0)
+        back = self._available_since.get(node_id, 0)
         return keeps_tasks(self.nodes.get(node_id)) and not self.is_recent(back)
 
     def has_stayed(self, task: Task) -> bool:
         """Return True if the task's node has kept its tasks since the task was created. Otherwise
         the task is replaced, maybe much later: nobody replaces it while its restart is delayed."""
-        return self._returned.get(task.node_id, 0) <= task.meta.created_at
+        return self._available_since_wall.get(task.node_id, 0) <= task.meta.created_at
 
     def has_just_changed(self, node_id: str) -> bool:
         """Return True if effects of a node's last change may still be under way."""
@@ -198,9 +198,9 @@ class CommittedHistory:
         decisions wait while it is stalled."""
         return at > 0 and self.clock() - max(at, self._stalls.until) <= RACE_WINDOW
 
-    def neighbours(self, made: Task) -> list[Task]:
+    def neighbours(self, new: Task) -> list[Task]:
         """Return the other tasks of a slot as they were before this entry."""
-        others = (task for task in self.tasks_in(slot_of(made)) if task.id != made.id)
+        others = (task for task in self.tasks_in(slot_of(new)) if task.id != new.id)
         return [self.before(task) for task in others]
 
     def new_tasks(self) -> list[Task]:
@@ -209,7 +209,7 @@ class CommittedHistory:
 
     def before(self, task: Task) -> Task:
         """Return a task as it was before this entry, or as it is if it is new."""
-        return self._was.get(task.id, task)
+        return self._previous.get(task.id, task)
 
     def tasks_on(self, node_id: str) -> Iterator[Task]:
         """Return the tasks that use resources of a node."""
@@ -232,7 +232,7 @@ class CommittedHistory:
         return (self.tasks[id] for id in self._by_slot.get(slot, ()))
 
 
-def _keep(table: dict[str, T], id: str, item: T, *, gone: bool) -> None:
+def _put_or_delete(table: dict[str, T], id: str, item: T, *, gone: bool) -> None:
     if gone:
         table.pop(id, None)
     else:

@@ -24,16 +24,16 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 
 from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.check.invariant import Invariant, tell
+from simswarm.check.invariant import Invariant, notify
 from simswarm.check.raft_safety import EntryHead, FollowedLog, Heads
 from simswarm.raft.messages import Index
 
 NEVER: Instant = 1 << 62
 
 
-STILL: Duration = 3 * SECOND
+LONGEST_PAUSE: Duration = 3 * SECOND
 """A leader takes a step at every tick, so a longer pause means that it was stopped."""
-SLOW: Duration = 500 * MILLISECOND
+SLOW_COMMIT: Duration = 500 * MILLISECOND
 """Entries are usually committed within milliseconds, and a leader's task may need several in
 turn."""
 CATCH_UP: Duration = 1500 * MILLISECOND
@@ -53,7 +53,7 @@ class LeaderStalls:
         self._written: deque[tuple[Index, Instant]] = deque()
         """The last index of each write that extended the longest log, and its time."""
 
-    def fair(self, due: Instant, within: Duration) -> Instant:
+    def earliest_overdue(self, due: Instant, within: Duration) -> Instant:
         """Return the earliest time at which the leader can be called late with work that was due at
         `due`, and that takes at most `within`."""
         return max(due, self._led_since + within, self.until + CATCH_UP)
@@ -65,7 +65,7 @@ class LeaderStalls:
     def leader_stepped(self) -> Instant:
         """Record a step of the leader; return the time."""
         now = self._clock()
-        if now - self._stepped > STILL:
+        if now - self._stepped > LONGEST_PAUSE:
             self.until = now
         self._stepped = now
         return now
@@ -86,7 +86,7 @@ class LeaderStalls:
         written = self._written
         while written and written[0][0] < index:
             written.popleft()
-        if written and (now := self._clock()) - written[0][1] > SLOW:
+        if written and (now := self._clock()) - written[0][1] > SLOW_COMMIT:
             self.until = now
 
 
@@ -134,12 +134,12 @@ class Deadlines:
             due, number, invariant, key, within = heappop(self._heap)
             if self._expected.get((invariant.name, key)) != number:
                 continue
-            fair = self._stalls.fair(due, within)
-            if fair > now:
-                self._push(fair, invariant, key, within)
+            earliest_overdue = self._stalls.earliest_overdue(due, within)
+            if earliest_overdue > now:
+                self._push(earliest_overdue, invariant, key, within)
                 continue
             del self._expected[invariant.name, key]
-            tell(invariant, invariant.overdue, key)
+            notify(invariant, invariant.overdue, key)
         self.next = self._heap[0][0] if self._heap else NEVER
 
     def _push(self, due: Instant, invariant: Invariant, key: str, within: Duration) -> None:

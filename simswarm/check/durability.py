@@ -102,14 +102,14 @@ class DurableBeforeAcknowledged(Invariant):
         disk.take(record_heads(write.records) if heads is None else heads, write.token)
         disk.pending.append(write.token)
 
-    def written(self, manager: str, given: Written) -> None:
+    def written(self, manager: str, written: Written) -> None:
         """Record the end of a write."""
         disk = self._disks.get(manager)
-        if disk is None or given.token not in disk.pending:
+        if disk is None or written.token not in disk.pending:
             return
-        disk.pending.remove(given.token)
-        if given.error is None:
-            disk.durable = max(disk.durable, given.token)
+        disk.pending.remove(written.token)
+        if written.error is None:
+            disk.durable = max(disk.durable, written.token)
 
     def sent(self, manager: str, send: Send) -> None:
         """Check a message that a manager sends, maybe after a write."""

@@ -73,12 +73,12 @@ class Invariant:
         return not self.violations and not self.stopped
 
 
-def tell(invariant: Invariant, event: Callable[..., None], *given: Any) -> None:
+def notify(invariant: Invariant, event: Callable[..., None], *args: Any) -> None:
     """Pass an event to an invariant that still works. An exception stops the invariant, not the
     run."""
     if not invariant.stopped:
         try:
-            event(*given)
+            event(*args)
         except Exception as error:
             stop([invariant], error)
 

@@ -51,7 +51,7 @@ class JobsStayWithinLimits(HistoryInvariant):
                 continue
             if _has_failed(task):
                 self._history.deadlines.expect(self, task.id, TIME_LIMIT)
-            if change.is_new and _counts(task) and self._job_of(task) is not None:
+            if change.is_new and _is_counted(task) and self._job_of(task) is not None:
                 grown[task.service_id] = None
         for id in grown:
             self._check_limits(self._history.services[id])
@@ -79,7 +79,7 @@ class JobsStayWithinLimits(HistoryInvariant):
         tasks = [
             task
             for task in self._history.tasks_of(job.id)
-            if job.job is not None and task.job_iteration == job.job.iteration and _counts(task)
+            if job.job is not None and task.job_iteration == job.job.iteration and _is_counted(task)
         ]
         taken: dict[str | int, Task] = {}
         for task in tasks:
@@ -90,11 +90,11 @@ class JobsStayWithinLimits(HistoryInvariant):
                     self.broken(f"{describe(task)} shares its slot or node with {describe(other)}")
         if not isinstance(mode, ReplicatedJob):
             return
-        if len(tasks) > (most := mode.total_completions):
-            self.broken(f"job {name} has {len(tasks)} tasks but needs only {most} completions")
+        if len(tasks) > (limit := mode.total_completions):
+            self.broken(f"job {name} has {len(tasks)} tasks but needs only {limit} completions")
         at_once = sum(task.status.state != TaskState.COMPLETE for task in tasks)
-        if at_once > (most := mode.max_concurrent):
-            self.broken(f"job {name} runs {at_once} tasks at once (limit {most})")
+        if at_once > (limit := mode.max_concurrent):
+            self.broken(f"job {name} runs {at_once} tasks at once (limit {limit})")
 
 
 def _has_failed(task: Task) -> bool:
@@ -102,5 +102,5 @@ def _has_failed(task: Task) -> bool:
     return task.status.state > TaskState.COMPLETE == task.desired_state
 
 
-def _counts(task: Task) -> bool:
+def _is_counted(task: Task) -> bool:
     return task.status.state == TaskState.COMPLETE or is_live(task)

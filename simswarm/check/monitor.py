@@ -23,7 +23,7 @@ from simswarm.check.committed import CommittedStream
 from simswarm.check.committed_history import CommittedHistory, HistoryInvariant
 from simswarm.check.deadlines import LeaderStalls
 from simswarm.check.durability import DurableBeforeAcknowledged
-from simswarm.check.invariant import Announce, Invariant, stop, tell
+from simswarm.check.invariant import Announce, Invariant, notify, stop
 from simswarm.check.jobs import JobsStayWithinLimits
 from simswarm.check.raft_rules import FollowedMember, RaftRules
 from simswarm.check.raft_safety import FollowedLog, RaftSafety, record_heads
@@ -204,7 +204,7 @@ class Monitor:
             if effects:
                 self._performed(member.name, effects, member.wal)
             if member.leads is not (raft.role is _LEADER):
-                self._turn(member, host.name)
+                self._on_leadership_change(member, host.name)
             # most steps are heartbeats at a follower and change nothing that is checked
             if (
                 raft.role is _LEADER
@@ -216,7 +216,7 @@ class Monitor:
         except Exception as error:
             stop(self._consensus, error)
 
-    def _turn(self, member: _Member, host: str) -> None:
+    def _on_leadership_change(self, member: _Member, host: str) -> None:
         """Record that a manager has won or lost leadership."""
         member.leads = not member.leads
         if member.leads:
@@ -241,7 +241,7 @@ class Monitor:
         agent = getattr(host.node, "agent", None)
         if agent is not None:
             for one in (self.secrecy, self.forgetting):
-                tell(one, one.assigned, host.name, agent)
+                notify(one, one.assigned, host.name, agent)
 
     def _check_member(self, member: _Member, given: Input) -> None:
         followed, raft = member.followed, member.followed.raft
@@ -251,7 +251,7 @@ class Monitor:
                 self.raft.stepped(followed.name, raft)
             self.rules.observe(followed)
         if type(given) is Written and raft.role is _LEADER:
-            self._count(followed.name, member.manager)
+            self._check_allocator(followed.name, member.manager)
         if (
             type(given) is Deliver
             and raft.role is _LEADER
@@ -261,7 +261,7 @@ class Monitor:
             if source is not None:
                 self.rules.acknowledged(followed, source.name, term_of(given.frame))
 
-    def _count(self, name: str, manager: Manager) -> None:
+    def _check_allocator(self, name: str, manager: Manager) -> None:
         allocator = manager.loop(Allocator.owner)
         if isinstance(allocator, Allocator) and manager.store.index == self.stream.index:
             allocated = allocator.held
@@ -281,7 +281,7 @@ class Monitor:
         elif record.kind == FORCED_NEW_CLUSTER:
             self._force_new_cluster(record.node, record.get("index", 0))
         elif record.kind == "engine.container":
-            tell(self.runs_once, self.runs_once.on_container, record)
+            notify(self.runs_once, self.runs_once.on_container, record)
 
     def _force_new_cluster(self, host: str, index: int) -> None:
         """Follow `--force-new-cluster`: this manager alone is now the group. The others are ignored
@@ -292,7 +292,7 @@ class Monitor:
         member = self._members.get(host)
         name = host if member is None else member.name
         watching = (*self.tasks, self.forgetting, self.secrecy)
-        self.trust.believed.alone = True
+        self.trust.certificates.is_forced_cluster = True
         try:
             self.raft.force_new_cluster(name, index)
             self.rules.force_new_cluster(name, index)
@@ -327,11 +327,11 @@ class Monitor:
 
     def on_applied(self, manager: str, changes: Sequence[Change], index: int) -> None:
         self.trust.removed.on_applied(manager, changes)
-        tell(self.raft.machines, self.raft.on_applied, manager, changes, index)
+        notify(self.raft.machines, self.raft.on_applied, manager, changes, index)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for one in (*self.tasks, self.secrecy):
-            tell(one, one.on_committed, changes, index)
+            notify(one, one.on_committed, changes, index)
 
     def _performed(self, name: str, effects: list[Effect], wal: WriteAheadLog) -> None:
         for effect in effects:

@@ -71,7 +71,7 @@ class NodesForgetDeletedTasks(HistoryInvariant):
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
-        self._over: dict[str, dict[str, Instant]] = {}
+        self._stale: dict[str, dict[str, Instant]] = {}
         """Node id → deleted tasks that it still remembered, and when that was first seen."""
 
     def assigned(self, name: str, agent: Agent) -> None:
@@ -79,18 +79,18 @@ class NodesForgetDeletedTasks(HistoryInvariant):
         self.checked += 1
         history = self._history
         if len(agent.tasks) <= history.count_on(agent.node_id):
-            self._over.pop(agent.node_id, None)
+            self._stale.pop(agent.node_id, None)
             return
-        before, now = self._over.get(agent.node_id, {}), history.now
-        over = {
+        before, now = self._stale.get(agent.node_id, {}), history.now
+        stale = {
             task.id: before.get(task.id, now)
             for task in agent.tasks
             if task.id not in history.tasks
         }
-        self._over[agent.node_id] = over
-        since = min(over.values(), default=now)
+        self._stale[agent.node_id] = stale
+        since = min(stale.values(), default=now)
         if now - since > TIME_LIMIT:
-            self.broken(f"{name} still remembers {len(over)} tasks that were deleted long ago")
+            self.broken(f"{name} still remembers {len(stale)} tasks that were deleted long ago")
 
 
 class SecretsOnlyWhereNeeded(HistoryInvariant):
@@ -103,7 +103,7 @@ class SecretsOnlyWhereNeeded(HistoryInvariant):
         self._entitled: dict[str, dict[SecretOrConfigKey, None]] = {}
         """Node id → everything that tasks there have ever used. A message may still be under way,
         even to a removed node."""
-        self._lent: dict[str, dict[SecretOrConfigKey, None]] = {}
+        self._for_volumes: dict[str, dict[SecretOrConfigKey, None]] = {}
         """Node id → everything that cluster volumes there have ever used."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
@@ -114,7 +114,7 @@ class SecretsOnlyWhereNeeded(HistoryInvariant):
             if isinstance(change.object, Volume):
                 for secret in change.object.spec.secrets:
                     for publication in change.object.publications:
-                        self._lent.setdefault(publication.node_id, {})[
+                        self._for_volumes.setdefault(publication.node_id, {})[
                             "secret", secret.secret_id
                         ] = None
 
@@ -125,11 +125,11 @@ class SecretsOnlyWhereNeeded(HistoryInvariant):
             return
         self.checked += 1
         entitled = self._entitled.get(agent.node_id, {})
-        lent = self._lent.get(agent.node_id, {})
+        for_volumes = self._for_volumes.get(agent.node_id, {})
         used = {key: None for task in agent.tasks for key in secrets_and_configs_of(task.spec)}
         for (kind, held_as), item in held.items():
             id = held_as.partition(".")[0]  # SECRET.TASK: a driver provides it for one task only
-            if (kind, id) in lent:
+            if (kind, id) in for_volumes:
                 continue
             shown = f"{kind} '{item.spec.name}'"
             if (kind, id) not in entitled:

@@ -45,9 +45,9 @@ TIME_LIMIT: Duration = 5 * SECOND
 """Longer than any batch of changes takes."""
 EPSILON: Duration = 500 * MILLISECOND
 """The dispatcher varies heartbeat periods at random by up to this much, as in swarmkit."""
-MISSED = 3
+MISSED_HEARTBEATS = 3
 """Number of heartbeat periods without a heartbeat after which a node is down."""
-RENEWALS = 30
+MAX_RENEWALS = 30
 """Source: swarmkit ca/reconciler.go IssuanceStateRotateMaxBatchSize."""
 
 
@@ -60,11 +60,11 @@ class TasksKeepNodeAndSpec(HistoryInvariant):
         for task, old, is_deleted in self._history.task_changes:
             if not is_deleted:
                 self.checked += 1
-                wrong = self._made_wrong(task) if old is None else _changed_wrong(task, old)
+                wrong = self._invalid_creation(task) if old is None else _invalid_change(task, old)
                 if wrong:
                     self.broken(f"{describe(task)} {wrong}")
 
-    def _made_wrong(self, task: Task) -> str:
+    def _invalid_creation(self, task: Task) -> str:
         if task.status.state != TaskState.NEW:
             return f"is created as {STATE_NAMES[task.status.state]}"
         if task.service_id and task.service_id not in self._history.services:
@@ -72,7 +72,7 @@ class TasksKeepNodeAndSpec(HistoryInvariant):
         return ""
 
 
-def _changed_wrong(task: Task, old: Task) -> str:
+def _invalid_change(task: Task, old: Task) -> str:
     state = task.status.state
     if old.node_id and task.node_id != old.node_id:
         return "moved to another node"
@@ -110,7 +110,7 @@ class RunningTasksAreNotDeleted(HistoryInvariant):
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
-        self._revived: dict[SlotKey, Instant] = {}
+        self._reused: dict[SlotKey, Instant] = {}
         """Slot → the time at which it got a new task after it had been given up, oldest first."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
@@ -130,22 +130,22 @@ class RunningTasksAreNotDeleted(HistoryInvariant):
                 state = STATE_NAMES[task.status.state]
                 self.broken(f"{describe(task)} is deleted while it is {state}")
 
-    def _follow(self, made: Task) -> None:
+    def _follow(self, new: Task) -> None:
         """Remember slots that are used again. Swarm deletes an abandoned slot with all its tasks,
         whatever their state, even if the slot gets a new task at that moment."""
-        slot, revived = slot_of(made), self._revived
-        others = self._history.neighbours(made)
+        slot, reused = slot_of(new), self._reused
+        others = self._history.neighbours(new)
         if others and not any(map(is_live, others)):
-            revived.pop(slot, None)
-            revived[slot] = self._history.now
-        while revived and not self._is_fresh(first := next(iter(revived))):
-            del revived[first]
+            reused.pop(slot, None)
+            reused[slot] = self._history.now
+        while reused and not self._is_fresh(first := next(iter(reused))):
+            del reused[first]
 
     def _is_fresh(self, slot: SlotKey) -> bool:
         """Return True if a slot got its new task so recently that a manager may not have considered
         it yet when it decided to delete the slot's old tasks."""
-        revived = self._revived.get(slot)
-        return revived is not None and not self._history.is_past(revived + RACE_WINDOW)
+        reused = self._reused.get(slot)
+        return reused is not None and not self._history.is_past(reused + RACE_WINDOW)
 
     def _is_needed(self, task: Task) -> bool:
         if is_live(task):
@@ -189,14 +189,14 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
             if any(one.slot not in placed for one in left):
                 self.broken(f"{describe(task)} is removed, but one without a node stays")
         for service_id in removed:
-            made = {task.id for task in history.new_tasks()}
-            self._judge_order(history.services[service_id], made)
+            new = {task.id for task in history.new_tasks()}
+            self._check_order(history.services[service_id], new)
 
-    def _judge_order(self, service: Service, made: Container[str]) -> None:
+    def _check_order(self, service: Service, new: Container[str]) -> None:
         """Check the order in which slots were removed, by their tasks before this entry."""
         history, slots = self._history, dict[int, list[Task]]()
         for task in history.tasks_of(service.id):
-            if task.id not in made and history.before(task).desired_state <= TaskState.RUNNING:
+            if task.id not in new and history.before(task).desired_state <= TaskState.RUNNING:
                 slots.setdefault(task.slot, []).append(task)
         stay: dict[str, list[tuple[bool, int]]] = {}
         go: dict[str, list[tuple[bool, int]]] = {}
@@ -244,11 +244,11 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
         """Check the tasks on a node that has changed."""
         node = self._history.nodes.get(key)
         if node is None:
-            self._judge_removed(key)
+            self._check_removed(key)
         elif node.spec.availability != Availability.PAUSE:
-            self._judge(node)
+            self._check(node)
 
-    def _judge_removed(self, node_id: str) -> None:
+    def _check_removed(self, node_id: str) -> None:
         for task in self._history.all_on(node_id):
             service = self._history.services.get(task.service_id)
             if service is None or service.job is not None:
@@ -258,7 +258,7 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
             if task.desired_state == TaskState.RUNNING and task.status.state > TaskState.PENDING:
                 self.broken(f"{describe(task)} should still run on a removed node")
 
-    def _judge(self, node: Node) -> None:
+    def _check(self, node: Node) -> None:
         there = self._history.all_on(node.id)
         if any(task.generic and is_live(task) for task in there):
             return  # Docker 20.10 may stop looking at the first of these, even if it has finished
@@ -296,9 +296,9 @@ class HistoryLimitIsRespected(HistoryInvariant):
                 limit = policy.max_attempts + 1
             self.checked += 1
             if limit >= 0:
-                self._judge(task, service, limit)
+                self._check(task, service, limit)
 
-    def _judge(self, task: Task, service: Service, limit: int) -> None:
+    def _check(self, task: Task, service: Service, limit: int) -> None:
         since = task.meta.created_at - SECOND
         ended = sum(
             1
@@ -332,7 +332,7 @@ class DownNodesMissedHeartbeats(HistoryInvariant):
             period = 5 * SECOND
             if history.cluster is not None:
                 period = history.cluster.spec.dispatcher_heartbeat
-            missed = wait_of_fast_clock(MISSED * max(period - EPSILON, period // 2))
+            missed = wait_of_fast_clock(MISSED_HEARTBEATS * max(period - EPSILON, period // 2))
             # a leader from before the beginning of the run may have missed heartbeats then
             if history.led_since and history.now - history.led_since < missed:
                 led = (history.now - history.led_since) / 1e9
@@ -345,7 +345,7 @@ class CertificatesAreRenewedInBatches(HistoryInvariant):
     rule = "certificates are renewed in batches"
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        if len(changes) <= RENEWALS:
+        if len(changes) <= MAX_RENEWALS:
             return
         self.checked += 1
         notified = sum(
@@ -354,7 +354,7 @@ class CertificatesAreRenewedInBatches(HistoryInvariant):
             and not _must_renew(change.old)
             for change in changes
         )
-        if notified > RENEWALS:
+        if notified > MAX_RENEWALS:
             self.broken(f"{notified} nodes are told at once to renew their certificates")
 
 

@@ -106,7 +106,7 @@ class RaftRules:
         """The highest applied index, the configuration there, and the manager that reached it."""
         self._committed: Index = 0
         """The highest index that a leader has committed."""
-        self._decreed = False
+        self._is_forced = False
         """True after `--force-new-cluster`, until the removal of all other members is committed."""
         self._ballots = ballots or Ballots(self._voted_twice, self._name)
         self._snapshots: dict[Index, tuple[bytes, str]] = {}
@@ -137,7 +137,7 @@ class RaftRules:
         self._members = {one: member for one, member in self._members.items() if one == name}
         self._newest = (0, None, "")
         self._committed = index
-        self._decreed = any(member.raft.peers for member in self._members.values())
+        self._is_forced = any(member.raft.peers for member in self._members.values())
         self._snapshots = {at: kept for at, kept in self._snapshots.items() if at <= index}
 
     def crashed(self, name: str) -> None:
@@ -238,8 +238,8 @@ class RaftRules:
         """Check entries that were committed for the first time. `applied`: the index that the
         manager had applied before this step."""
         raft, index = member.raft, self._committed
-        if self._decreed:
-            self._decreed = False
+        if self._is_forced:
+            self._is_forced = False
             return
         if led == 0:
             what = f"{member.name} commits entry {index}, which no leader has committed"
@@ -251,12 +251,12 @@ class RaftRules:
             self._broken("commits need a current-term entry", f"{what} of term {of}")
         self._rules["committed entries are durable"].checked += 1
         now, before = raft.membership, member.membership or raft.membership
-        is_held = decides(before, self._holders(before, index))
-        if not is_held and before is not now and decides(now, self._holders(now, index)):
+        is_held = is_quorum(before, self._holders(before, index))
+        if not is_held and before is not now and is_quorum(now, self._holders(now, index)):
             # a change is in force when it is applied: the configuration before it has committed the
             # entries up to the change, and the new one those behind it
             change = _first_change(raft.log, applied)
-            is_held = decides(before, self._holders(before, change))
+            is_held = is_quorum(before, self._holders(before, change))
         if not is_held:
             where = ", ".join(map(self._name, self._holders(before, index))) or "nobody"
             what = f"{member.name} committed entry {index}; it is durable on {where}"
@@ -280,7 +280,7 @@ class RaftRules:
         if newest is None:
             return
         self._rules["quorums overlap"].checked += 1
-        if not meet(mine, newest):
+        if not quorums_overlap(mine, newest):
             what = f"{member.name} decides in {mine.voters}, {whose} in {newest.voters}"
             self._broken("quorums overlap", what)
 
@@ -313,13 +313,13 @@ def halves(config: Membership) -> tuple[tuple[int, ...], ...]:
     return (config.voters, config.outgoing) if config.outgoing else (config.voters,)
 
 
-def decides(config: Membership, members: Collection[int]) -> bool:
+def is_quorum(config: Membership, members: Collection[int]) -> bool:
     """Return True if these members are a majority of each configuration that is in force."""
     return all(2 * sum(voter in members for voter in half) > len(half) for half in halves(config))
 
 
 @lru_cache(maxsize=4096)
-def meet(one: Membership, other: Membership) -> bool:
+def quorums_overlap(one: Membership, other: Membership) -> bool:
     """Return True if each majority of one configuration overlaps each majority of the other."""
     if one == other:
         return True
@@ -329,16 +329,17 @@ def meet(one: Membership, other: Membership) -> bool:
     yours = [sum(bit[voter] for voter in half) for half in halves(other)]
     # if two that don't meet exist, then so does one whose complement is the other
     return not any(
-        _decide(chosen, mine) and _decide(~chosen, yours) for chosen in range(1 << len(everybody))
+        _is_quorum(chosen, mine) and _is_quorum(~chosen, yours)
+        for chosen in range(1 << len(everybody))
     )
 
 
-def words(config: Membership) -> str:
+def config_text(config: Membership) -> str:
     """Return a configuration as text."""
     parts = [" ".join(f"m{voter}" for voter in half) for half in halves(config)]
     learners = "".join(f" +m{learner}" for learner in config.learners)
     return "{" + " | ".join(parts) + learners + "}"
 
 
-def _decide(chosen: int, masks: Sequence[int]) -> bool:
+def _is_quorum(chosen: int, masks: Sequence[int]) -> bool:
     return all(2 * (chosen & half).bit_count() > half.bit_count() for half in masks)

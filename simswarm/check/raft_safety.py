@@ -180,8 +180,10 @@ class RaftSafety:
         records, if known."""
         log = FollowedLog(manager)
         self._logs[manager] = log
-        left, of_left = _left(records, record_heads(records) if heads is None else heads)
-        self._append(log, left, of_left)
+        valid, valid_heads = _valid_records(
+            records, record_heads(records) if heads is None else heads
+        )
+        self._append(log, valid, valid_heads)
         return log
 
     def wrote(self, manager: str, write: Write, heads: Heads | None = None) -> None:
@@ -216,7 +218,7 @@ class RaftSafety:
         self._recent.pop(index - RECENT, None)
         if same:
             return
-        digest = _content(changes)
+        digest = _hash_changes(changes)
         first = self._applied.setdefault(index, digest)
         if digest != first:
             message = f"{manager} applied other changes at index {index} than the first manager"
@@ -242,7 +244,7 @@ class RaftSafety:
                 chain.clear()
                 continue
             del chain[place:]
-            value = _link(chain[-1] if chain else log.base, payload)
+            value = _chain_hash(chain[-1] if chain else log.base, payload)
             if log.known:
                 self._match(log, entry, value)
             chain.append(value)
@@ -312,28 +314,28 @@ class RaftSafety:
         self.completeness.broken(message)
 
 
-def _left(records: Sequence[bytes], heads: Heads) -> tuple[list[bytes], Heads]:
+def _valid_records(records: Sequence[bytes], heads: Heads) -> tuple[list[bytes], Heads]:
     """Return the valid records of a log and their heads. Entries that were replaced later are left
     out: they may have followed entries other than those in the present snapshot."""
-    left: list[tuple[bytes, EntryHead | LogBegins]] = []
+    valid: list[tuple[bytes, EntryHead | LogBegins]] = []
     for payload, head in zip(records, heads, strict=True):
         if type(head) is EntryHead:
-            while left and type(left[-1][1]) is EntryHead and left[-1][1].index >= head.index:
-                left.pop()
-            left.append((payload, head))
+            while valid and type(valid[-1][1]) is EntryHead and valid[-1][1].index >= head.index:
+                valid.pop()
+            valid.append((payload, head))
         elif type(head) is LogBegins:
-            left = [(payload, head)]
-    return [payload for payload, _ in left], [head for _, head in left]
+            valid = [(payload, head)]
+    return [payload for payload, _ in valid], [head for _, head in valid]
 
 
 @lru_cache(maxsize=256)
-def _link(previous: int, record: bytes) -> int:
+def _chain_hash(previous: int, record: bytes) -> int:
     """Return the next link of the chain. Cached, because all managers write the same entries."""
     content = b"%d " % previous + record
     return int.from_bytes(blake2b(content, digest_size=8).digest(), "little")
 
 
-def _content(changes: Sequence[Change]) -> int:
+def _hash_changes(changes: Sequence[Change]) -> int:
     content = b"".join([_encode((type(change).__name__, change.object)) for change in changes])
     return int.from_bytes(blake2b(content, digest_size=8).digest(), "little")
 

@@ -69,19 +69,19 @@ def is_updating(service: Service) -> bool:
 class Replacement:
     """A new task, and the tasks of its slot that the same entry shuts down."""
 
-    def __init__(self, made: Task, old: Sequence[Task], history: CommittedHistory) -> None:
-        self.made = made
+    def __init__(self, new: Task, old: Sequence[Task], history: CommittedHistory) -> None:
+        self.new = new
         self.old = old
         """The old tasks before this entry."""
         self.awaited = [task for task in old if not is_lost(history, task)]
         """The old tasks that must stop first. Swarm doesn't wait for tasks on a lost node."""
         self.since: Instant = history.now
         self.leadership = history.leadership
-        others = (task for task in history.tasks_in(slot_of(made)) if task.id != made.id)
+        others = (task for task in history.tasks_in(slot_of(new)) if task.id != new.id)
         crowded = any(is_live(task) for task in others)
         # An updater starts its tasks at once, even if the update is over when they are written:
         # tasks of another spec and, in a slot with several tasks, the one that it keeps.
-        updated = any(task.spec != made.spec for task in old)
+        updated = any(task.spec != new.spec for task in old)
         self.delay = 0 if crowded or updated else _delay(history, old[0])
 
 
@@ -132,13 +132,15 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Remember waiting replacements; check those that start."""
         for replacement in replacements(self._history):
-            if replacement.made.desired_state == TaskState.READY:
-                self._pending[replacement.made.id] = replacement
+            if replacement.new.desired_state == TaskState.READY:
+                self._pending[replacement.new.id] = replacement
         if not self._pending:
             return
         if any(isinstance(change.object, Node) for change in changes):
-            for it in self._pending.values():
-                it.awaited = [old for old in it.awaited if not is_lost(self._history, old)]
+            for replacement in self._pending.values():
+                replacement.awaited = [
+                    old for old in replacement.awaited if not is_lost(self._history, old)
+                ]
         for task, old, is_deleted in self._history.task_changes:
             if task.id not in self._pending:
                 if old is not None and is_live(old) and not is_live(task):
@@ -147,32 +149,34 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
             if is_deleted or not is_live(task):
                 del self._pending[task.id]
             elif task.desired_state > TaskState.READY:
-                self._judge(task, self._pending.pop(task.id))
+                self._check(task, self._pending.pop(task.id))
 
     def _await_also(self, old: Task) -> None:
         """Allow the waiting task of a slot to start after `old` too: if an update keeps the waiting
         task, the last task that the update stops takes its predecessor's place."""
-        for it in self._pending.values():
-            if it.awaited and slot_of(it.made) == slot_of(old):
-                it.awaited = [*it.awaited, old]
+        for replacement in self._pending.values():
+            if replacement.awaited and slot_of(replacement.new) == slot_of(old):
+                replacement.awaited = [*replacement.awaited, old]
 
-    def _judge(self, task: Task, it: Replacement) -> None:
+    def _check(self, task: Task, replacement: Replacement) -> None:
         history = self._history
-        same_leader = it.leadership == history.leadership
+        same_leader = replacement.leadership == history.leadership
         self.checked += 1
         # clocks may jump and commits take time, so all measurements must agree
-        begun, delay = it.made.meta.created_at, it.delay
+        begun, delay = replacement.new.meta.created_at, replacement.delay
         if not same_leader:  # a new one uses the waiting task and its last change
             begun = min(begun, task.status.applied_at or task.status.timestamp)
             delay = min(delay, restart_delay(task))
-        waited = max(history.now - it.since, task.meta.updated_at - begun)
+        waited = max(history.now - replacement.since, task.meta.updated_at - begun)
         service = history.services.get(task.service_id)
         if service is not None and not is_updating(service) and waited < wait_of_fast_clock(delay):
             message = f"starts {waited / 1e9:.1f} s into its restart delay of {delay / 1e9:g} s"
             self.broken(f"{describe(task)} {message}")
         if not same_leader:
             return
-        runs_on = bool(it.awaited) and all(self._still_runs(old) for old in it.awaited)
+        runs_on = bool(replacement.awaited) and all(
+            self._still_runs(old) for old in replacement.awaited
+        )
         if waited < wait_of_fast_clock(TIME_LIMIT) and runs_on:
             self.broken(f"{describe(task)} starts while its predecessor is still running")
 
@@ -194,29 +198,36 @@ class RestartsFollowPolicy(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         _forget_removed(self._restarts, changes)
-        for it in replacements(self._history):
-            policy = it.made.spec.restart
-            service = self._history.services.get(it.made.service_id)
+        for replacement in replacements(self._history):
+            policy = replacement.new.spec.restart
+            service = self._history.services.get(replacement.new.service_id)
             if policy is None or service is None:
                 continue
-            if service.job is not None and it.made.desired_state != TaskState.READY:
+            if service.job is not None and replacement.new.desired_state != TaskState.READY:
                 continue  # a job reuses the slots of tasks that were shut down: no restart
-            key = slot_of(it.made)
-            if self._restarts.get(key, (it.made.spec_version,))[0] != it.made.spec_version:
+            key = slot_of(replacement.new)
+            if (
+                self._restarts.get(key, (replacement.new.spec_version,))[0]
+                != replacement.new.spec_version
+            ):
                 del self._restarts[key]  # a rollback may restore the version, but not the count
-            if is_updating(service) or len(it.old) != 1:
+            if is_updating(service) or len(replacement.old) != 1:
                 continue
-            if it.old[0].spec_version == it.made.spec_version and not _may_come_back(it.old[0]):
+            if replacement.old[
+                0
+            ].spec_version == replacement.new.spec_version and not _should_restart(
+                replacement.old[0]
+            ):
                 self.broken(
-                    f"{describe(it.made)} replaces a task that its policy doesn't restart",
+                    f"{describe(replacement.new)} replaces a task that its policy doesn't restart",
                 )
             # Swarm records the restarts of global jobs under a key that it never finds again
             if policy.max_attempts and not isinstance(service.spec.mode, GlobalJob):
-                self._judge(it, it.old[0], policy)
+                self._check(replacement, replacement.old[0], policy)
 
-    def _judge(self, it: Replacement, old: Task, policy: RestartPolicy) -> None:
+    def _check(self, replacement: Replacement, old: Task, policy: RestartPolicy) -> None:
         self.checked += 1
-        key, version = slot_of(it.made), it.made.spec_version
+        key, version = slot_of(replacement.new), replacement.new.spec_version
         known, times = self._restarts.get(key, (version, []))
         if known != version:
             times = []
@@ -227,9 +238,9 @@ class RestartsFollowPolicy(HistoryInvariant):
             if len(counted) >= policy.max_attempts:
                 message = f"is restart {len(counted) + 1} of its slot"
                 message += f" (max_attempts {policy.max_attempts})"
-                self.broken(f"{describe(it.made)} {message}")
+                self.broken(f"{describe(replacement.new)} {message}")
             # else it is the first task of its version, which a new leader doesn't count
-            times = [*times, it.made.meta.created_at]
+            times = [*times, replacement.new.meta.created_at]
         self._restarts[key] = (version, times)
 
 
@@ -241,33 +252,33 @@ class EndedTasksAreRestarted(HistoryInvariant):
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
-        self._made: dict[SlotKey, list[tuple[Instant, Instant]]] = {}
+        self._created: dict[SlotKey, list[tuple[Instant, Instant]]] = {}
         """For policies with `max_attempts`: when each task was created, by the simulation's and the
         leader's clock."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        _forget_removed(self._made, changes)
+        _forget_removed(self._created, changes)
         for change in self._history.task_changes:
             task, old, _ = change
             if change.is_new and task.spec.restart and task.spec.restart.max_attempts:
-                made = self._history.now, task.meta.created_at
-                self._made.setdefault(slot_of(task), []).append(made)
+                new = self._history.now, task.meta.created_at
+                self._created.setdefault(slot_of(task), []).append(new)
             elif (
                 old is not None
                 and is_live(old)
                 and task.desired_state == TaskState.SHUTDOWN
                 and old.status.state > TaskState.RUNNING
             ):
-                self._judge(task)
+                self._check(task)
 
-    def _judge(self, task: Task) -> None:
+    def _check(self, task: Task) -> None:
         service = self._history.services.get(task.service_id)
         if service is None or not isinstance(service.spec.mode, Replicated):
             return
         self.checked += 1
         slot = self._history.tasks_in(slot_of(task))
-        comes_back = _may_come_back(task) and self._has_attempts(task)
-        if comes_back and not any(map(is_live, slot)):
+        must_restart = _should_restart(task) and self._has_attempts(task)
+        if must_restart and not any(map(is_live, slot)):
             state = STATE_NAMES[task.status.state]
             self.broken(f"{describe(task)} is {state}, and is not replaced")
 
@@ -280,10 +291,10 @@ class EndedTasksAreRestarted(HistoryInvariant):
             return True
         stamped = ended.status.applied_at or ended.status.timestamp
         window = policy.window or self._history.now + stamped
-        all_made = self._made.get(slot_of(ended), [])
+        created = self._created.get(slot_of(ended), [])
         recent = dropwhile(
-            lambda made: self._history.now - made[0] > window and stamped - made[1] > window,
-            all_made,
+            lambda new: self._history.now - new[0] > window and stamped - new[1] > window,
+            created,
         )
         return len(list(recent)) < policy.max_attempts
 
@@ -296,7 +307,7 @@ def _forget_removed(by_slot: dict[SlotKey, T], changes: Sequence[Change]) -> Non
                 del by_slot[slot]
 
 
-def _may_come_back(ended: Task) -> bool:
+def _should_restart(ended: Task) -> bool:
     """Return True if the policy asks for a restart, provided that an attempt is left."""
     policy = ended.spec.restart
     if policy is None:
@@ -316,7 +327,7 @@ class NoReplacementWithoutReason(HistoryInvariant):
         super().__init__(history)
         self._began: dict[str, Instant] = {}
         """Service id → start of the update that may still be in progress."""
-        self._homeless: dict[str, frozenset[str]] = {}
+        self._unassigned: dict[str, frozenset[str]] = {}
         """Service id → its tasks that had no node at that time."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
@@ -325,14 +336,14 @@ class NoReplacementWithoutReason(HistoryInvariant):
             if isinstance(item, Service):
                 self._follow(item, gone=isinstance(change, Deleted))
             elif isinstance(item, Task) and isinstance(change, Created):
-                self._judge(item)
+                self._check(item)
         for task, old, _ in self._history.task_changes:
             # nodes reject only tasks that they haven't started
             ran = old is not None and TaskState.STARTING <= old.status.state <= TaskState.RUNNING
             if ran and task.status.state == TaskState.REJECTED:
-                self._judge_rejected(task)
+                self._check_rejected(task)
 
-    def _judge_rejected(self, task: Task) -> None:
+    def _check_rejected(self, task: Task) -> None:
         """Check whether a rejected task could have stayed on its node."""
         history = self._history
         node, service = history.nodes.get(task.node_id), history.services.get(task.service_id)
@@ -342,14 +353,14 @@ class NoReplacementWithoutReason(HistoryInvariant):
         if first_unmet(placement.constraints, node) is not None:
             return
         # ended tasks count as long as they were meant to run
-        there = [one for one in history.all_on(node.id) if is_live(one)]
-        wanted, has = [one.spec.reservations for one in there], node.description.resources
-        if any(one.generic for one in there):
+        there = [other for other in history.all_on(node.id) if is_live(other)]
+        wanted, has = [other.spec.reservations for other in there], node.description.resources
+        if any(other.generic for other in there):
             return  # Docker 20.10 rejects the tasks whose named resources are still there
         self.checked += 1
         if (
-            sum(one.nano_cpus for one in wanted) <= has.nano_cpus
-            and sum(one.memory_bytes for one in wanted) <= has.memory_bytes
+            sum(reserved.nano_cpus for reserved in wanted) <= has.nano_cpus
+            and sum(reserved.memory_bytes for reserved in wanted) <= has.memory_bytes
         ):
             self.broken(f"{describe(task)} is rejected, though {node.name} is still suitable")
 
@@ -364,33 +375,33 @@ class NoReplacementWithoutReason(HistoryInvariant):
                 waiting = (
                     task.id for task in self._history.tasks_of(service.id) if not task.node_id
                 )
-                self._homeless[service.id] = frozenset(waiting)
+                self._unassigned[service.id] = frozenset(waiting)
         elif status is not None or gone:
             self._began.pop(service.id, None)
-            self._homeless.pop(service.id, None)
+            self._unassigned.pop(service.id, None)
 
-    def _judge(self, made: Task) -> None:
+    def _check(self, new: Task) -> None:
         history = self._history
-        wanted = [task for task in history.neighbours(made) if is_live(task)]
+        wanted = [task for task in history.neighbours(new) if is_live(task)]
         if len(wanted) != 1 or wanted[0].status.state != TaskState.RUNNING:
             return
         (old,) = wanted
-        if old.job_iteration != made.job_iteration:
+        if old.job_iteration != new.job_iteration:
             return  # a changed job starts a new iteration
         node = history.nodes.get(old.node_id)
         if node is None or not history.is_steady(old.node_id):
             return
-        began = self._began.get(made.service_id)
+        began = self._began.get(new.service_id)
         if began is not None and (
-            old.meta.created_at >= began or old.id in self._homeless[made.service_id]
+            old.meta.created_at >= began or old.id in self._unassigned[new.service_id]
         ):
             # An updater uses the slots as they were when it began. So it replaces again what others
             # have replaced since (start-first), or a task without a node then, which might have got
             # an unsuitable one.
             return
         self.checked += 1
-        placement = made.spec.placement
-        same = replace(old.spec, placement=placement) == made.spec
-        same = same and old.endpoint_spec == made.endpoint_spec
+        placement = new.spec.placement
+        same = replace(old.spec, placement=placement) == new.spec
+        same = same and old.endpoint_spec == new.endpoint_spec
         if same and first_unmet(placement.constraints, node) is None:
-            self.broken(f"{describe(made)} replaces a healthy task of the same spec")
+            self.broken(f"{describe(new)} replaces a healthy task of the same spec")

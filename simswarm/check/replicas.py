@@ -73,7 +73,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         self._deleted: dict[SlotKey, None] = {}
         """Slots of global services that lost a live task. Swarm creates a new one only when the
         service or the node changes."""
-        self._given_up: dict[SlotKey, None] = {}
+        self._abandoned: dict[SlotKey, None] = {}
         """Slots without live task whose last one wasn't to be restarted. Swarm fills them when an
         update reaches them, which may be paused before."""
 
@@ -81,12 +81,12 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         """Schedule checks for the services and nodes that have changed."""
         deadlines = self._history.deadlines
         if self._leadership != self._history.leadership:
-            self._take_over()
+            self._on_new_leader()
         for task_change in self._history.task_changes:
             if task_change.is_new:
-                self._given_up.pop(slot_of(task_change.task), None)
+                self._abandoned.pop(slot_of(task_change.task), None)
             elif not _always_restarts(task_change.task.spec):
-                self._give_up(slot_of(task_change.task))
+                self._note_if_abandoned(slot_of(task_change.task))
         for change in changes:
             item = change.object
             if type(item) is Task:
@@ -106,15 +106,15 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
                 for slot in [slot for slot in self._deleted if item.id in slot]:
                     del self._deleted[slot]
                 if isinstance(change, Deleted):
-                    for slot in [slot for slot in self._given_up if item.id in slot]:
-                        del self._given_up[slot]
+                    for slot in [slot for slot in self._abandoned if item.id in slot]:
+                        del self._abandoned[slot]
 
-    def _give_up(self, slot: SlotKey) -> None:
+    def _note_if_abandoned(self, slot: SlotKey) -> None:
         """Note if a slot has lost its last live task."""
         if not any(map(is_live, self._history.tasks_in(slot))):
-            self._given_up[slot] = None
+            self._abandoned[slot] = None
 
-    def _take_over(self) -> None:
+    def _on_new_leader(self) -> None:
         """Schedule checks for all jobs: a new leader reconciles them, too."""
         history = self._history
         self._leadership = history.leadership
@@ -134,26 +134,26 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         service, node = history.services.get(key), history.nodes.get(key)
         if service is not None:
             if isinstance(service.spec.mode, Replicated):
-                self._count(service, service.spec.mode.replicas)
+                self._check_replicas(service, service.spec.mode.replicas)
             elif service.job is not None:
-                self._judge_job(service, service.job.iteration)
+                self._check_job(service, service.job.iteration)
             for each in history.nodes.values():
-                self._judge_global(service, each)
+                self._check_global(service, each)
         elif node is not None:
             for service in history.services.values():
-                self._judge_global(service, node)
+                self._check_global(service, node)
 
-    def _count(self, service: Service, replicas: int) -> None:
+    def _check_replicas(self, service: Service, replicas: int) -> None:
         """Check the number of live tasks of a replicated service."""
         self.checked += 1
         live = {task.slot for task in self._history.tasks_of(service.id) if is_live(task)}
-        given_up = {slot for id, slot, _ in self._given_up if id == service.id}
-        too_few = len(live | given_up) < replicas
+        abandoned = {slot for id, slot, _ in self._abandoned if id == service.id}
+        too_few = len(live | abandoned) < replicas
         too_few = too_few and _always_restarts(service.spec.task) and not is_updating(service)
         if too_few or len(live) > replicas:
             self.broken(f"{service.spec.name} has {len(live)} live tasks instead of {replicas}")
 
-    def _judge_job(self, job: Service, iteration: int) -> None:
+    def _check_job(self, job: Service, iteration: int) -> None:
         """Check the tasks of a job, of the present iteration and of earlier ones. Swarm compares a
         global job with the nodes only when the job or the leader changes."""
         self.checked += 1
@@ -193,7 +193,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
             ):
                 self.broken(f"{describe(present)} stays on {node.name}, which is down or drained")
 
-    def _judge_global(self, service: Service, node: Node) -> None:
+    def _check_global(self, service: Service, node: Node) -> None:
         """Check a global service on one node."""
         history = self._history
         if (
@@ -202,9 +202,9 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
             or not keeps_tasks(node)
             or node.spec.availability != Availability.ACTIVE
             or first_unmet(service.spec.task.placement.constraints, node) is not None
-            or any(history.deadlines.expects(self, one.id) for one in (service, node))
+            or any(history.deadlines.expects(self, other.id) for other in (service, node))
             or (service.id, 0, node.id) in self._deleted
-            or (service.id, 0, node.id) in self._given_up
+            or (service.id, 0, node.id) in self._abandoned
         ):
             return
         self.checked += 1
@@ -245,9 +245,9 @@ class DelayedTasksAreStarted(HistoryInvariant):
             if task.desired_state == TaskState.READY and not change.is_deleted:
                 if task.id not in waits:
                     running = [
-                        one.id
-                        for one in history.tasks_in(slot_of(task))
-                        if one.id != task.id and one.status.state <= TaskState.RUNNING
+                        other.id
+                        for other in history.tasks_in(slot_of(task))
+                        if other.id != task.id and other.status.state <= TaskState.RUNNING
                     ]
                     waits[task.id] = _Wait(running, history.now)
                     self._expect(task)
@@ -269,7 +269,7 @@ class DelayedTasksAreStarted(HistoryInvariant):
     def _expect(self, task: Task) -> None:
         """Schedule a check for the end of the task's delay, or of its predecessor's if that is
         longer."""
-        delay = max(restart_delay(one) for one in self._history.tasks_in(slot_of(task)))
+        delay = max(restart_delay(other) for other in self._history.tasks_in(slot_of(task)))
         self._history.deadlines.expect(self, task.id, wait_of_slow_clock(delay) + TIME_LIMIT)
 
     def overdue(self, key: str) -> None:
@@ -308,7 +308,7 @@ class EndedTasksAreReaped(HistoryInvariant):
             if is_deleted:
                 deadlines.met(self, task.id)
                 deadlines.met(self, STOP + task.id)
-            elif _is_over(task):
+            elif _is_deletable(task):
                 deadlines.expect(self, task.id, TIME_LIMIT)
             elif on_node(task):
                 self._expect_end(task)
@@ -324,7 +324,7 @@ class EndedTasksAreReaped(HistoryInvariant):
         grace = task.spec.container.stop_grace or 0
         self._history.deadlines.expect(self, STOP + task.id, TIME_TO_STOP + grace)
 
-    def _judge_end(self, task: Task | None) -> None:
+    def _check_stopped(self, task: Task | None) -> None:
         """Report a task that was told to stop and still runs, if its node and the leader were able
         to work."""
         history = self._history
@@ -343,7 +343,7 @@ class EndedTasksAreReaped(HistoryInvariant):
     def overdue(self, key: str) -> None:
         """Report a task that should be deleted by now, or tasks of a removed service."""
         if key.startswith(STOP):
-            self._judge_end(self._history.tasks.get(key.removeprefix(STOP)))
+            self._check_stopped(self._history.tasks.get(key.removeprefix(STOP)))
             return
         self.checked += 1
         task = self._history.tasks.get(key)
@@ -355,7 +355,7 @@ class EndedTasksAreReaped(HistoryInvariant):
                 self.broken(f"{describe(task)} is not removed, but its service was")
 
 
-def _is_over(task: Task) -> bool:
+def _is_deletable(task: Task) -> bool:
     """Return True if a task is marked for removal and no node uses it."""
     state = task.status.state
     return task.desired_state == TaskState.REMOVE and (

@@ -77,17 +77,20 @@ class OneLiveTaskPerSlot(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
-        made = {task.id: task for task in history.new_tasks()}
-        grown = {slot_of(task): task for task in made.values() if is_wanted(task)}
+        new = {task.id: task for task in history.new_tasks()}
+        grown = {slot_of(task): task for task in new.values() if is_wanted(task)}
         deleted = [task for task, _, is_deleted in history.task_changes if grown and is_deleted]
         for slot, task in grown.items():
             self.checked += 1
-            there = (*history.tasks_in(slot), *(one for one in deleted if slot_of(one) == slot))
-            before = (history.before(one) for one in there if one.id not in made)
-            self._judge(slot, task, sum(map(is_wanted, before)))
+            there = (
+                *history.tasks_in(slot),
+                *(other for other in deleted if slot_of(other) == slot),
+            )
+            before = (history.before(other) for other in there if other.id not in new)
+            self._check_slot(slot, task, sum(map(is_wanted, before)))
 
-    def _judge(self, key: SlotKey, task: Task, before: int) -> None:
-        wanted = [one for one in self._history.tasks_in(key) if is_wanted(one)]
+    def _check_slot(self, key: SlotKey, task: Task, before: int) -> None:
+        wanted = [other for other in self._history.tasks_in(key) if is_wanted(other)]
         count = len(wanted)
         service = self._history.services.get(task.service_id)
         if before == 0:
@@ -99,7 +102,7 @@ class OneLiveTaskPerSlot(HistoryInvariant):
         status = None if service is None else service.update_status
         update = self._history.elections(), None if status is None else status.started_at
         last = self._grown.get((key, task.spec_version))
-        if all(one.spec_version != task.spec_version for one in wanted if one.id != task.id):
+        if all(other.spec_version != task.spec_version for other in wanted if other.id != task.id):
             # the new task has failed beside the old one, or a rollback has restored the version
             last = None
         if service is None or not _may_start_first(service):

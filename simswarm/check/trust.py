@@ -35,7 +35,9 @@ from simswarm.wire.raft_join import RaftJoined
 SESSION, FROM_LEADER = codec.tags(SessionMessage, FromLeader)
 """Tags of the first message of a session, and of messages that a manager forwards for the leader,
 which may have been sent before the removal."""
-GIFTS = codec.tags(SessionMessage, HeartbeatReply, Assignments, CertificateIssued, RaftJoined)
+MEMBERS_ONLY = codec.tags(
+    SessionMessage, HeartbeatReply, Assignments, CertificateIssued, RaftJoined
+)
 """Tags of messages that only nodes of the swarm may get."""
 
 
@@ -51,13 +53,13 @@ class NodesTrustEachOther(HistoryInvariant):
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
-        self.alone = False
+        self.is_forced_cluster = False
         """True after `--force-new-cluster`: the manager may not know a root that others trust."""
 
-    def met(self, source: Host, target: Host) -> None:
+    def check_unidentified(self, source: Host, target: Host) -> None:
         """Check a message whose sender the receiver couldn't identify."""
         nodes = self._history.nodes
-        if self.alone or id_of(source) not in nodes or id_of(target) not in nodes:
+        if self.is_forced_cluster or id_of(source) not in nodes or id_of(target) not in nodes:
             return
         chain, trust = source.port.chain, target.port.trust
         if not chain or not trust:
@@ -131,33 +133,33 @@ class Trust:
     def __init__(self, history: CommittedHistory) -> None:
         self._hosts: dict[str, Host] = {}
         """Every machine that was ever switched on."""
-        self.believed = NodesTrustEachOther(history)
+        self.certificates = NodesTrustEachOther(history)
         self.removed = RemovedNodesAreNotServed(history)
-        self.offices = DemotedManagersDeleteTheirState(history)
-        self.invariants: tuple[Invariant, ...] = (self.believed, self.removed, self.offices)
+        self.demotions = DemotedManagersDeleteTheirState(history)
+        self.invariants: tuple[Invariant, ...] = (self.certificates, self.removed, self.demotions)
 
     def booted(self, host: Host) -> None:
         """Follow a node that has booted."""
         self._hosts[host.name] = host
         self.removed.booted(host.name)
 
-    def stepped(self, host: Host, given: Input, effects: Sequence[Effect]) -> None:
+    def stepped(self, host: Host, input: Input, effects: Sequence[Effect]) -> None:
         """Check a step of a node, before its effects are performed."""
-        if self.believed.stopped:
+        if self.certificates.stopped:
             return
         try:
-            if type(given) is Deliver:
-                if not given.identity.node_id:
-                    if source := self._hosts.get(given.source):
-                        self.believed.met(source, host)
-                elif codec.tag_of(given.frame) == SESSION:
-                    self.believed.checked += 1
-                elif codec.tag_of(given.frame) == FROM_LEADER:
+            if type(input) is Deliver:
+                if not input.identity.node_id:
+                    if source := self._hosts.get(input.source):
+                        self.certificates.check_unidentified(source, host)
+                elif codec.tag_of(input.frame) == SESSION:
+                    self.certificates.checked += 1
+                elif codec.tag_of(input.frame) == FROM_LEADER:
                     return
-            elif type(given) is Written:
-                self.offices.written(host)
+            elif type(input) is Written:
+                self.demotions.written(host)
             for effect in effects:
-                if type(effect) is Send and codec.tag_of(effect.frame) in GIFTS:
+                if type(effect) is Send and codec.tag_of(effect.frame) in MEMBERS_ONLY:
                     target = self._hosts.get(effect.target)
                     if target is not None:
                         self.removed.check_message(host.name, target, effect.frame)

@@ -76,7 +76,7 @@ class _Run:
     """New tasks that don't run yet."""
     last: Instant | None = None
     """The last time at which a new task started running or ended."""
-    resting: list[Instant] = field(default_factory=list)
+    delayed: list[Instant] = field(default_factory=list)
     """The times at which slots started running whose update delay may not be over. They still
     count as under update."""
     running: dict[str, Instant] = field(default_factory=dict)
@@ -95,9 +95,9 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
         for change in changes:
             if isinstance(change, Updated) and isinstance(change.object, Service):
                 assert isinstance(change.old, Service)
-                self._judge(change.object, change.old)
+                self._check(change.object, change.old)
 
-    def _judge(self, service: Service, old: Service) -> None:
+    def _check(self, service: Service, old: Service) -> None:
         was, now = _state(old), _state(service)
         if was == now or now == _NONE:
             return
@@ -106,9 +106,9 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
         if now not in _NEXT.get(was, ()) and not by_hand:
             self.broken(f"update of {service.spec.name} went from {was.name} to {now.name}".lower())
         if not by_hand and now in _BY_FAILURE:
-            self._judge_failure(service, old, now)
+            self._check_failure_action(service, old, now)
 
-    def _judge_failure(self, service: Service, old: Service, now: UpdateState) -> None:
+    def _check_failure_action(self, service: Service, old: Service, now: UpdateState) -> None:
         """Check that a failure leads to the configured action, and a rollback to the previous
         spec."""
         action = _config(old).failure_action
@@ -156,23 +156,23 @@ class UpdatesTolerateFailures(HistoryInvariant):
             elif isinstance(item, Service):
                 if isinstance(change, Updated):
                     assert isinstance(change.old, Service)
-                    self._changed(item, change.old)
+                    self._on_service_changed(item, change.old)
                 else:
                     self._tallies.pop(item.id, None)
 
-    def _changed(self, service: Service, old: Service) -> None:
+    def _on_service_changed(self, service: Service, old: Service) -> None:
         if _state(service) == _state(old) and service.spec_version == old.spec_version:
             return
         tally = self._tallies.pop(service.id, None)
         by_hand = service.previous_spec is not None and _state(service) != UpdateState.PAUSED
         stops = _state(service) in _BY_FAILURE or _state(service) == UpdateState.ROLLBACK_PAUSED
         if tally is not None and stops and not by_hand:
-            self._judge(service, old, tally)
+            self._check(service, old, tally)
         if is_updating(service) and isinstance(service.spec.mode, Replicated):
             slots = min(self._outdated(service), service.spec.mode.replicas)
             self._tallies[service.id] = _Tally(slots, self._history.leadership, {})
 
-    def _judge(self, service: Service, old: Service, tally: _Tally) -> None:
+    def _check(self, service: Service, old: Service, tally: _Tally) -> None:
         if tally.leadership != self._history.leadership:
             return  # a new leader starts with the remaining slots
         self.checked += 1
@@ -223,13 +223,13 @@ class UpdatesRespectParallelism(HistoryInvariant):
             if isinstance(item, Task) and isinstance(change, Created):
                 service = before.get(item.service_id, self._history.services.get(item.service_id))
                 assert service is None or isinstance(service, Service)
-                self._begun(item, service)
+                self._on_task_created(item, service)
             elif isinstance(item, Task):
-                self._ended(item)
+                self._on_task_changed(item)
             elif isinstance(item, Service) and isinstance(change, Updated):
                 assert isinstance(change.old, Service)
                 before[item.id] = item
-                self._changed(item, change.old)
+                self._on_service_changed(item, change.old)
 
     def _run(self, service: Service) -> _Run:
         key = (service.spec_version, self._history.leadership, _state(service))
@@ -238,51 +238,51 @@ class UpdatesRespectParallelism(HistoryInvariant):
             run = self._runs[service.id] = _Run(key)
         return run
 
-    def _begun(self, task: Task, service: Service | None) -> None:
-        if service is None or service.job is not None or not self._replaces_good(task):
+    def _on_task_created(self, task: Task, service: Service | None) -> None:
+        if service is None or service.job is not None or not self._replaces_healthy(task):
             return  # a changed job starts a new iteration with all tasks that may run at once
         if _state(service) in _PAUSED:
             self.broken(f"{describe(task)} is updated while the update is paused")
         if not is_updating(service) or task.spec_version != service.spec_version:
             return  # the second is the last task of an update that a new spec has just ended
         run, config = self._run(service), _config(service)
-        self._judge_order(task, service, config)
+        self._check_order(task, service, config)
         run.under_way[task.id] = None
         self.checked += 1
         since = self._history.now - wait_of_fast_clock(config.delay)
-        run.resting = [at for at in run.resting if at > since]
-        at_once = len(run.under_way) + len(run.resting)
+        run.delayed = [at for at in run.delayed if at > since]
+        at_once = len(run.under_way) + len(run.delayed)
         if config.parallelism and at_once > config.parallelism:
             message = f"{at_once} slots are under update at once (parallelism {config.parallelism})"
             self.broken(f"{describe(task)}: {message}")
 
-    def _judge_order(self, made: Task, service: Service, config: UpdateConfig) -> None:
+    def _check_order(self, new: Task, service: Service, config: UpdateConfig) -> None:
         """Check that the old task is shut down in the same entry (stop-first), or after the new one
         runs (start-first)."""
-        others = self._history.tasks_in(slot_of(made))
-        runs_on = any(one.id != made.id and is_live(one) for one in others)
+        others = self._history.tasks_in(slot_of(new))
+        runs_on = any(other.id != new.id and is_live(other) for other in others)
         start_first = config.order == UpdateOrder.START_FIRST
         if runs_on != start_first:
-            how = "beside a running task" if runs_on else "after a running task was stopped"
-            message = f"{describe(made)} is created {how}, but the order is {config.order.name}"
+            position = "beside a running task" if runs_on else "after a running task was stopped"
+            message = f"{describe(new)} is created {position}, but the order is {config.order.name}"
             self.broken(message.lower())
 
-    def _replaces_good(self, made: Task) -> bool:
+    def _replaces_healthy(self, new: Task) -> bool:
         """Return True if the slot had a task that ran or was starting, and that only an update
         replaces."""
         history = self._history
-        wanted = [task for task in history.neighbours(made) if is_live(task)]
+        wanted = [task for task in history.neighbours(new) if is_live(task)]
         return (
             len(wanted) == 1
             and wanted[0].status.state <= TaskState.RUNNING
-            and wanted[0].spec_version != made.spec_version
+            and wanted[0].spec_version != new.spec_version
             and history.is_steady(wanted[0].node_id)
             and history.has_stayed(wanted[0])
             # when its node changes, a global service's outdated task is replaced at once
-            and (made.slot > 0 or not history.has_just_changed(wanted[0].node_id))
+            and (new.slot > 0 or not history.has_just_changed(wanted[0].node_id))
         )
 
-    def _ended(self, task: Task) -> None:
+    def _on_task_changed(self, task: Task) -> None:
         run = self._runs.get(task.service_id)
         if run is None:
             return
@@ -298,13 +298,13 @@ class UpdatesRespectParallelism(HistoryInvariant):
             del run.under_way[task.id]
             run.last = self._history.now
             if task.status.state >= TaskState.RUNNING:
-                run.resting.append(run.last)
+                run.delayed.append(run.last)
 
     def _failed(self, run: _Run, task: Task, since: Instant) -> None:
         if task.status.state in (TaskState.FAILED, TaskState.REJECTED):
             run.failed.append((since, self._history.now))
 
-    def _changed(self, service: Service, old: Service) -> None:
+    def _on_service_changed(self, service: Service, old: Service) -> None:
         run = self._runs.get(service.id)
         if run is None or _state(service) == _state(old):
             return
@@ -318,13 +318,13 @@ class UpdatesRespectParallelism(HistoryInvariant):
                 message = f"is complete after {watched / 1e9:.1f} s of monitoring"
                 message += f" instead of {period / 1e9:g} s"
                 self.broken(f"update of {service.spec.name} {message}")
-            self._judge_end(service, _config(old))
+            self._check_none_outdated(service, _config(old))
             if _state(service) == UpdateState.COMPLETED:
-                self._judge_failures(service, _config(old), run.failed)
+                self._check_failure_ratio(service, _config(old), run.failed)
         if not is_updating(service):
             del self._runs[service.id]
 
-    def _judge_failures(
+    def _check_failure_ratio(
         self, service: Service, config: UpdateConfig, failed: Sequence[tuple[Instant, Instant]]
     ) -> None:
         """Count failures as Swarm does: within the monitoring period after a task's start. For
@@ -346,10 +346,12 @@ class UpdatesRespectParallelism(HistoryInvariant):
             message = f"is complete though {len(counted)} of {slots} tasks failed"
             self.broken(f"update of {service.spec.name} {message}")
 
-    def _judge_end(self, service: Service, config: UpdateConfig) -> None:
+    def _check_none_outdated(self, service: Service, config: UpdateConfig) -> None:
         """Report an outdated task after an update that tolerates no failure."""
-        forgives = config.failure_action == FailureAction.CONTINUE or config.max_failure_ratio
-        if forgives or not isinstance(service.spec.mode, Replicated):
+        tolerates_failures = (
+            config.failure_action == FailureAction.CONTINUE or config.max_failure_ratio
+        )
+        if tolerates_failures or not isinstance(service.spec.mode, Replicated):
             return
         for task in self._history.tasks_of(service.id):
             wanted = is_live(task)

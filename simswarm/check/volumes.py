@@ -59,7 +59,7 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
         starts = task.status.state == TaskState.RUNNING and not (
             old is not None and old.status.state == TaskState.RUNNING
         )
-        for id in dict.fromkeys(one.id for one in task.volumes):
+        for id in dict.fromkeys(attached.id for attached in task.volumes):
             if uses:
                 self._users.setdefault(id, {})[task.id] = None
             elif self._users.get(id, {}).pop(task.id, self) is None:
@@ -80,11 +80,11 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
         """Check whether the access mode allows one more user."""
         self.checked += 1
         access = volume.spec.access
-        others = [one for one in self._tasks(volume.id) if one.id != task.id]
+        others = [other for other in self._tasks(volume.id) if other.id != task.id]
         if access is None or not others:
             return
-        writes = [one for one in others if _writes(one, volume)]
-        apart = any(one.node_id != task.node_id for one in others)
+        writes = [other for other in others if _writes(other, volume)]
+        apart = any(other.node_id != task.node_id for other in others)
         if (
             access.sharing is Sharing.NONE
             or (access.scope is Scope.SINGLE and apart)
@@ -143,6 +143,8 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
 
 def _writes(task: Task, volume: Volume) -> bool:
     """Return True if a task may write to a volume."""
-    places = [(one.source, one.target) for one in task.volumes if one.id == volume.id]
+    places = [
+        (attached.source, attached.target) for attached in task.volumes if attached.id == volume.id
+    ]
     mounts = task.spec.container.mounts
     return any(not mount.read_only for mount in mounts if (mount.source, mount.target) in places)

@@ -74,9 +74,9 @@ def answers(component: str, lines: Iterable[str], errors: TextIO) -> Iterable[Js
     for number, line in enumerate(lines, 1):
         if not line.strip():
             continue
-        case, given = _case(number, line)
+        case, case_input = _case(number, line)
         try:
-            found: Json = answer(given)
+            found: Json = answer(case_input)
         except (SimswarmError, LookupError, TypeError, ValueError, AttributeError) as error:
             print(printable(f"case {case}: {type(error).__name__}: {error}"), file=errors)
             found = {}
@@ -86,12 +86,12 @@ def answers(component: str, lines: Iterable[str], errors: TextIO) -> Iterable[Js
 def _case(number: int, line: str) -> tuple[Any, Json]:
     try:
         read = json.loads(line)
-        case, given = read["case"], read["input"]
+        case, case_input = read["case"], read["input"]
     except (ValueError, LookupError, TypeError) as error:
         raise NoCase(f"line {number}: not a case: {type(error).__name__}: {error}") from None
-    if not isinstance(given, dict):
+    if not isinstance(case_input, dict):
         raise NoCase(f"line {number}: `input` is not an object")
-    return case, given
+    return case, case_input
 
 
 def main(arguments: list[str]) -> int:

@@ -172,12 +172,12 @@ class Case:
     given: set[str] = field(default_factory=set)
     """Ids of tasks that the case defines; the component created all others."""
 
-    def load(self, given: Json) -> None:
+    def load(self, case: Json) -> None:
         """Load the objects that the case starts with."""
         start = self.bench.out.now.wall
-        self.services = {item["id"]: objects.service(item) for item in given.get("services") or ()}
-        nodes = [objects.node(item) for item in given.get("nodes") or ()]
-        tasks = [objects.task(item, self.services, start) for item in given.get("tasks") or ()]
+        self.services = {item["id"]: objects.service(item) for item in case.get("services") or ()}
+        nodes = [objects.node(item) for item in case.get("nodes") or ()]
+        tasks = [objects.task(item, self.services, start) for item in case.get("tasks") or ()]
         self.given = {task.id for task in tasks}
         self.bench.load(*nodes, *self.services.values(), *tasks)
 

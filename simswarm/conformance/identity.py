@@ -10,31 +10,31 @@ from simswarm.model.specs import ContainerSpec, TaskSpec
 from simswarm.pki.tokens import new_token, parse_token
 
 
-class Given(Entropy):
+class FixedBytes(Entropy):
     """Entropy that returns the given bytes."""
 
-    def __init__(self, given: bytes) -> None:
+    def __init__(self, data: bytes) -> None:
         super().__init__(0)
-        self._given = given
+        self._data = data
 
     def bytes(self, size: int) -> bytes:
-        assert size == len(self._given), "asks for another number of bytes"
-        return self._given
+        assert size == len(self._data), "asks for another number of bytes"
+        return self._data
 
 
-def identity(given: Json) -> Json:
+def identity(case: Json) -> Json:
     """Run one operation on ids or tokens."""
-    match given["op"]:
+    match case["op"]:
         case "new_id":
-            entropy: Entropy = Given(bytes.fromhex(given["random_hex"]))
+            entropy: Entropy = FixedBytes(bytes.fromhex(case["random_hex"]))
             return {"id": new_id(entropy)}
         case "combine_ids":
-            return {"id": combine_ids(given["a"], given["b"])}
+            return {"id": combine_ids(case["a"], case["b"])}
         case "make_token":
-            token = new_token(given["root_digest"], Entropy(1), fips=given.get("fips", False))
+            token = new_token(case["root_digest"], Entropy(1), fips=case.get("fips", False))
             return {"token": token.text}
         case "parse_token":
-            return _parsed(given["token"])
+            return _parsed(case["token"])
         case op:
             raise Unsupported(f"identity: unknown op {op!r}")
 
@@ -53,16 +53,16 @@ def _parsed(text: str) -> Json:
     }
 
 
-def naming(given: Json) -> Json:
+def naming(case: Json) -> Json:
     """Return a task's display name."""
     task = Task(
-        given["id"],
+        case["id"],
         TaskSpec(ContainerSpec("")),
         service_id="",
-        service_name=given.get("service_name", ""),
+        service_name=case.get("service_name", ""),
         status=TaskStatus(TaskState.NEW, 0),
         desired_state=TaskState.RUNNING,
-        slot=given.get("slot", 0),
-        node_id=given.get("node_id", ""),
+        slot=case.get("slot", 0),
+        node_id=case.get("node_id", ""),
     )
-    return {"task_name": given.get("name") or task.name}
+    return {"task_name": case.get("name") or task.name}

@@ -20,7 +20,7 @@ _SCHEDULER_QUIET = 0.6
 
 def orchestrator(
     kind: Callable[[Leadership], ControlLoop],
-    given: Json,
+    data: Json,
     *,
     quiet: float = 0.15,
     with_texts: bool = False,
@@ -29,42 +29,42 @@ def orchestrator(
 
     Args:
         kind: the class of the loop.
-        given: the case.
+        data: the case.
         quiet: the seconds between two steps.
         with_texts: include the tasks' messages and errors.
     """
     bench = Bench()
     case = Case(bench)
-    bench.load(cluster(given.get("task_history_retention_limit") or 0))
-    case.load(given)
+    bench.load(cluster(data.get("task_history_retention_limit") or 0))
+    case.load(data)
     bench.start(kind(bench.lead()))
     bench.run(quiet)
     outcome = [_snapshot(case, with_texts=with_texts)]
-    for step in given.get("steps") or ():
+    for step in data.get("steps") or ():
         case.step(step)
         bench.run(quiet)
         outcome.append(_snapshot(case, with_texts=with_texts))
     return {"outcome": outcome}
 
 
-def constraints(given: Json) -> Json:
+def constraints(case: Json) -> Json:
     """Return which nodes satisfy all constraints, or why the constraints can't be parsed."""
     try:
-        parsed = parse(given.get("constraints") or ())
+        parsed = parse(case.get("constraints") or ())
     except InvalidSpec as error:
         return {"error": error.message, "matches": None}
-    nodes = [objects.node(item) for item in given.get("nodes") or ()]
+    nodes = [objects.node(item) for item in case.get("nodes") or ()]
     return {"error": None, "matches": [node_matches(parsed, node) for node in nodes]}
 
 
-def scheduler(given: Json) -> Json:
+def scheduler(data: Json) -> Json:
     """Run the scheduler; return where each task was placed, or why it wasn't."""
     bench = Bench()
     case = Case(bench)
-    case.load(given)
+    case.load(data)
     bench.start(Scheduler(bench.lead()))
     bench.run(_SCHEDULER_QUIET)
-    for step in given.get("then") or ():
+    for step in data.get("then") or ():
         case.step(step)
         bench.run(_SCHEDULER_QUIET)
     return {"tasks": {task.id: _facts(task) for task in bench.tasks()}}

@@ -49,8 +49,8 @@ class Manager:
 
     def manager_statuses(self) -> tuple[control.ManagerStatus, ...]:
         return tuple(
-            control.ManagerStatus(name, one.raft_id, name, one.raft_id == 1, True)
-            for name, one in self._members.items()
+            control.ManagerStatus(name, member.raft_id, name, member.raft_id == 1, True)
+            for name, member in self._members.items()
         )
 
     def member_of(self, node: Node) -> Member | None:

@@ -22,18 +22,18 @@ _QUIET = 0.08
 """Simulated seconds in which the allocator finishes each step."""
 
 
-def allocator(given: Json) -> Json:
+def allocator(case: Json) -> Json:
     """Run the allocator: create the networks one by one, then carry out the steps."""
     bench = Bench()
-    networks = [_network(item) for item in given.get("networks") or ()]
-    bench.load(*(one for one in networks if one.spec.ingress))
+    networks = [_network(item) for item in case.get("networks") or ()]
+    bench.load(*(attachment for attachment in networks if attachment.spec.ingress))
     bench.start(Allocator(bench.lead()))
     for network in networks:
         if not network.spec.ingress:
             bench.change(partial(_create, network))
     bench.run(_QUIET)
     after = [_snapshot(bench)]
-    for step in given.get("steps") or ():
+    for step in case.get("steps") or ():
         bench.change(partial(_operate, bench, step))
         bench.run(_QUIET)
         after.append(_snapshot(bench))
@@ -90,16 +90,18 @@ def _service(step: Json) -> Service:
 def _snapshot(bench: Bench) -> Json:
     store = bench.store
     return {
-        "networks": {one.id: _network_facts(one) for one in store.find(Network)},
-        "services": {one.id: _service_facts(one) for one in store.find(Service)},
-        "tasks": {one.id: _task_facts(one) for one in store.find(Task)},
+        "networks": {
+            attachment.id: _network_facts(attachment) for attachment in store.find(Network)
+        },
+        "services": {service.id: _service_facts(service) for service in store.find(Service)},
+        "tasks": {task.id: _task_facts(task) for task in store.find(Task)},
     }
 
 
 def _network_facts(network: Network) -> dict[str, Any]:
     if network.state is None:
         return {"allocated": False}
-    pools = [f"{one.subnet} gateway {one.gateway}" for one in network.subnets]
+    pools = [f"{subnet.subnet} gateway {subnet.gateway}" for subnet in network.subnets]
     return {
         "allocated": True,
         "driver": network.state.name,
@@ -112,7 +114,7 @@ def _service_facts(service: Service) -> dict[str, Any]:
     endpoint = service.endpoint
     if endpoint is None:
         return {"ports": [], "virtual_ips": []}
-    addresses = sorted(f"{one.network_id} {one.address}" for one in endpoint.virtual)
+    addresses = sorted(f"{vip.network_id} {vip.address}" for vip in endpoint.virtual)
     return {"ports": _ports(endpoint.ports), "virtual_ips": addresses}
 
 
@@ -121,11 +123,13 @@ def _task_facts(task: Task) -> dict[str, Any]:
         "state": STATE_NAMES[task.status.state],
         "message": task.status.message,
         "addresses": sorted(
-            f"{one.network_id} {address}" for one in task.networks for address in one.addresses
+            f"{attachment.network_id} {address}"
+            for attachment in task.networks
+            for address in attachment.addresses
         ),
         "ports": [] if task.endpoint is None else _ports(task.endpoint.ports),
     }
 
 
 def _ports(ports: tuple[Port, ...]) -> list[str]:
-    return sorted(f"{one.protocol} {one.published}->{one.target} {one.mode}" for one in ports)
+    return sorted(f"{port.protocol} {port.published}->{port.target} {port.mode}" for port in ports)

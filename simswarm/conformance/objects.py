@@ -59,16 +59,18 @@ def node(item: Json) -> Node:
     """Read a node."""
     description = None
     if item.get("description") is not None:
-        told = item["description"]
-        platform, engine = told.get("platform") or {}, told.get("engine") or {}
+        details = item["description"]
+        platform, engine = details.get("platform") or {}, details.get("engine") or {}
         description = NodeDescription(
-            hostname=told.get("hostname", ""),
+            hostname=details.get("hostname", ""),
             os=platform.get("os", ""),
             architecture=platform.get("arch", ""),
-            resources=resources(told.get("resources")),
-            engine_version="20.10.24" if "engine" in told else "",
+            resources=resources(details.get("resources")),
+            engine_version="20.10.24" if "engine" in details else "",
             engine_labels=labels(engine.get("labels") or {}),
-            plugins=tuple((one["type"], one["name"]) for one in engine.get("plugins") or ()),
+            plugins=tuple(
+                (plugin["type"], plugin["name"]) for plugin in engine.get("plugins") or ()
+            ),
         )
     return Node(
         id=item["id"],
@@ -106,12 +108,12 @@ def task_spec(item: Json | None) -> specs.TaskSpec:
             env=tuple(item.get("env") or ()),
             mounts=tuple(
                 specs.Mount(
-                    one.get("type", ""),
-                    one.get("source", ""),
-                    one.get("target", ""),
-                    driver=one.get("driver") or "",
+                    mount.get("type", ""),
+                    mount.get("source", ""),
+                    mount.get("target", ""),
+                    driver=mount.get("driver") or "",
                 )
-                for one in item.get("mounts") or ()
+                for mount in item.get("mounts") or ()
             ),
         ),
         reservations=resources(item.get("reservations")),
@@ -121,7 +123,8 @@ def task_spec(item: Json | None) -> specs.TaskSpec:
             tuple(placement.get("preferences") or ()),
             placement.get("max_replicas") or 0,
             tuple(
-                (one.get("os", ""), one.get("arch", "")) for one in placement.get("platforms") or ()
+                (platform.get("os", ""), platform.get("arch", ""))
+                for platform in placement.get("platforms") or ()
             ),
         ),
         force_update=item.get("force_update") or 0,
@@ -133,13 +136,13 @@ def ports(items: list[Json] | None) -> tuple[specs.Port, ...]:
     """Read published ports."""
     return tuple(
         specs.Port(
-            one.get("target_port", 0),
-            one.get("published_port", 0),
-            one.get("protocol") or "tcp",
-            one.get("mode") or "ingress",
-            one.get("name", ""),
+            item.get("target_port", 0),
+            item.get("published_port", 0),
+            item.get("protocol") or "tcp",
+            item.get("mode") or "ingress",
+            item.get("name", ""),
         )
-        for one in items or ()
+        for item in items or ()
     )
 
 

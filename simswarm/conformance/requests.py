@@ -30,56 +30,56 @@ class _Client:
         """Ids of secrets, configs and networks, by kind and name; kept after an object is
         removed."""
 
-    def call(self, given: Json) -> Json:
+    def call(self, data: Json) -> Json:
         """Make a request; return its gRPC code and message."""
-        result = self._manager.ask(self._request(given))
+        result = self._manager.ask(self._request(data))
         if isinstance(result, control.CallFailed):
             code = "".join(word.capitalize() for word in result.code.split())
             return {"code": code, "message": self._named(result.message)}
-        self._remember(given, result)
+        self._remember(data, result)
         return {"code": "OK", "message": ""}
 
-    def _remember(self, given: Json, result: control.Result) -> None:
+    def _remember(self, data: Json, result: control.Result) -> None:
         match result:
             case control.SecretOrConfigResult(item):
-                self._ids[f"{given['call'].removeprefix('create_')}:{given['name']}"] = item.id
+                self._ids[f"{data['call'].removeprefix('create_')}:{data['name']}"] = item.id
             case control.NetworkResult(network):
                 self._ids[f"net:{network.spec.name}"] = network.id
             case control.ServiceResult(service):
                 self._ids[f"service {service.spec.name}"] = service.id
 
-    def _request(self, given: Json) -> control.Request:
-        match given["call"]:
+    def _request(self, item: Json) -> control.Request:
+        match item["call"]:
             case "create_secret" | "create_config" as call:
                 kind = cast("SecretOrConfigKind", call.removeprefix("create_"))
-                data = b"x" * (given.get("data_size") or 0)
+                data = b"x" * (item.get("data_size") or 0)
                 return control.CreateSecretOrConfig(
-                    kind, SecretOrConfigSpec(given.get("name", ""), data)
+                    kind, SecretOrConfigSpec(item.get("name", ""), data)
                 )
             case "remove_secret":
-                return control.RemoveSecretOrConfig("secret", self._id("secret", given["target"]))
+                return control.RemoveSecretOrConfig("secret", self._id("secret", item["target"]))
             case "create_network":
-                return control.CreateNetwork(_network(given))
+                return control.CreateNetwork(_network(item))
             case "remove_network":
-                return control.RemoveNetwork(self._id("net", given["target"]))
+                return control.RemoveNetwork(self._id("net", item["target"]))
             case "create_service":
-                return control.CreateService(self._spec(given["spec"]))
+                return control.CreateService(self._spec(item["spec"]))
             case "update_service":
-                return self._update(given)
+                return self._update(item)
             case "remove_service":
-                return control.RemoveService(self._service(given["target"])[0])
+                return control.RemoveService(self._service(item["target"])[0])
             case call:
                 raise Unsupported(f"validation: unknown call {call!r}")
 
-    def _update(self, given: Json) -> control.Request:
-        id, version = self._service(given["target"])
-        match given["version"]:
+    def _update(self, data: Json) -> control.Request:
+        id, version = self._service(data["target"])
+        match data["version"]:
             case "none":
                 version = 0
             case "stale":
                 version += 1000
-        rollback = bool(given.get("rollback"))
-        return control.UpdateService(id, version, self._spec(given["spec"]), rollback)
+        rollback = bool(data.get("rollback"))
+        return control.UpdateService(id, version, self._spec(data["spec"]), rollback)
 
     def _service(self, name: str) -> tuple[str, int]:
         """Return the id and version of a service. An unknown service keeps its name as id."""
@@ -90,40 +90,44 @@ class _Client:
     def _id(self, kind: str, name: str) -> str:
         return self._ids.get(f"{kind}:{name}", name)
 
-    def _spec(self, given: Json) -> ServiceSpec:
-        task = objects.task_spec(given.get("task"))
+    def _spec(self, data: Json) -> ServiceSpec:
+        task = objects.task_spec(data.get("task"))
         container = replace(
             task.container,
-            health=_health(given.get("healthcheck")),
-            secrets=self._references("secret", given.get("secrets")),
-            configs=self._references("config", given.get("configs")),
+            health=_health(data.get("healthcheck")),
+            secrets=self._references("secret", data.get("secrets")),
+            configs=self._references("config", data.get("configs")),
         )
         runtime = Runtime(
-            given.get("runtime") or "none",
-            given.get("generic_kind") or "",
-            given.get("generic_payload") or "",
+            data.get("runtime") or "none",
+            data.get("generic_kind") or "",
+            data.get("generic_payload") or "",
         )
         return ServiceSpec(
-            given.get("name", ""),
+            data.get("name", ""),
             replace(
                 task,
                 container=container,
-                limits=objects.resources(given.get("limits")),
+                limits=objects.resources(data.get("limits")),
                 runtime=runtime,
                 networks=tuple(
-                    NetworkReference(self._id("net", name)) for name in given.get("networks") or ()
+                    NetworkReference(self._id("net", name)) for name in data.get("networks") or ()
                 ),
             ),
-            _mode(given),
-            update=objects.update_config(given.get("update")),
-            rollback=objects.update_config(given.get("rollback")),
-            endpoint=objects.endpoint(given),
+            _mode(data),
+            update=objects.update_config(data.get("update")),
+            rollback=objects.update_config(data.get("rollback")),
+            endpoint=objects.endpoint(data),
         )
 
-    def _references(self, kind: str, given: list[Json] | None) -> tuple[Reference, ...]:
+    def _references(self, kind: str, references: list[Json] | None) -> tuple[Reference, ...]:
         return tuple(
-            Reference(self._id(kind, one.get("id", "")), one.get("name", ""), one.get("file"))
-            for one in given or ()
+            Reference(
+                self._id(kind, reference.get("id", "")),
+                reference.get("name", ""),
+                reference.get("file"),
+            )
+            for reference in references or ()
         )
 
     def _named(self, text: str) -> str:
@@ -133,31 +137,31 @@ class _Client:
         return text
 
 
-def _network(given: Json) -> NetworkSpec:
-    driver = Driver(given["driver"]) if given.get("driver") else None
-    return NetworkSpec(given.get("name", ""), driver, ingress=bool(given.get("ingress")))
+def _network(data: Json) -> NetworkSpec:
+    driver = Driver(data["driver"]) if data.get("driver") else None
+    return NetworkSpec(data.get("name", ""), driver, ingress=bool(data.get("ingress")))
 
 
-def _health(given: Json | None) -> HealthCheck | None:
-    if given is None:
+def _health(data: Json | None) -> HealthCheck | None:
+    if data is None:
         return None
     return HealthCheck(
-        interval=objects.nanoseconds(given.get("interval")) or 0,
-        timeout=objects.nanoseconds(given.get("timeout")) or 0,
-        retries=given.get("retries") or 0,
-        start_period=objects.nanoseconds(given.get("start_period")) or 0,
+        interval=objects.nanoseconds(data.get("interval")) or 0,
+        timeout=objects.nanoseconds(data.get("timeout")) or 0,
+        retries=data.get("retries") or 0,
+        start_period=objects.nanoseconds(data.get("start_period")) or 0,
     )
 
 
-def _mode(given: Json) -> ServiceMode:
+def _mode(data: Json) -> ServiceMode:
     """Return the mode; None for a mode that doesn't exist, which a foreign client can send."""
-    if given["mode"] in ("replicated", "global", "replicated_job", "global_job"):
-        return objects.mode(given)
+    if data["mode"] in ("replicated", "global", "replicated_job", "global_job"):
+        return objects.mode(data)
     return cast("ServiceMode", None)
 
 
-def validation(given: Json) -> Json:
+def validation(data: Json) -> Json:
     """Return the outcome of every request."""
     client = _Client()
-    results: list[Any] = [client.call(call) for call in given["calls"]]
+    results: list[Any] = [client.call(call) for call in data["calls"]]
     return {"results": results}

@@ -67,13 +67,13 @@ class Recorder:
         self._last = (name, message)
 
     def _on_task(self, change: Change, task: Task) -> None:
-        said = self.slots.setdefault(task.slot, [])
+        sequence = self.slots.setdefault(task.slot, [])
         desired, observed = STATE_NAMES[task.desired_state], STATE_NAMES[task.status.state]
         if isinstance(change, Created):
             self.created += 1
             self._counts[task.slot] += 1
             label = self._labels[task.id] = f"new{self._counts[task.slot]}"
-            said.append(f"create {label} version {task.spec_version} desired {desired}")
+            sequence.append(f"create {label} version {task.spec_version} desired {desired}")
             if task.slot not in self._first:
                 self._first[task.slot] = task.id
                 self._open[task.slot] = None
@@ -82,9 +82,9 @@ class Recorder:
             label, old = self._labels.get(task.id, "old"), change.old
             assert isinstance(old, Task)
             if task.desired_state != old.desired_state:
-                said.append(f"{label} desired {desired}")
+                sequence.append(f"{label} desired {desired}")
             if task.status.state != old.status.state:
-                said.append(f"{label} state {observed}")
+                sequence.append(f"{label} state {observed}")
             if self._first.get(task.slot) == task.id and task.status.state >= TaskState.RUNNING:
                 self._open.pop(task.slot, None)
 
@@ -93,7 +93,7 @@ class Recorder:
         return {
             "messages": self.messages,
             "most_slots_at_once": self.most,
-            "slot_sequences": sorted(said for said in self.slots.values() if said),
+            "slot_sequences": sorted(sequence for sequence in self.slots.values() if sequence),
             "update_states": self.states,
         }
 
@@ -170,20 +170,20 @@ class Agent:
         tx.update(replace(task, status=replace(task.status, state=state, timestamp=tx.now.wall)))
 
 
-def updater(given: Json) -> Json:
+def updater(data: Json) -> Json:
     """Run the replicated orchestrator through one update, until nothing changes any more."""
     bench = Bench()
     case = Case(bench)
     bench.load(cluster())
-    case.load(given)
-    service = objects.service(given["updated_service"])
+    case.load(data)
+    service = objects.service(data["updated_service"])
     assert service.spec_version is not None
-    recorder, agent = Recorder(), Agent(bench, given["agent"], service.spec_version)
+    recorder, agent = Recorder(), Agent(bench, data["agent"], service.spec_version)
     bench.store.watch(recorder)
     bench.store.watch(agent)
     bench.start(ReplicatedOrchestrator(bench.lead()))
     _write(bench, service)
-    second: Any = given.get("second_update")
+    second: Any = data.get("second_update")
     second_at: int | None = None
     changed_at, commits = bench.out.now.mono, len(bench.proposer.committed)
     while True:

@@ -81,7 +81,7 @@ def run(
 
 
 def bug_of(scenario: Scenario) -> AbstractContextManager[None]:
-    """While this lasts, the bug is planted that a scenario asks for; mostly none."""
+    """Return a context in which the scenario's `x-mutant` is planted, if it has one."""
     if scenario.x_mutant is None:
         return nullcontext()
     from simswarm.hunt.mutants import planted

@@ -28,7 +28,7 @@ from simswarm.hunt.kv_state_machine import GET, OPEN, OPS, READ, Command, Done, 
 from simswarm.hunt.plan import Plan
 from simswarm.sim.world import World
 
-CHANGING = ("write", "append", "cas")
+WRITES = ("write", "append", "cas")
 READ_TIMEOUT_DIVISOR = 4
 """Clients that only read have a timeout that is shorter by this factor, so that they ask a deposed
 leader again before it steps down."""
@@ -59,7 +59,7 @@ class Client:
         self._target = entropy.choice(clients.plan.names)
         self._command: Command | None = None
         """The command that the client wants to have executed."""
-        self._asked: Command | None = None
+        self._request: Command | None = None
         """The request that it has sent: the command, or the opening of a session for it."""
         self._required = 0
         """The index that the answer must reflect at least."""
@@ -95,7 +95,7 @@ class Client:
             return draw.choice(OPS)
         if self._reads or draw.integer(1, 100) <= plan.share_of_reads:
             return GET if plan.reads != "log" else READ
-        return draw.choice(CHANGING)
+        return draw.choice(WRITES)
 
     def _ask(self, command: Command) -> None:
         clients = self._clients
@@ -104,18 +104,18 @@ class Client:
                 command = replace(command, session=self._session)
             else:
                 command = Command(self.name, 0, OPEN, "")
-        self._asked = command
+        self._request = command
         self._required = max(clients.acknowledged, clients.committed())
         timeout = clients.timeout // READ_TIMEOUT_DIVISOR if self._reads else clients.timeout
         clients.world.call(self._target, command, self.on_reply, timeout)
 
     def on_reply(self, answer: object) -> None:
         """Handle an answer or a timeout."""
-        command, asked, clients = self._command, self._asked, self._clients
+        command, request, clients = self._command, self._request, self._clients
         assert command is not None, "there is no answer without a command"
-        assert asked is not None
+        assert request is not None
         if isinstance(answer, Done):
-            if asked.op == OPEN:
+            if request.op == OPEN:
                 assert isinstance(answer.output, int)
                 self._session = answer.output
                 self._ask(command)
@@ -130,10 +130,10 @@ class Client:
             # an unanswered read has no effect, so the history leaves it out
             self._command = None
             del clients.open[self.name]
-            self._later()
+            self._schedule_next()
             return
         self._choose_member(answer.leader if isinstance(answer, Redirect) else "")
-        if isinstance(answer, Redirect) or clients.plan.retry or asked.op == OPEN:
+        if isinstance(answer, Redirect) or clients.plan.retry or request.op == OPEN:
             # wait a little: there may be no leader at the moment
             clients.world.env.call_in(clients.pause, self._retry, command)
         else:
@@ -152,7 +152,7 @@ class Client:
 
     def _give_up(self) -> None:
         self._clients.unknown(self.name)
-        self._later()
+        self._schedule_next()
 
     def _retry(self, command: Command) -> None:
         if self._command is command:
@@ -167,9 +167,9 @@ class Client:
             self._last_seen[command.key] = answer.output
         elif command.op == "write":
             self._last_seen[command.key] = command.input
-        self._later()
+        self._schedule_next()
 
-    def _later(self) -> None:
+    def _schedule_next(self) -> None:
         pause = self._entropy.integer(0, 2 * self._mean * MILLISECOND)
         self._clients.world.env.call_in(pause, self.next, None)
 
@@ -225,18 +225,18 @@ class Clients:
         self._add(command, begun, None, None)
 
     def _add(self, command: Command, begun: int, end: int | None, output: Any) -> None:
-        asked: Any = None
+        request: Any = None
         op = READ if command.op == GET else command.op
         if op == "cas":
-            asked = [command.expected, command.input]
+            request = [command.expected, command.input]
         elif op != READ:
-            asked = command.input
+            request = command.input
         self.history.append(
             Operation(
                 client=command.client,
                 op=op,
                 key=command.key,
-                input=asked,
+                input=request,
                 output=output if op in (READ, "cas") else None,
                 start=begun,
                 end=end,
@@ -262,11 +262,11 @@ def check_linearizable(history: Sequence[Operation]) -> bool:
     """
     verdict = check(history, Register(), steps=HISTORY_STEPS)
     if verdict.result == "not linearizable":
-        raise InvariantViolated("linearizable", _explained(verdict))
+        raise InvariantViolated("linearizable", _explain(verdict))
     return verdict.result == "linearizable"
 
 
-def _explained(verdict: Verdict) -> str:
+def _explain(verdict: Verdict) -> str:
     window = verdict.window
     if window is None:
         return "no order explains the answers to clients"
@@ -275,6 +275,6 @@ def _explained(verdict: Verdict) -> str:
 
 
 def _as_text(operation: Operation) -> str:
-    asked = "" if operation.input is None else f" {operation.input!r}"
+    request = "" if operation.input is None else f" {operation.input!r}"
     said = "?" if operation.end is None else repr(operation.output)
-    return f"client {operation.client} {operation.op}{asked} -> {said}"
+    return f"client {operation.client} {operation.op}{request} -> {said}"

@@ -77,8 +77,8 @@ def _power_loss(c: PlanChooser) -> list[Fault]:
         case 1:
             # exactly a quorum
             start = c.number(0, len(c.names) - 1)
-            turned = c.names[start:] + c.names[:start]
-            nodes = tuple(sorted(turned[: c.plan.majority]))
+            rotated = c.names[start:] + c.names[:start]
+            nodes = tuple(sorted(rotated[: c.plan.majority]))
         case _:
             nodes = tuple(name for name in c.names if c.yes()) or c.names
     return [PowerLoss(c.at(), nodes, c.downtime())]
@@ -133,7 +133,7 @@ def _link(c: PlanChooser) -> list[Fault]:
     ]
 
 
-def _weather(c: PlanChooser) -> list[Fault]:
+def _bad_network(c: PlanChooser) -> list[Fault]:
     """Impair all links until the recovery begins."""
     latency = c.pick(0, c.election_timeout // 50, c.election_timeout // 10, c.election_timeout // 3)
     return [
@@ -232,7 +232,7 @@ def _churn(c: PlanChooser) -> list[Fault]:
     return [fault for fault in faults if fault.at < c.plan.fault_phase]
 
 
-def _laggard(c: PlanChooser) -> list[Fault]:
+def _lagging_member(c: PlanChooser) -> list[Fault]:
     """Let a member fall behind, and then disturb its recovery."""
     at, name = c.early(), c.member()
     span = max(10, min(c.span(), c.plan.fault_phase // 3))
@@ -284,7 +284,7 @@ def _disturb_recovery(c: PlanChooser, name: str, at: int, span: int) -> list[Fau
     return []
 
 
-def _comeback(c: PlanChooser) -> list[Fault]:
+def _returning_leader(c: PlanChooser) -> list[Fault]:
     """Isolate a leader that has uncommitted entries or a membership change; let the others elect a
     leader; then make the first one leader again, and repeat messages of its first term."""
     name = c.names[0] if c.yes() else c.member()
@@ -373,14 +373,14 @@ def _stale_leader(c: PlanChooser) -> list[Fault]:
     at, span = min(c.at(), max(0, c.plan.fault_phase - 2 * first)), first * c.pick(2, 3)
     faults: list[Fault] = []
     # mostly it is the first one that leads
-    first_one, *others = c.names
+    likely_leader, *others = c.names
     spares = c.plan.machines[len(c.names) :]
     match c.number(0, 11 if spares and others else 7):
         case 8 | 9 | 10 | 11:
             # the learners stay connected to it
             faults += [Change(max(0, at - 2 * first), "learn", spare) for spare in spares]
-            faults.append(Transfer(max(0, at - first // 2), first_one))
-            faults.append(Partition(at, span, ((first_one, *spares), tuple(others))))
+            faults.append(Transfer(max(0, at - first // 2), likely_leader))
+            faults.append(Partition(at, span, ((likely_leader, *spares), tuple(others))))
         case 5 | 6:
             faults.append(Pause(at, LEADER, span))
         case 7:
@@ -492,7 +492,7 @@ KINDS: dict[str, tuple[Callable[[PlanChooser], list[Fault]], int]] = {
     "partition": (_partition, 3),
     "isolate": (_isolate, 4),
     "link": (_link, 3),
-    "weather": (_weather, 1),
+    "weather": (_bad_network, 1),
     "filter": (_filter, 3),
     "clog": (_clog, 3),
     "swizzle": (_swizzle, 1),
@@ -503,8 +503,8 @@ KINDS: dict[str, tuple[Callable[[PlanChooser], list[Fault]], int]] = {
     "corrupt": (_corrupt, 1),
     "clock": (_clock, 3),
     "churn": (_churn, 1),
-    "laggard": (_laggard, 2),
-    "comeback": (_comeback, 2),
+    "laggard": (_lagging_member, 2),
+    "comeback": (_returning_leader, 2),
     "campaign": (lambda c: [Campaign(c.at(), c.pick(ANY, LEADER, c.member()))], 3),
     "split_vote": (_split_vote, 2),
     "crash_vote": (_crash_vote, 1),

@@ -1,6 +1,6 @@
-"""Ends a run as soon as something that must hold doesn't.
+"""Ends a run at the first violation of an invariant.
 
-Not here: what must hold (`oracles.py`, `recovery.py`, `clients.py`).
+Not here: the invariants (`oracles.py`, `recovery.py`, `clients.py`).
 """
 
 from __future__ import annotations
@@ -25,5 +25,5 @@ def violated(invariant: str, message: str) -> NoReturn:
 
 
 def announced(invariant: Invariant, violation: Violation) -> None:
-    """Raise what an `Invariant` announces."""
+    """Raise the violation that an `Invariant` announces."""
     raise InvariantViolated(invariant.name, violation.message)

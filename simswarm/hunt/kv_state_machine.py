@@ -33,7 +33,7 @@ CHANGE, TRANSFER, CAMPAIGN, ROTATE = "change", "transfer", "campaign", "rotate"
 """Requests of the operator; they are not commands of the state machine."""
 OPERATOR = -1_000_000
 """The operator's client number."""
-CROWD = -2_000_000
+BURST_CLIENT = -2_000_000
 """The client number of bursts: many writes at once, whose answers aren't checked."""
 FOR_EVER = 1 << 60
 MANY_SESSIONS = 1 << 20
@@ -55,7 +55,7 @@ class Command(Value, frozen=True):
     session: int = 0
     """The id that `open` returned; 0 stands for the client's number."""
     stamp: int = 0
-    """The leader's wall clock in milliseconds when it took the command: what sessions end by."""
+    """The leader's wall clock in milliseconds when it got the command; sessions expire by it."""
 
 
 Output: TypeAlias = str | bool | None
@@ -66,7 +66,7 @@ class Done(Value, frozen=True, tag="done"):
     """The command has taken effect."""
 
     output: Output | int
-    """Of `open`: the session."""
+    """For `open`: the session's id."""
     index: int = 0
     """The index of the last entry that the answer reflects."""
 
@@ -116,7 +116,7 @@ def decode_command(data: bytes) -> Command:
     entries.
 
     Raises:
-        StorageCorrupt: it is none of ours.
+        StorageCorrupt: the data is not a command.
     """
     try:
         return _commands.decode(data)
@@ -196,10 +196,10 @@ class KVStateMachine:
         return _encode(Image(self.index, values, self.sessions.image()))
 
     def restore(self, data: bytes) -> None:
-        """Hold this state in place of all that is held.
+        """Replace the state by an image.
 
         Raises:
-            StorageCorrupt: it is none.
+            StorageCorrupt: the data is not an image.
         """
         try:
             image = _images.decode(data)

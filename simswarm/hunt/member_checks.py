@@ -201,7 +201,7 @@ class ProbeChecker:
 
 
 @dataclass(slots=True, eq=False, repr=False)
-class MemberSnapshot:
+class MemberState:
     """A member's state after its last step, to find out what the next one changes."""
 
     name: str

@@ -100,7 +100,7 @@ class Nemesis:
         requests = OperatorRequests() if members is None else members.operator_requests
         self.operator = Operator(world, plan, self._inspector, requests, self.fired)
         self.replays = Replays(world, Entropy(plan.seed, "/replays"))
-        self._quiet = False
+        self._is_recovering = False
         self._core: tuple[str, ...] = ()
         self._reconnected: tuple[str, ...] = ()
         """Members outside the core that `reconnect_outsiders` has reconnected."""
@@ -117,7 +117,7 @@ class Nemesis:
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
     def _begin(self, fault: Fault) -> None:
-        if self._quiet:
+        if self._is_recovering:
             return
         match fault:
             case Crash(_, node, lose, down):
@@ -165,17 +165,17 @@ class Nemesis:
             case Slow(step=step):
                 self.fired["slow"] += 1
                 world.set_service_time(name, step * MILLISECOND)
-                self._later(span, self._unless_quiet, world.set_service_time, name, 0)
+                self._later(span, self._unless_recovering, world.set_service_time, name, 0)
             case Late(lateness=lateness):
                 self.fired["late"] += 1
                 world.set_timer_lateness(name, Uniform(0, lateness * MILLISECOND))
-                self._later(span, self._unless_quiet, world.set_timer_lateness, name, None)
+                self._later(span, self._unless_recovering, world.set_timer_lateness, name, None)
 
     def _later(self, span: int, function: Callable[..., object], *given: object) -> None:
         self.world.env.call_in(span * MILLISECOND, call, partial(function, *given))
 
-    def _unless_quiet(self, function: Callable[..., object], *given: object) -> None:
-        if not self._quiet:
+    def _unless_recovering(self, function: Callable[..., object], *given: object) -> None:
+        if not self._is_recovering:
             function(*given)
 
     def _resolve(self, node: str) -> str:
@@ -205,7 +205,7 @@ class Nemesis:
     def _restart(self, name: str) -> None:
         host = self.world.host(name)
         gone = name in self.lost or name in self.removed
-        if not self._quiet and not gone and host.boot_number:
+        if not self._is_recovering and not gone and host.boot_number:
             self.world.restart(name)
 
     def _prepare_event_crash(self, fault: CrashOnEvent) -> None:
@@ -240,7 +240,7 @@ class Nemesis:
         self._later(span, heal)
 
     def _partition(self, fault: Partition, left: int) -> None:
-        if self._quiet or left < 1:
+        if self._is_recovering or left < 1:
             return
         groups = [[name for name in group if name in self.world.hosts] for group in fault.groups]
         self.fired["partition"] += 1
@@ -253,8 +253,8 @@ class Nemesis:
             return
         names = tuple(self.world.hosts)
         start = names.index(name)
-        turned = names[start:] + names[:start]
-        apart, others = turned[: 1 + fault.company], turned[1 + fault.company :]
+        rotated = names[start:] + names[:start]
+        apart, others = rotated[: 1 + fault.company], rotated[1 + fault.company :]
         if others:
             self.fired["isolate"] += 1
             self._heal_after(fault.span, self._cut(apart, others, fault.way))
@@ -306,7 +306,7 @@ class Nemesis:
         self._later(fault.span, self._repair_disk, name)
 
     def _repair_disk(self, name: str) -> None:
-        if self._quiet:
+        if self._is_recovering:
             return
         self.world.fault_disk(name, DiskFault())
         self._restart(name)
@@ -324,7 +324,7 @@ class Nemesis:
         """Crash a member if its step contained the event that a `CrashOnEvent` waits for."""
         if effects and type(effects[-1]) is Halt and effects[-1].reason == REMOVED:
             self.removed[host.name] = None
-        if self._quiet:
+        if self._is_recovering:
             return
         self.replays.on_step(host, given, effects)
         if not self._event_crashes:
@@ -348,7 +348,7 @@ class Nemesis:
                 continue
             del self._event_crashes[place]
             crash = partial(self._crash, host.name, fault.lose, fault.down, "crash_on_event")
-            self.world.env.call_in(_SOON, self._unless_quiet, crash)
+            self.world.env.call_in(_SOON, self._unless_recovering, crash)
             break
 
     def _is_target(self, wanted: str, host: Host) -> bool:
@@ -364,7 +364,7 @@ class Nemesis:
         down = self._downtimes.pop(host.name, None)
         if host.name in self.lost or host.name in self.removed:
             return
-        if self._quiet:
+        if self._is_recovering:
             # a member of the core may only now notice an earlier error of its disk
             if host.name in self._core:
                 self._later(self.plan.max_election_timeout, self.world.restart, host.name)
@@ -379,7 +379,7 @@ class Nemesis:
 
     def quiet(self, core: tuple[str, ...]) -> None:
         """End all faults of the core; keep the other members impaired until the end."""
-        self._quiet = True
+        self._is_recovering = True
         self._core = core
         self.operator.stop()
         self.replays.stop()
@@ -413,8 +413,8 @@ class Nemesis:
         away = {**self.lost, **self.removed, **dict.fromkeys(self._core)}
         self._reconnected = tuple(name for name in self.started_members() if name not in away)
         plan = self.plan
-        calm = plan.check_quorum or (plan.pre_vote and not plan.toggle_pre_vote)
-        if plan.outside not in ("down", "cut") or not calm:
+        resists_disruption = plan.check_quorum or (plan.pre_vote and not plan.toggle_pre_vote)
+        if plan.outside not in ("down", "cut") or not resists_disruption:
             self._reconnected = ()
         if self._reconnected:
             self.world.heal()

@@ -121,10 +121,10 @@ class HuntNode:
         self._reads: dict[int, tuple[int, str]] = {}
         """Number of a read → the call that waits for it, and the register."""
         # no number is used twice, not even by another boot: an answer may come very late
-        self._asked = entropy.fork("reads").integer(0, 1 << 40)
-        self._asked_now = self._asked
+        self._last_read = entropy.fork("reads").integer(0, 1 << 40)
+        self._last_earlier_read = self._last_read
         """Number of the last read that was requested before this step."""
-        self._life = plan.session_life
+        self._session_life = plan.session_life
         self._encrypted = plan.encrypted
         self._steps = 0
         settings = _settings(plan, config, pre_vote=pre_vote)
@@ -147,7 +147,7 @@ class HuntNode:
         self._out.now = now
         if self.applied or self.served or self.restored:
             self.applied, self.served, self.restored = [], [], 0
-        self._asked_now = self._asked
+        self._last_earlier_read = self._last_read
         consensus = self.consensus
         # not `match`: with msgspec's classes, each case that doesn't match is slow
         if type(given) is Deliver:
@@ -186,16 +186,16 @@ class HuntNode:
         data = command_of(call.frame)
         command = decode_command(data)
         if command.op == GET:
-            self._asked += 1
-            if self.consensus.read_index(self._asked):
-                self._reads[self._asked] = (call.id, command.key)
+            self._last_read += 1
+            if self.consensus.read_index(self._last_read):
+                self._reads[self._last_read] = (call.id, command.key)
             else:
                 self._refuse(call.id)
             return
         if command.client == OPERATOR:
             self._on_operator_request(call.id, command)
             return
-        if self._life:
+        if self._session_life:
             data = stamped(command, self._out.now.wall // MILLISECOND)
         index = self.consensus.raw.propose(data)
         if index is None:
@@ -257,7 +257,7 @@ class HuntNode:
             self._refuse(call)
             return
         registers = self.registers
-        self.served.append(state.request > self._asked_now)
+        self.served.append(state.request > self._last_earlier_read)
         self._out.reply(call, Done(registers.values.get(key), registers.index))
 
     def on_members_changed(self) -> None:
@@ -295,14 +295,14 @@ class HuntNode:
 
     def _on_change(self, call: int, change: ConfChange) -> None:
         before = self.raw.raft.membership
-        index = self.consensus.propose_change(change, self._newcomers(change))
+        index = self.consensus.propose_change(change, self._added_members(change))
         if index is None:
             self._refuse(call)
             return
         self._operator_requests.proposals.append(Proposal(index, changed(before, change)))
         self._out.reply(call, Done(None, index))
 
-    def _newcomers(self, change: ConfChange) -> list[Member]:
+    def _added_members(self, change: ConfChange) -> list[Member]:
         """Return the members that a change adds, with their addresses."""
         known = member_ids(self.raw.raft.membership)
         return [

@@ -24,9 +24,9 @@ from functools import partial
 
 from simswarm.base.time import MILLISECOND
 from simswarm.hunt.kv_state_machine import (
+    BURST_CLIENT,
     CAMPAIGN,
     CHANGE,
-    CROWD,
     OPERATOR,
     ROTATE,
     TRANSFER,
@@ -106,12 +106,12 @@ class Operator:
         self._fired["burst"] += 1
         for _ in range(count):
             self._count += 1
-            command = Command(CROWD, self._count, "write", "crowd", str(self._count))
+            command = Command(BURST_CLIENT, self._count, "write", "crowd", str(self._count))
             self._call(name, command)
 
     # ── membership ───────────────────────────────────────────────────────────────────────────
 
-    def _attempt(self, wanted: Change, until: int) -> None:
+    def _attempt(self, request: Change, until: int) -> None:
         """Ask the leader for a change, again and again until it is accepted or the time is up."""
         world = self._world
         if self._stopped or world.now > until:
@@ -119,21 +119,21 @@ class Operator:
         leader = self._inspector.leader(world)
         node = world.host(leader).node if leader else None
         if isinstance(node, HuntNode):
-            change = self._change(wanted, node.raw.raft.membership)
+            change = self._change(request, node.raw.raft.membership)
             if change is not None:
-                self._boot_new_member(wanted)
-                self._ask(leader, change, partial(self._on_reply, wanted, until))
+                self._boot_new_member(request)
+                self._ask(leader, change, partial(self._on_reply, request, until))
                 return
-        self._retry(wanted, until)
+        self._retry(request, until)
 
-    def _on_reply(self, wanted: Change, until: int, answer: object) -> None:
+    def _on_reply(self, request: Change, until: int, answer: object) -> None:
         if isinstance(answer, Done):
             self._fired["change"] += 1
         else:
-            self._retry(wanted, until)
+            self._retry(request, until)
 
-    def _retry(self, wanted: Change, until: int) -> None:
-        attempt = partial(self._attempt, wanted)
+    def _retry(self, request: Change, until: int) -> None:
+        attempt = partial(self._attempt, request)
         self._world.env.call_in(self._plan.tick * MILLISECOND, attempt, until)
 
     def _ask(self, leader: str, change: ConfChange, on_reply: OnReply = None) -> None:
@@ -149,29 +149,29 @@ class Operator:
         if host is not None and not host.boot_number:
             self._world.boot(name)
 
-    def _change(self, wanted: Change, before: Membership) -> ConfChange | None:
+    def _change(self, request: Change, before: Membership) -> ConfChange | None:
         """Return a fault as a change of Raft's membership; None if the present configuration
         doesn't allow it."""
-        if wanted.change == "leave":
+        if request.change == "leave":
             return members.LEAVE if before.outgoing else None
-        name = self._resolve(wanted.node)
+        name = self._resolve(request.node)
         if not name:
             return None
-        id, everybody = int(name[1:]), members.member_ids(before)
+        id, member_ids = int(name[1:]), members.member_ids(before)
         parts: list[MemberChange] = []
-        match wanted.change:
-            case "add" | "learn" if id not in everybody and id not in self._removed:
-                kind = ChangeKind.ADD_VOTER if wanted.change == "add" else ChangeKind.ADD_LEARNER
+        match request.change:
+            case "add" | "learn" if id not in member_ids and id not in self._removed:
+                kind = ChangeKind.ADD_VOTER if request.change == "add" else ChangeKind.ADD_LEARNER
                 parts.append(MemberChange(kind, id))
             case "promote" if id in before.learners:
                 parts.append(MemberChange(ChangeKind.ADD_VOTER, id))
             case "demote" if id in before.voters and len(before.voters) > 1:
                 parts.append(MemberChange(ChangeKind.ADD_LEARNER, id))
-            case "remove" if id in everybody and before.voters != (id,):
+            case "remove" if id in member_ids and before.voters != (id,):
                 parts.append(MemberChange(ChangeKind.REMOVE, id))
                 self._removed[id] = None
             case "replace" if id in before.voters:
-                by = int(wanted.by[1:])
+                by = int(request.by[1:])
                 if by in before.voters or by in self._removed:
                     return None
                 parts.append(MemberChange(ChangeKind.REMOVE, id))
@@ -179,5 +179,5 @@ class Operator:
                 self._removed[id] = None
         if not parts:
             return None
-        transition = Transition.JOINT if wanted.joint else Transition.AUTO
-        return ConfChange(tuple(parts), Transition.JOINT_EXPLICIT if wanted.stay else transition)
+        transition = Transition.JOINT if request.joint else Transition.AUTO
+        return ConfChange(tuple(parts), Transition.JOINT_EXPLICIT if request.stay else transition)

@@ -61,10 +61,10 @@ from simswarm.base.time import Instant
 from simswarm.base.trace import TraceRecord
 from simswarm.check.ballots import Ballots
 from simswarm.check.durability import PROMISES, DurableBeforeAcknowledged
-from simswarm.check.raft_rules import RaftRules, decides, meet, words
+from simswarm.check.raft_rules import RaftRules, config_text, is_quorum, quorums_overlap
 from simswarm.check.raft_safety import EntryHead, RaftSafety, record_heads
 from simswarm.hunt.found import InvariantViolated, announced, violated
-from simswarm.hunt.member_checks import MemberSnapshot, ProbeChecker
+from simswarm.hunt.member_checks import MemberState, ProbeChecker
 from simswarm.hunt.node import HuntNode
 from simswarm.hunt.plan import Plan
 from simswarm.hunt.reference import Reference
@@ -103,9 +103,7 @@ class Oracles:
         self._cuts = cuts
         self._leases = plan.reads == "lease"
         self._probes = ProbeChecker()
-        self._seen: dict[str, MemberSnapshot] = {
-            name: MemberSnapshot(name) for name in plan.machines
-        }
+        self._states: dict[str, MemberState] = {name: MemberState(name) for name in plan.machines}
         self._joint_term = 0
         """The term of the entry that began the last joint configuration."""
         self._commit_term = 0
@@ -132,54 +130,56 @@ class Oracles:
         if not isinstance(node, HuntNode):
             self.count("disk refused")
             return
-        seen, raft = self._seen[host.name], node.raw.raft
-        seen.node, seen.raft, seen.log = node, raft, raft.log
-        seen.led = seen.pending = 0
-        seen.config, seen.snapshot = raft.membership, None
-        seen.election.booted(raft)
-        seen.followed = self.safety.booted(host.name, node.consensus.recovered)
+        state, raft = self._states[host.name], node.raw.raft
+        state.node, state.raft, state.log = node, raft, raft.log
+        state.led = state.pending = 0
+        state.config, state.snapshot = raft.membership, None
+        state.election.booted(raft)
+        state.followed = self.safety.booted(host.name, node.consensus.recovered)
         self.durability.booted(host.name, node.consensus.recovered)
-        if (back := self.durability.durable(host.name)) < seen.kept:
-            message = f"{host.name} had {seen.kept} durable entries when it crashed, now {back}"
+        if (back := self.durability.durable(host.name)) < state.kept:
+            message = f"{host.name} had {state.kept} durable entries when it crashed, now {back}"
             raise InvariantViolated("durable data is read back", message)
         self.ballots.booted(host.name, raft.term, raft.vote)
         if any(type(effect) is Write for effect in effects) and node.consensus.recovered:
             self.count("torn tail cut")
-        seen.member = self.rules.booted(host.name, raft, 0)
-        self._check_step(seen, effects)
+        state.member = self.rules.booted(host.name, raft, 0)
+        self._check_step(state, effects)
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
         """A member has taken a step; its effects are not performed yet."""
         self._steps += 1
         if not self._steps % CHECK_EVERY:
             self._work_limit.check(self._steps, self.safety.committed)
-        seen, tag = self._seen[host.name], 0
+        state, tag = self._states[host.name], 0
         if type(given) is Deliver:
             tag = tag_of(given.frame)
         elif type(given) is Written:
             self.rules.written(host.name, given)
             if given.error is None:
-                self._check_durable_index(seen)
+                self._check_durable_index(state)
             else:
                 self.count("write failed")
-        if self._leases and 0 < seen.led < self._newest and reads.has_lease(seen.raft):
+        if self._leases and 0 < state.led < self._newest and reads.has_lease(state.raft):
             message = (
-                f"{seen.name} has a lease of term {seen.led}, and term {self._newest} a leader"
+                f"{state.name} has a lease of term {state.led}, and term {self._newest} a leader"
             )
             raise InvariantViolated("a lease is exclusive", message)
-        seen.election.check(seen.raft, given, tag, effects)
-        log = seen.log
-        moved = log.committed != seen.followed.commit or (seen.led and log.last_index != seen.last)
-        if moved or _says_something(effects):
-            self._check_step(seen, effects, given)
-        elif seen.member.led and seen.raft.role is not _LEADER:
-            self.rules.observe(seen.member)
-        if type(given) is Call and (forgotten := seen.node.forgotten_read()):
-            message = f"{seen.name} has forgotten read {forgotten}, and a client waits for it"
+        state.election.check(state.raft, given, tag, effects)
+        log = state.log
+        moved = log.committed != state.followed.commit or (
+            state.led and log.last_index != state.last
+        )
+        if moved or _may_change_state(effects):
+            self._check_step(state, effects, given)
+        elif state.member.led and state.raft.role is not _LEADER:
+            self.rules.observe(state.member)
+        if type(given) is Call and (forgotten := state.node.forgotten_read()):
+            message = f"{state.name} has forgotten read {forgotten}, and a client waits for it"
             raise InvariantViolated("every read is answered", message)
-        if tag == ACKNOWLEDGEMENT and seen.led and type(given) is Deliver:
-            self._on_acknowledged(seen, given)
-            self._probes.check(seen.name, seen.raft, _id(given.source))
+        if tag == ACKNOWLEDGEMENT and state.led and type(given) is Deliver:
+            self._on_acknowledged(state, given)
+            self._probes.check(state.name, state.raft, _id(given.source))
 
     def on_record(self, record: TraceRecord) -> None:
         """Elections are counted."""
@@ -189,155 +189,155 @@ class Oracles:
     def on_crash(self, host: Host) -> None:
         """Record a crash: messages that have not been sent are lost."""
         self.rules.crashed(host.name)
-        seen, durable = self._seen[host.name], self.durability.durable(host.name)
-        if seen.node.wal.is_deferring:
+        state, durable = self._states[host.name], self.durability.durable(host.name)
+        if state.node.wal.is_deferring:
             # a leader's snapshot is on its way to the disk: once there, it stands for the log
-            durable = min(durable, seen.log.persisted)
-        seen.kept = durable
+            durable = min(durable, state.log.persisted)
+        state.kept = durable
 
     # ── one step ─────────────────────────────────────────────────────────────────────────────
 
     def _check_step(
-        self, seen: MemberSnapshot, effects: list[Effect], given: Input | None = None
+        self, state: MemberState, effects: list[Effect], given: Input | None = None
     ) -> None:
-        raft, node, name = seen.raft, seen.node, seen.name
+        raft, node, name = state.raft, state.node, state.name
         if effects:
-            self._on_effects(seen, effects)
+            self._on_effects(state, effects)
             if type(given) is TimerFired and not raft.is_voter:
-                self._check_election_timer(seen, effects)
+                self._check_election_timer(state, effects)
         if raft.fatal_error:
             raise InvariantViolated(
                 "no conflict with committed entries", f"{name}: {raft.fatal_error}"
             )
         leads = raft.role is _LEADER
-        won = leads and seen.led != raft.term
+        won = leads and state.led != raft.term
         if won:
-            self._on_elected(seen)
-        if won or seen.log.committed != seen.followed.commit:
-            self._on_commit(seen)
+            self._on_elected(state)
+        if won or state.log.committed != state.followed.commit:
+            self._on_commit(state)
         if not node.wal.is_deferring:
-            self.rules.observe(seen.member)
-        reconfigured = bool(node.restored or node.applied) and self._on_applied(seen)
-        if reconfigured or raft.membership is not seen.config:
-            self._on_configured(seen)
-        if raft.snapshot is not seen.snapshot:
-            self._on_snapshot(seen)
+            self.rules.observe(state.member)
+        reconfigured = bool(node.restored or node.applied) and self._on_applied(state)
+        if reconfigured or raft.membership is not state.config:
+            self._on_configured(state)
+        if raft.snapshot is not state.snapshot:
+            self._on_snapshot(state)
         if leads:
-            self._on_leader(seen)
+            self._on_leader(state)
         else:
-            seen.led = 0
+            state.led = 0
             if raft.leader != NO_LEADER and self._leaders.get(raft.term) != raft.leader:
                 message = f"{name} follows m{raft.leader} in term {raft.term}"
                 raise InvariantViolated("only elected leaders are followed", message)
         if node.served:
-            self._on_served(seen)
+            self._on_served(state)
 
-    def _on_leader(self, seen: MemberSnapshot) -> None:
-        raft, last = seen.raft, seen.log.last_index
-        seen.last = self._ends[raft.term] = last
-        if raft.pending_change != seen.pending:
-            self._on_proposed(seen)
-        if raft.transferee != seen.transferee:
-            if seen.transferee and seen.led == raft.term:
+    def _on_leader(self, state: MemberState) -> None:
+        raft, last = state.raft, state.log.last_index
+        state.last = self._ends[raft.term] = last
+        if raft.pending_change != state.pending:
+            self._on_proposed(state)
+        if raft.transferee != state.transferee:
+            if state.transferee and state.led == raft.term:
                 self.count("transfer abandoned")
-            seen.transferee = raft.transferee
-        seen.led = raft.term
+            state.transferee = raft.transferee
+        state.led = raft.term
 
-    def _on_effects(self, seen: MemberSnapshot, effects: list[Effect]) -> None:
+    def _on_effects(self, state: MemberState, effects: list[Effect]) -> None:
         # in their order: a promise may rest on a write of the same step
         for effect in effects:
             if type(effect) is Send:
-                self.rules.sent(seen.name, effect)
+                self.rules.sent(state.name, effect)
             elif type(effect) is Write:
                 if effect.mode is _REPLACE and effect.file == KEYS_FILE:
                     self.count("keys written anew")
                 elif effect.mode is _REPLACE and is_segment(effect.file):
                     self.count("segment begun")
-                if write := seen.node.wal.in_clear(effect):
-                    self._on_log_write(seen, write)
+                if write := state.node.wal.in_clear(effect):
+                    self._on_log_write(state, write)
 
-    def _on_log_write(self, seen: MemberSnapshot, write: Write) -> None:
-        heads, followed = record_heads(write.records), seen.followed
+    def _on_log_write(self, state: MemberState, write: Write) -> None:
+        heads, followed = record_heads(write.records), state.followed
         for head in heads:
             if type(head) is HardState:
-                self.ballots.wrote(seen.name, head, write.token)
+                self.ballots.wrote(state.name, head, write.token)
             elif type(head) is EntryHead:
-                self._on_entry(seen, head)
+                self._on_entry(state, head)
         if heads and type(heads[0]) is EntryHead and heads[0].index <= followed.last:
             self.count("entry replaced")
         # A term that a member has won by its own vote alone is used again if the disk forgets it.
         # No other member has seen its entries then, so they are not compared.
-        known, followed.known = followed.known, followed.known and not seen.raft.term_unwritten
-        self.rules.wrote(seen.name, write, heads)
+        known, followed.known = followed.known, followed.known and not state.raft.term_unwritten
+        self.rules.wrote(state.name, write, heads)
         followed.known = known
 
-    def _on_entry(self, seen: MemberSnapshot, entry: EntryHead) -> None:
+    def _on_entry(self, state: MemberState, entry: EntryHead) -> None:
         """A member writes an entry: its own as a leader, or one that it was sent."""
-        term, raft = entry.term, seen.raft
+        term, raft = entry.term, state.raft
         own = raft.role is _LEADER and raft.term == term
         if not own and entry.index > self._ends.get(term, 0):
-            message = f"{seen.name} writes entry {entry.index} of term {term}"
+            message = f"{state.name} writes entry {entry.index} of term {term}"
             raise InvariantViolated(
                 "entries come from leaders", f"{message}, which its leader never had"
             )
 
-    def _check_election_timer(self, seen: MemberSnapshot, effects: list[Effect]) -> None:
+    def _check_election_timer(self, state: MemberState, effects: list[Effect]) -> None:
         """Check that a member without a vote starts no election when its timer expires."""
         if any(type(effect) is Send and tag_of(effect.frame) == VOTE_REQUEST for effect in effects):
-            message = f"{seen.name} stands for election, and has no vote in"
+            message = f"{state.name} stands for election, and has no vote in"
             raise InvariantViolated(
-                "only voters start elections", f"{message} {words(seen.raft.membership)}"
+                "only voters start elections", f"{message} {config_text(state.raft.membership)}"
             )
 
-    def _check_durable_index(self, seen: MemberSnapshot) -> None:
-        believed, durable = seen.raft.log.persisted, self.durability.durable(seen.name)
+    def _check_durable_index(self, state: MemberState) -> None:
+        believed, durable = state.raft.log.persisted, self.durability.durable(state.name)
         if believed > durable:
-            message = f"{seen.name} counts on entry {believed}; its disk holds {durable}"
+            message = f"{state.name} counts on entry {believed}; its disk holds {durable}"
             raise InvariantViolated("durable index is correct", message)
 
-    def _on_acknowledged(self, seen: MemberSnapshot, given: Deliver) -> None:
+    def _on_acknowledged(self, state: MemberState, given: Deliver) -> None:
         """Compare the progress that a leader has recorded with the follower's log."""
         source = given.source
-        self.rules.acknowledged(seen.member, source, term_of(given.frame))
-        other, progress = self._seen[source], seen.raft.progress.get(_id(source))
-        if progress is None or other.raft.term != seen.raft.term:
+        self.rules.acknowledged(state.member, source, term_of(given.frame))
+        other, progress = self._states[source], state.raft.progress.get(_id(source))
+        if progress is None or other.raft.term != state.raft.term:
             return
-        if seen.node.wal.is_deferring or other.node.wal.is_deferring:
+        if state.node.wal.is_deferring or other.node.wal.is_deferring:
             return  # what is written is not what their logs are by now
-        own, its = (one.followed.at(progress.match) for one in (seen, other))
+        own, its = (one.followed.at(progress.match) for one in (state, other))
         if own is not None and its is not None and own != its:
-            message = f"{seen.name} believes that {source} holds {progress.match} entries"
+            message = f"{state.name} believes that {source} holds {progress.match} entries"
             message += f"; it holds another entry {progress.match}"
             raise InvariantViolated("follower progress is correct", message)
 
     # ── elections and commits ────────────────────────────────────────────────────────────────
 
-    def _on_elected(self, seen: MemberSnapshot) -> None:
-        raft, config = seen.raft, seen.config
+    def _on_elected(self, state: MemberState) -> None:
+        raft, config = state.raft, state.config
         self._leaders.setdefault(raft.term, raft.id)
         self._newest = max(self._newest, raft.term)
-        for other in self._seen.values():
-            if other.led and other is not seen:
+        for other in self._states.values():
+            if other.led and other is not state:
                 self.count("two leaders at once")
             if other.transferee == raft.id:
                 self.count("transfer done")
                 other.transferee = 0
-        seen.transferee = 0
+        state.transferee = 0
         voters = [_id(name) for name in self.ballots.voters(raft.term, raft.id)]
         # its own vote counts before it is durable: nothing is heard of it before
-        if not decides(config, [raft.id, *voters]):
+        if not is_quorum(config, [raft.id, *voters]):
             names = ", ".join(f"m{voter}" for voter in sorted({raft.id, *voters}))
-            message = f"{seen.name} leads term {raft.term} with the votes of {names}"
+            message = f"{state.name} leads term {raft.term} with the votes of {names}"
             raise InvariantViolated("elected by a majority", message)
-        if not meet(config, self.reference.config):
-            message = f"{seen.name} is elected by {words(config)}"
-            message += f"; {words(self.reference.config)} is committed"
+        if not quorums_overlap(config, self.reference.config):
+            message = f"{state.name} is elected by {config_text(config)}"
+            message += f"; {config_text(self.reference.config)} is committed"
             raise InvariantViolated("quorums overlap", message)
 
-    def _on_commit(self, seen: MemberSnapshot) -> None:
+    def _on_commit(self, state: MemberState) -> None:
         """A member's commit index has moved, or it has won an election."""
-        raft, name = seen.raft, seen.name
-        if seen.node.wal.is_deferring:
+        raft, name = state.raft, state.name
+        if state.node.wal.is_deferring:
             return  # a leader's snapshot is on its way to the disk, and the log begins behind it
         self.safety.stepped(name, raft)
         if self.safety.committed > self.counters["commits"]:
@@ -346,11 +346,11 @@ class Oracles:
 
     # ── applied entries ──────────────────────────────────────────────────────────────────────
 
-    def _on_applied(self, seen: MemberSnapshot) -> bool:
+    def _on_applied(self, state: MemberState) -> bool:
         """Return True if a member has applied a membership change."""
-        node, reference, name = seen.node, self.reference, seen.name
+        node, reference, name = state.node, self.reference, state.name
         if node.restored:
-            self._on_restored(seen)
+            self._on_restored(state)
         effects, changes = reference.effects, False
         for entry, value, output in node.applied:
             index = entry.index
@@ -394,38 +394,38 @@ class Oracles:
             self.count("learner promoted")
         for id in was:
             if id not in now:
-                self.count("leader removed" if self._seen[f"m{id}"].led else "member removed")
+                self.count("leader removed" if self._states[f"m{id}"].led else "member removed")
 
-    def _on_restored(self, seen: MemberSnapshot) -> None:
+    def _on_restored(self, state: MemberState) -> None:
         """A member has taken over a leader's snapshot."""
-        index = seen.node.restored
+        index = state.node.restored
         self.count("snapshot installed")
         if index > self.reference.index:
-            message = f"{seen.name} takes over a snapshot of entry {index}, applied by nobody"
+            message = f"{state.name} takes over a snapshot of entry {index}, applied by nobody"
             raise InvariantViolated("snapshots match the log", message)
-        if not seen.node.applied and seen.node.registers.image() != self.reference.image(index):
-            message = f"{seen.name}'s registers after the snapshot of entry {index}"
+        if not state.node.applied and state.node.registers.image() != self.reference.image(index):
+            message = f"{state.name}'s registers after the snapshot of entry {index}"
             raise InvariantViolated("snapshots match the log", f"{message} differ from the log")
 
-    def _on_snapshot(self, seen: MemberSnapshot) -> None:
+    def _on_snapshot(self, state: MemberState) -> None:
         """A member has made a snapshot, or has been sent one."""
-        snapshot = seen.raft.snapshot
-        seen.snapshot = snapshot
+        snapshot = state.raft.snapshot
+        state.snapshot = snapshot
         assert snapshot is not None, "a snapshot is only replaced by a newer one"
         index, reference = snapshot.index, self.reference
         if (
-            seen.node.wal.is_deferring
+            state.node.wal.is_deferring
             and index <= self.safety.committed
-            and self.safety.agrees(seen.name, index)
+            and self.safety.agrees(state.name, index)
         ):
-            message = f"{seen.name} has entry {index}, and gives its log up for a snapshot of that"
+            message = f"{state.name} has entry {index}, and gives its log up for a snapshot of that"
             raise InvariantViolated("snapshots retain later entries", message)
         if index > reference.index:
             return  # it is on the way, and looked at when it is taken over
         self.count("snapshot made")
-        at = f"{seen.name}'s snapshot of entry {index}"
+        at = f"{state.name}'s snapshot of entry {index}"
         if snapshot.membership != (expected := reference.config_at(index)):
-            message = f"{at} has {words(snapshot.membership)}, not {words(expected)}"
+            message = f"{at} has {config_text(snapshot.membership)}, not {config_text(expected)}"
             raise InvariantViolated("snapshots match the log", message)
         if (image := reference.image(index)) is not None and image != decode_content(
             snapshot.data
@@ -434,24 +434,24 @@ class Oracles:
 
     # ── membership, and reads ────────────────────────────────────────────────────────────────
 
-    def _on_configured(self, seen: MemberSnapshot) -> None:
-        raft = seen.raft
-        seen.config = raft.membership
+    def _on_configured(self, state: MemberState) -> None:
+        raft = state.raft
+        state.config = raft.membership
         expected = self.reference.config_at(raft.log.applied)
         if raft.membership != expected:
-            message = f"after entry {raft.log.applied} {seen.name} is in"
-            message += f" {words(raft.membership)}, by the log it is {words(expected)}"
+            message = f"after entry {raft.log.applied} {state.name} is in"
+            message += f" {config_text(raft.membership)}, by the log it is {config_text(expected)}"
             raise InvariantViolated("members agree on the configuration", message)
 
-    def _on_proposed(self, seen: MemberSnapshot) -> None:
+    def _on_proposed(self, state: MemberState) -> None:
         """A leader may have proposed a change of membership."""
-        raft, log = seen.raft, seen.raft.log
-        index, seen.pending = raft.pending_change, raft.pending_change
+        raft, log = state.raft, state.raft.log
+        index, state.pending = raft.pending_change, raft.pending_change
         if not log.compacted_index < index <= log.last_index or log.term_at(index) != raft.term:
             return
         if log.entry(index).kind is not _CONFIG:
             return
-        what = f"{seen.name} proposes a change of membership at {index}"
+        what = f"{state.name} proposes a change of membership at {index}"
         if log.term_at(log.committed) != raft.term:
             message = f"{what} before it has committed an entry of its own term"
             raise InvariantViolated("one membership change at a time", message)
@@ -460,24 +460,24 @@ class Oracles:
                 "one membership change at a time", f"{what} before it has applied the one before"
             )
 
-    def _on_served(self, seen: MemberSnapshot) -> None:
-        raft = seen.raft
+    def _on_served(self, state: MemberState) -> None:
+        raft = state.raft
         if raft.role is _LEADER and raft.log.term_at(raft.commit) != raft.term:
-            message = f"{seen.name} answers a read, and has committed nothing in term {raft.term}"
+            message = f"{state.name} answers a read, and has committed nothing in term {raft.term}"
             raise InvariantViolated("commits need a current-term entry", message)
-        for at_once in seen.node.served:
+        for at_once in state.node.served:
             self.count("read without an entry")
-            if seen.raft.role is not _LEADER:
+            if state.raft.role is not _LEADER:
                 self.count("read at a follower")
             elif at_once and self._leases:
                 self.count("read within a lease")
-                if self._commit_term > seen.raft.term:
-                    message = f"{seen.name} answers a read by its lease of term {seen.raft.term}"
+                if self._commit_term > state.raft.term:
+                    message = f"{state.name} answers a read by its lease of term {state.raft.term}"
                     message += f"; term {self._commit_term} has committed"
                     raise InvariantViolated("a lease is exclusive", message)
 
 
-def _says_something(effects: list[Effect]) -> bool:
+def _may_change_state(effects: list[Effect]) -> bool:
     """Return True if a step may have changed anything: every change has an effect or a record."""
     for effect in effects:
         if type(effect) is Send:

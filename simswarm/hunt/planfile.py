@@ -70,7 +70,7 @@ IN_CLUSTER = ("members", "tick", "election_ticks", "pre_vote", "check_quorum")
 """Fields of a plan that `cluster` holds."""
 SETTABLE = ("managers", "workers", "network", "raft")
 RAFT = ("tick", "election_tick", "pre_vote", "check_quorum")
-ALONE = ("stack", "images", "traffic", "nemesis", "expect", "sweep")
+SWARM_ONLY = ("stack", "images", "traffic", "nemesis", "expect", "sweep")
 """Parts of a scenario that managers alone have no use for."""
 
 
@@ -96,15 +96,15 @@ def write(finding: Finding) -> str:
     if finding.title:
         data["title"] = finding.title
     data |= {"seed": plan.seed, "cluster": _cluster(plan)}
-    hunt = {name: word for name in ("violated", "mutant") if (word := getattr(finding, name))}
+    hunt = {name: value for name in ("violated", "mutant") if (value := getattr(finding, name))}
     if plan.faults:
         data["events"] = [event_of(fault, plan.names) for fault in plan.faults]
-    return as_file(data | {HUNT: hunt | _load(plan)})
+    return as_file(data | {HUNT: hunt | _hunt_settings(plan)})
 
 
 def settings_in_words(plan: Plan) -> str:
     """Return the members and their load as they stand in the file."""
-    return f"{flow(_cluster(plan))} {flow(_load(plan))}"
+    return f"{flow(_cluster(plan))} {flow(_hunt_settings(plan))}"
 
 
 def in_words(fault: Fault, plan: Plan) -> str:
@@ -112,11 +112,11 @@ def in_words(fault: Fault, plan: Plan) -> str:
     return flow(event_of(fault, plan.names))
 
 
-def _load(plan: Plan) -> dict[str, Any]:
+def _hunt_settings(plan: Plan) -> dict[str, Any]:
     """Return what `x-hunt` says about a plan besides its faults."""
     known = ("seed", "faults", *IN_CLUSTER, *(["network"] if plan.network in NETWORKS else []))
     fields = fields_of(replace(plan, faults=()), full=("network",))
-    return {name: word for name, word in fields.items() if name not in known}
+    return {name: value for name, value in fields.items() if name not in known}
 
 
 def _cluster(plan: Plan) -> dict[str, Any]:
@@ -213,13 +213,13 @@ class _Reader:
         """Return the plan with everything else in the file; None if there is an error."""
         scenario = self._reading.scenario
         self._only_managers()
-        described = {OLD_SETTINGS.get(name, name): word for name, word in self._hunt.items()}
-        violated, mutant = (self._text(described, name) for name in ("violated", "mutant"))
+        settings = {OLD_SETTINGS.get(name, name): value for name, value in self._hunt.items()}
+        violated, mutant = (self._text(settings, name) for name in ("violated", "mutant"))
         if mutant and mutant.upper() not in MUTANTS:
             hint = did_you_mean(mutant.upper(), MUTANTS) or "simswarm hunt --mutant list"
             self._report("E104", f"there is no planted bug '{mutant}'", (HUNT, "mutant"), hint)
-        listed = described.pop("faults", None)
-        plan = self._settings(described)
+        listed = settings.pop("faults", None)
+        plan = self._settings(settings)
         if plan is None:
             return None
         faults = [*self._events(plan), *self._former_faults(plan, listed)]
@@ -239,7 +239,7 @@ class _Reader:
     def _only_managers(self) -> None:
         scenario, cluster = self._reading.scenario, self._reading.scenario.cluster
         hint = f"without '{HUNT}' it is a scenario of a whole swarm"
-        for key in ALONE:
+        for key in SWARM_ONLY:
             if getattr(scenario, key):
                 message = f"a hunt of managers alone has no '{key}'"
                 self._report("E110", message, (key,), hint, key=True)
@@ -250,15 +250,17 @@ class _Reader:
             for name, default in type(part)():
                 if name not in known and getattr(part, name) != default:
                     message = f"a hunt doesn't support '{name}'"
-                    self._report("E110", message, ("cluster", *keys, name), _have(known), key=True)
+                    self._report(
+                        "E110", message, ("cluster", *keys, name), _choices(known), key=True
+                    )
         network = cluster.network
         if network.profile not in NETWORKS or len(network.model_fields_set - {"profile"}):
-            hint = f"{_have(NETWORKS)}; links can be made worse by events"
+            hint = f"{_choices(NETWORKS)}; links can be made worse by events"
             self._report(
                 "E104", "a hunt doesn't support this network", ("cluster", "network"), hint
             )
 
-    def _settings(self, described: dict[str, Any]) -> Plan | None:
+    def _settings(self, settings: dict[str, Any]) -> Plan | None:
         scenario = self._reading.scenario
         raft = scenario.cluster.raft
         tick = self._tick(raft.tick)
@@ -272,11 +274,11 @@ class _Reader:
             "check_quorum": raft.check_quorum,
             "network": profile if profile in NETWORKS else NETWORKS[0],
         }
-        for name in [name for name in ("seed", *IN_CLUSTER) if name in described]:
-            del described[name]
+        for name in [name for name in ("seed", *IN_CLUSTER) if name in settings]:
+            del settings[name]
             hint = "it stands above, under cluster or seed"
             self._report("E101", f"unknown key '{name}'", (HUNT, name), hint, key=True)
-        plan = Plan(**given | (self._read(Plan, described, (HUNT,)) or {}))
+        plan = Plan(**given | (self._read(Plan, settings, (HUNT,)) or {}))
         try:
             plan.validate()
         except InvalidSpec as error:
@@ -294,8 +296,8 @@ class _Reader:
             self._report("E105", refusal.message, ("cluster", "raft", "tick"), refusal.hint)
             return 1
 
-    def _text(self, described: dict[str, Any], name: str) -> str:
-        value = described.pop(name, "") or ""
+    def _text(self, settings: dict[str, Any], name: str) -> str:
+        value = settings.pop(name, "") or ""
         if not isinstance(value, str):
             message = f"expected a text, found {describe(value)}"
             self._report("E103", message, (HUNT, name))
@@ -308,7 +310,7 @@ class _Reader:
         timed: list[tuple[int, int, Event]] = []
         for index, event in enumerate(self._reading.scenario.events):
             try:
-                timed.append((milliseconds(self._moment(event, ()), "at"), index, event))
+                timed.append((milliseconds(self._time_of(event, ()), "at"), index, event))
             except Unplayable as refusal:
                 self._refuse(event, ("events", index), refusal)
         timeline = Timeline(plan.names)
@@ -330,14 +332,14 @@ class _Reader:
         where: Path = (*path, *inner, *((refusal.key,) if refusal.key else ()))
         self._report("E110", refusal.message, where, refusal.hint, key=not refusal.key)
 
-    def _moment(self, event: Event, known: tuple[str, ...]) -> int:
+    def _time_of(self, event: Event, known: tuple[str, ...]) -> int:
         """Return the time of an event; a plan has no other triggers."""
         if event.at is not None:
             return event.at
         if event.after is not None and event.after.id not in known:
             before = self._reading.scenario.event(event.after.id)
             if before is not None:
-                return self._moment(before, (*known, event.after.id)) + event.after.delay
+                return self._time_of(before, (*known, event.after.id)) + event.after.delay
         hint = "at: 500ms, or after: ID + 500ms"
         raise Unplayable("in a hunt every event has its exact time", hint)
 
@@ -370,10 +372,10 @@ class _Reader:
         kind = kinds.get(OLD_FAULTS.get(str(tag), str(tag)))
         if kind is None:
             message = "a fault needs a kind" if tag is None else f"no kind of fault {tag!r}"
-            hint = did_you_mean(str(tag), kinds) or _have(tuple(kinds))
+            hint = did_you_mean(str(tag), kinds) or _choices(tuple(kinds))
             self._report("E104", message, (*path, "kind") if tag is not None else path, hint)
             return None
-        rest = {name: word for name, word in words.items() if name != "kind"}
+        rest = {name: value for name, value in words.items() if name != "kind"}
         if rest.get("on") == "stand":
             rest["on"] = "campaign"  # the event's former name
         values = self._read(kind, rest, path)
@@ -398,5 +400,5 @@ class _Reader:
         return True
 
 
-def _have(words: tuple[str, ...]) -> str:
+def _choices(words: tuple[str, ...]) -> str:
     return f"there are {', '.join(words)}"

@@ -145,11 +145,11 @@ class Reference:
 
 def _changed(before: Membership, change: ConfChange) -> Membership | None:
     """Return the configuration after a change; None if the change is invalid."""
-    ids = [one.id for one in change.changes]
+    ids = [part.id for part in change.changes]
     if not ids:
         learners = sorted((*before.learners, *before.learners_next))
         return Membership(before.voters, (), tuple(learners)) if before.outgoing else None
-    kinds = {one.id: one.kind for one in change.changes}
+    kinds = {part.id: part.kind for part in change.changes}
     voters = [id for id in before.voters if id not in ids]
     voters += [id for id in ids if kinds[id] is ChangeKind.ADD_VOTER]
     learners = [id for id in before.learners if id not in ids]
@@ -181,7 +181,7 @@ class MembershipTracker:
     def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Do nothing."""
 
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
+    def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         """Follow what is applied."""
         node, reference = host.node, self.reference
         if isinstance(node, HuntNode):

@@ -3,8 +3,8 @@
     Send ──copied──> kept for `delay` ──> given to its target again, whatever has happened since
 
 Invariants:
-    I1. What is heard again was sent: a message that waits for a write, whose sender crashes before
-        it is durable, is never copied out.
+    I1. Only messages that were sent are repeated: not one that still waited for a write when its
+        sender crashed.
 
 Not here: which messages (`plan.Replay`).
 """
@@ -22,8 +22,8 @@ from simswarm.sim.network.kinds import kind_tags
 from simswarm.sim.world import World
 from simswarm.wire.codec import tag_of
 
-MOST = 2_000
-"""Copies in a run: a replay of replays would never end."""
+MAX_COPIES = 2_000
+"""The maximum number of copies in a run: a replay of replays would never end."""
 
 
 class _Copy(NamedTuple):
@@ -38,7 +38,7 @@ class Replays:
     def __init__(self, world: World, entropy: Entropy) -> None:
         self._world = world
         self._entropy = entropy
-        self._left = MOST
+        self._left = MAX_COPIES
         self._open: list[tuple[Replay, bytes]] = []
         """Faults in force, and the tags of what they copy; empty for all."""
         self._durable: dict[tuple[str, int], int] = {}
@@ -47,12 +47,12 @@ class Replays:
         """Copies that were delivered."""
 
     def begin(self, fault: Replay) -> None:
-        """Copy what fits from now on."""
+        """Copy matching messages from now on."""
         tags = b"" if fault.message == ANY else kind_tags([fault.message])
         self._open.append((fault, tags))
 
     def end(self, fault: Replay) -> None:
-        """Copy no more for this fault; what was copied still comes."""
+        """Stop copying for this fault; earlier copies are still delivered."""
         self._open = [(held, tags) for held, tags in self._open if held is not fault]
 
     def stop(self) -> None:
@@ -60,10 +60,10 @@ class Replays:
         self._open.clear()
         self._left = -1
 
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """A member has taken a step."""
-        if type(given) is Written and given.error is None:
-            self._durable[host.name, host.boot_number] = given.token
+    def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
+        """Copy the messages of a member's step."""
+        if type(input) is Written and input.error is None:
+            self._durable[host.name, host.boot_number] = input.token
         if not self._open:
             return
         for effect in effects:
@@ -77,9 +77,9 @@ class Replays:
             if self._left > 0 and self._entropy.integer(1, 100) <= fault.share:
                 self._left -= 1
                 copy = _Copy(host.name, host.boot_number, send)
-                self._world.env.call_in(fault.delay * MILLISECOND, self._hear, copy)
+                self._world.env.call_in(fault.delay * MILLISECOND, self._deliver, copy)
 
-    def _hear(self, copy: _Copy) -> None:
+    def _deliver(self, copy: _Copy) -> None:
         target = self._world.hosts.get(copy.send.target)
         durable = self._durable.get((copy.source, copy.boot), 0)
         if self._left < 0 or target is None or not target.up or copy.send.after > durable:

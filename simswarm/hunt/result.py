@@ -1,9 +1,9 @@
-"""A hunt's run as every other run is: a result of the agreed shape, a bundle, a story.
+"""Gives a hunt's run the same result, bundle and story as every other run.
 
     held -> pass    violated -> fail    not recoverable, unknown -> undecided
 
-What only hunts have stands under `hunt` in the result: the verdict in its own words, the violated
-invariant, the planted bug, what was seen how often.
+The key `hunt` of the result has the hunt's own verdict, the violated invariant, the planted bug and
+the counters.
 
 Invariants:
     I1. The bundle's locked scenario is the hunt's file: replaying it gives the same digest.
@@ -76,8 +76,8 @@ VERDICTS: dict[str, Verdict] = {
     UNKNOWN: "undecided",
 }
 WHY_UNDECIDED = {
-    NOT_RECOVERABLE: "not recoverable: no majority has its disks any more; what was seen was safe",
-    UNKNOWN: "unknown: the search for an order of the clients' operations reached its box",
+    NOT_RECOVERABLE: "not recoverable: no majority has its disks any more; no violation was found",
+    UNKNOWN: "unknown: the search for an order of the clients' operations reached its limit",
 }
 
 

@@ -27,7 +27,7 @@ from typing import Literal
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import MILLISECOND
 from simswarm.base.trace import TraceRecord
-from simswarm.check.raft_rules import decides
+from simswarm.check.raft_rules import is_quorum
 from simswarm.hunt.clients import Clients
 from simswarm.hunt.found import InvariantViolated
 from simswarm.hunt.kv_state_machine import decode_answer
@@ -284,7 +284,7 @@ class _Hunt(Trial):
         # a member that knows of its removal helps nobody any more
         still = {id for config in configs[1:] for id in members.member_ids(config)}
         ids = [id for name in core if (id := int(name[1:])) in still]
-        return all(decides(config, ids) for config in configs)
+        return all(is_quorum(config, ids) for config in configs)
 
     def _configs(self) -> Iterator[Membership]:
         """Return the configurations that members may use: the committed one, the one before it on

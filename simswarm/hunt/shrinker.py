@@ -86,13 +86,13 @@ class Shrinker(Generic[InputT, ResultT]):
         get, put = self.items
         size = max(1, len(get(self.best)) // 2)
         while get(self.best) and not self.is_over:
-            position, went = 0, False
+            position, removed = 0, False
             while position < len(items := get(self.best)):
                 if self.attempt(put(self.best, [*items[:position], *items[position + size :]])):
-                    went = True
+                    removed = True
                 else:
                     position += size
-            if size == 1 and not went:
+            if size == 1 and not removed:
                 return
             size = max(1, size // 2)
 

@@ -23,7 +23,7 @@ from simswarm.hunt.shrinker import BUDGET, Items, Shrinker
 
 SIMPLEST = Plan()
 SEEDS = (1, 2, 3)
-"""Of noise: one is as good as another, and these are easier to read."""
+"""Seeds that the shrinker prefers, because they are easier to read."""
 ROUND = (1000, 500, 100, 50)
 """Milliseconds that a time is cut to a multiple of."""
 PlanShrinker: TypeAlias = Shrinker[Plan, Outcome]
@@ -38,7 +38,7 @@ def plan_shrinker(
     on_best: Callable[[Plan, Outcome, int], None] | None = None,
 ) -> PlanShrinker:
     """Return a shrinker for a plan that violates an invariant; `play` runs a plan."""
-    assert outcome.violated, "only what fails can fail with less"
+    assert outcome.violated, "only a failing run can be shrunk"
 
     def fails(smaller: Plan) -> tuple[Plan, Outcome] | None:
         found = play(smaller)

@@ -28,7 +28,7 @@ from simswarm.hunt.shrinker import BUDGET
 from simswarm.hunt.simplifications import plan_shrinker
 
 OnText = Callable[[str, int], None]
-"""Told of every smaller file, and of how many runs that took so far."""
+"""Called with the text of every smaller file, and the number of runs so far."""
 
 
 @dataclass(frozen=True)
@@ -42,19 +42,19 @@ class Counterexample:
     at: int
     digest: str
     drawn: int
-    """Faults and events at first."""
+    """The number of faults and events before shrinking."""
     left: tuple[str, ...]
-    """Those that are left, in words."""
+    """The remaining ones, as they stand in the file."""
     necessary: tuple[bool, ...] = ()
-    """For each, whether the failure is gone without it; empty where that was not asked."""
+    """For each, True if the failure needs it; empty if the run wasn't shrunk."""
     played: int = 0
-    """Runs that it took to make it small."""
+    """The number of runs for shrinking."""
     finding: Finding | None = None
     """The plan, if managers run alone."""
     found: Plan | None = None
     """The plan before shrinking, if managers run alone."""
     outcome: Outcome | None = field(default=None, compare=False)
-    """Of managers alone: with its trace."""
+    """The result with its trace, if managers run alone."""
 
 
 class NotReproducible(SimswarmError):
@@ -157,9 +157,9 @@ def smallest_of(
 
     Args:
         finding: The plan, and the bug that is planted.
-        on_text: Told of every smaller file.
-        seed: What it was drawn from; by default its noise seed.
-        budget: How many plans are played, at most.
+        on_text: Called with every smaller file.
+        seed: The seed from which the plan was drawn; by default the plan's own.
+        budget: The maximum number of runs.
     """
 
     def on_best(best: Plan, outcome: Outcome, played: int) -> None:

@@ -1,4 +1,4 @@
-"""Playing a hunt again in another process, with other hashes, and comparing.
+"""Repeats a hunt in a process with another hash seed, and compares the runs.
 
 Not here: the same for whole swarms (`runner/determinism.py`).
 """

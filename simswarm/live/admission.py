@@ -13,8 +13,8 @@ Invariants:
     I1. Unproven connections use at most five eighths of the file descriptors; the rest is for
         members and for the node's own files.
     I2. A connection that is still unproven after `PROVE_SECONDS` is closed.
-    I3. Strangers get at most `STRANGERS_A_SECOND` handshakes, so that they can't exhaust the node's
-        processor time.
+    I3. Strangers get at most `STRANGERS_PER_SECOND` handshakes, so that they can't exhaust the
+        node's processor time.
     I4. A shortage of descriptors or memory only delays new connections; it never ends the process.
 
 Not here: TLS and certificates (`live/tls.py`), the messages on a connection (`live/transport.py`).
@@ -33,12 +33,12 @@ from simswarm.live.background import spawn
 from simswarm.live.sharedkey import connection_proof
 
 PROVE_SECONDS = 10.0
-STRANGERS_A_SECOND = 100
+STRANGERS_PER_SECOND = 100
 RETRY_SECONDS = 0.1
 """Time until the next attempt to accept after a shortage."""
 BACKLOG = 4096
 """Connections that the kernel queues until they are accepted; it may apply a lower limit."""
-_ACCEPTS_A_TURN = 128
+_ACCEPTS_PER_TURN = 128
 """Number of connections accepted before timers and other sockets are served again."""
 _CHECK_SECONDS = 1.0
 _FIRST_BYTES = 2048
@@ -206,7 +206,7 @@ class Admission:
         loop = asyncio.get_running_loop()
         if self._next_check is None:
             self._next_check = loop.call_later(_CHECK_SECONDS, self._close_expired)
-        for _ in range(_ACCEPTS_A_TURN):
+        for _ in range(_ACCEPTS_PER_TURN):
             try:
                 connection, _ = port.listening.accept()
             except (BlockingIOError, ConnectionAbortedError):
@@ -233,15 +233,15 @@ class Admission:
         """
         connection = pending.connection
         try:
-            said = connection.recv(_FIRST_BYTES, socket.MSG_PEEK)
+            first_bytes = connection.recv(_FIRST_BYTES, socket.MSG_PEEK)
         except BlockingIOError:
             asyncio.get_running_loop().add_reader(connection, self._on_first_bytes, pending)
             pending.enter(self._silent)
             return
         expected = connection_proof(self._key, connection.getpeername(), connection.getsockname())
-        if not said.startswith(_HANDSHAKE):
+        if not first_bytes.startswith(_HANDSHAKE):
             pending.end()
-        elif expected.encode() in said:
+        elif expected.encode() in first_bytes:
             pending.is_expected = True
             pending.enter(self._expected)
             pending.start()
@@ -264,7 +264,7 @@ class Admission:
             pending.enter(self._strangers)
             pending.start()
             loop = asyncio.get_running_loop()
-            self._next_turn = loop.call_later(1 / STRANGERS_A_SECOND, self._serve_stranger)
+            self._next_turn = loop.call_later(1 / STRANGERS_PER_SECOND, self._serve_stranger)
 
     def _close_expired(self) -> None:
         """Close connections that have been unproven for too long."""

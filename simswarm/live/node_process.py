@@ -146,7 +146,7 @@ class NodeProcess:
         try:
             self._trace.close()
         except OSError as error:
-            self._abort(UNTRACED, f"can't write its trace: {_words(error)}")
+            self._abort(UNTRACED, f"can't write its trace: {_error_text(error)}")
 
     def _stop(self) -> None:
         """Stop gracefully, or by force after `STOP_SECONDS`."""
@@ -209,7 +209,7 @@ class NodeProcess:
         try:
             self._trace.flush()
         except OSError as error:
-            self._abort(UNTRACED, f"can't write its trace: {_words(error)}")
+            self._abort(UNTRACED, f"can't write its trace: {_error_text(error)}")
 
     def replied(self, call: int, frame: bytes, last: bool) -> None:
         """Send an answer to the client."""
@@ -291,7 +291,7 @@ class NodeProcess:
         try:
             self._driver.boot(SystemEntropy())
         except OSError as error:
-            self._abort(REFUSED, f"can't read its disk: {_words(error)}")
+            self._abort(REFUSED, f"can't read its disk: {_error_text(error)}")
 
     def _boot_node(
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
@@ -319,7 +319,7 @@ def _log(text: str, error: BaseException | None = None) -> None:
         sys.stderr.flush()
 
 
-def _words(error: OSError) -> str:
+def _error_text(error: OSError) -> str:
     """Format an error with its file: `/path/trace.ndjson: No space left on device`."""
     where = "" if error.filename is None else f"{error.filename}: "
     return f"{where}{error.strerror or error}"
@@ -340,7 +340,7 @@ async def _serve(config: ProcessConfig) -> int:
     except SimswarmError as error:
         _log(f"can't start: {error}")
     except OSError as error:
-        _log(f"can't start: {_words(error)}")
+        _log(f"can't start: {_error_text(error)}")
     return REFUSED
 
 

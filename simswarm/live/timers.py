@@ -55,9 +55,9 @@ class Timers:
         if self._queue:
             loop = asyncio.get_running_loop()
             wait = (self._queue[0][0] - self._clock.now().mono) / SECOND
-            self._alarm = loop.call_later(max(wait, 0.0), self._ring)
+            self._alarm = loop.call_later(max(wait, 0.0), self._fire)
 
-    def _ring(self) -> None:
+    def _fire(self) -> None:
         self._alarm = None
         now = self._clock.now().mono
         while self._queue and self._queue[0][0] <= now:

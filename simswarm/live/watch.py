@@ -62,9 +62,9 @@ class WatchedNode:
         self._last: RaftStepped | None = None
         self._manager: Manager | None = None
 
-    def step(self, given: Input, now: Now) -> list[Effect]:
+    def step(self, input: Input, now: Now) -> list[Effect]:
         """Let the node take a step, and record what its manager did."""
-        effects = self.node.step(given, now)
+        effects = self.node.step(input, now)
         self.observe(effects)
         return effects
 

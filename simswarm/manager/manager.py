@@ -149,7 +149,7 @@ class Manager:
         chance = entropy.fork("controlapi")
         self._calls.api = ControlApi(self.store, chance, self._calls, self, self._rules)
         self._forwarder = Forwarder(out, self.replica)
-        self._barred = RevokedNodes(self.store)
+        self._revoked = RevokedNodes(self.store)
         self.store.watch(self)
         self._membership = RaftMembership(out, self.replica, raft_member.founders)
         self.watches = WatchApi(out, self.replica)
@@ -226,7 +226,7 @@ class Manager:
         handler = _HANDLERS.get(type(message))
         if handler is None:
             return False
-        if identity.node_id in self._barred and type(message) not in _TO_AUTHORITY:
+        if identity.node_id in self._revoked and type(message) not in _TO_AUTHORITY:
             self._refuse_removed(Route(source), identity, message)
             return True
         handler(self, source, identity, message, frame)
@@ -381,7 +381,7 @@ class Manager:
         return leader_loops(
             leadership,
             Dispatcher(leadership, self._config.name, self._weighted_managers),
-            CertificateAuthority(leadership, self._barred, self.external_cas),
+            CertificateAuthority(leadership, self._revoked, self.external_cas),
             self._membership,
         )
 
@@ -464,7 +464,7 @@ class Manager:
             return
         if identity.cluster_id and not may_send(message.identity, kind, identity.cluster_id):
             return  # the one who passed it on should not have
-        if message.identity.node_id in self._barred and kind in _FROM_AGENT:
+        if message.identity.node_id in self._revoked and kind in _FROM_AGENT:
             self._refuse_removed(route, message.identity, inner)
         else:
             self._lead(route, message.identity, inner)

@@ -142,8 +142,8 @@ class RaftMembership:
 
     def can_remove(self, member: Member) -> bool:
         """True if the reachable ones of the remaining members are a majority."""
-        others = [one for one in self.members if one.raft_id != member.raft_id]
-        reachable = sum(self._replica.consensus.reachable(one.raft_id) for one in others)
+        others = [peer for peer in self.members if peer.raft_id != member.raft_id]
+        reachable = sum(self._replica.consensus.reachable(other.raft_id) for other in others)
         return reachable >= len(others) // 2 + 1
 
     def remove(self, member: Member) -> None:

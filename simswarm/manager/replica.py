@@ -173,7 +173,7 @@ class Replica:
         """Elected: the index to be applied before leadership is announced."""
         self._under_way: _UnderWay | None = None
         self._proposals = 0
-        self._chance = entropy.fork("successor")
+        self._entropy = entropy.fork("successor")
         self._next_handover: Instant = 0
         """Earliest time at which a blocked store may cause another transfer of leadership."""
         self.store = Store(self, self._now)
@@ -235,7 +235,7 @@ class Replica:
         candidates = [peer for peer in others if consensus.reachable(peer)]
         if not candidates:
             return None
-        chosen = self._chance.choice(candidates)
+        chosen = self._entropy.choice(candidates)
         return (
             consensus.group.members[chosen] if consensus.raw.transfer_leadership(chosen) else None
         )

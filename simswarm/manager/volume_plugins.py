@@ -146,4 +146,4 @@ def _with_answer(volume: Volume, command: CallVolumePlugin, outcome: Outcome) ->
     kept = [
         after if publication is known else (publication,) for publication in volume.publications
     ]
-    return replace(volume, publications=tuple(one for part in kept for one in part))
+    return replace(volume, publications=tuple(publication for part in kept for publication in part))

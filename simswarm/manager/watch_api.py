@@ -72,7 +72,7 @@ class WatchApi:
         past = () if request.resume_from is None else self._past(request.resume_from)
         send(WatchMessage())
         for version, events in past:
-            watch.tell(events, version)
+            watch.send(events, version)
         self._open[id] = watch
 
     def listen(
@@ -130,9 +130,9 @@ class _Watch:
         entries = self._entries
         events = [_event(change) for change in changes if type(change.object) in entries]
         if events:
-            self.tell(events, version)
+            self.send(events, version)
 
-    def tell(self, events: Iterable[WatchEvent], version: int) -> None:
+    def send(self, events: Iterable[WatchEvent], version: int) -> None:
         """Send the matching events of one commit, if there are any."""
         wanted = tuple(self._redact(event) for event in events if self._matches(event))
         if wanted:

@@ -292,15 +292,15 @@ class Task(Value, frozen=True, tag=3):
         return None if self.endpoint is None else self.endpoint.spec
 
 
-def tasks_equal_stable(one: Task, other: Task) -> bool:
+def tasks_equal_stable(task: Task, other: Task) -> bool:
     """True if two versions of a task are the same for the node that runs it.
 
     Managers change a task's meta all the time, and copy its status from the node; the node needs to
     know neither. Source: swarmkit api/equality/equality.go (TasksEqualStable).
     """
-    if one.desired_state != other.desired_state:
+    if task.desired_state != other.desired_state:
         return False
-    return replace(one, meta=other.meta, status=other.status) == other
+    return replace(task, meta=other.meta, status=other.status) == other
 
 
 class RootRotation(Value, frozen=True):

@@ -127,7 +127,7 @@ def is_reachable(accessible: Iterable[Topology], place: Topology) -> bool:
     known, wanted = dict(place), tuple(accessible)
     if not known or not wanted:
         return True
-    return any(all(known.get(name) == one for name, one in topology) for topology in wanted)
+    return any(all(known.get(name) == value for name, value in topology) for topology in wanted)
 
 
 # ── volumes and folders of a single node ─────────────────────────────────────────────────────
@@ -176,5 +176,5 @@ def node_data(mounts: Iterable[Mount]) -> NodeData:
 
 
 def _may_hold_data(path: str) -> bool:
-    is_system = any(path == one or path.startswith(f"{one}/") for one in _NO_DATA)
+    is_system = any(path == folder or path.startswith(f"{folder}/") for folder in _NO_DATA)
     return path not in ("", "/") and not is_system and not path.endswith(".sock")

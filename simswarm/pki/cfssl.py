@@ -120,16 +120,16 @@ def parse_answer(status: int, answer: bytes) -> bytes:
     if status != HTTP_OK:
         raise Unavailable(f"unexpected status code in CSR response: {status}")
     try:
-        given = _read(answer)
+        response = _read(answer)
     except msgspec.ValidationError as error:
         raise InvalidSpec(f"invalid result: {error}") from None
     except (msgspec.DecodeError, ValueError, RecursionError):
         raise Unavailable("unable to parse JSON response") from None
-    if given.success and given.result is not None:
-        return normalized(given.result.certificate.encode(errors="replace"))
-    if given.errors:
-        said = "; ".join(f"{one.message} ({one.code})" for one in given.errors)
-        raise InvalidSpec(f"response errors: {said}")
+    if response.success and response.result is not None:
+        return normalized(response.result.certificate.encode(errors="replace"))
+    if response.errors:
+        errors = "; ".join(f"{error.message} ({error.code})" for error in response.errors)
+        raise InvalidSpec(f"response errors: {errors}")
     raise InvalidSpec("certificate signing request failed")
 
 

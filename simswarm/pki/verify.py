@@ -154,8 +154,8 @@ def _anchored(chain: bytes, trust: bytes) -> VerifiedSubject | str:
         return error.message
     except (ValueError, TypeError, x509.ExtensionNotFound, UnsupportedAlgorithm) as error:
         return f"malformed certificate: {type(error).__name__}"
-    begin = max(int(one.not_valid_before_utc.timestamp()) for one in path)
-    end = min(int(one.not_valid_after_utc.timestamp()) for one in path)
+    begin = max(int(certificate.not_valid_before_utc.timestamp()) for certificate in path)
+    end = min(int(certificate.not_valid_after_utc.timestamp()) for certificate in path)
     return VerifiedSubject(subject, begin * SECOND, end * SECOND)
 
 

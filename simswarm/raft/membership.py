@@ -149,18 +149,18 @@ def _changed(
 ) -> tuple[tuple[RaftID, ...], tuple[RaftID, ...]]:
     """Return voters and learners after these changes."""
     voters, learners = list(membership.voters), list(membership.learners)
-    concerned = frozenset(one.id for one in changes)
+    concerned = frozenset(single.id for single in changes)
     if len(concerned) != len(changes):
         raise InvalidSpec("raft: a member is changed twice at once")
-    for one in changes:
-        if one.id == NO_LEADER:
+    for member_change in changes:
+        if member_change.id == NO_LEADER:
             raise InvalidSpec("raft: 0 is not a valid member id")
-        voters = [id for id in voters if id != one.id]
-        learners = [id for id in learners if id != one.id]
-        if one.kind is ChangeKind.ADD_VOTER:
-            voters.append(one.id)
-        elif one.kind is ChangeKind.ADD_LEARNER:
-            learners.append(one.id)
+        voters = [id for id in voters if id != member_change.id]
+        learners = [id for id in learners if id != member_change.id]
+        if member_change.kind is ChangeKind.ADD_VOTER:
+            voters.append(member_change.id)
+        elif member_change.kind is ChangeKind.ADD_LEARNER:
+            learners.append(member_change.id)
     if not voters:
         raise InvalidSpec("raft: the last voter can't be removed")
     return _sorted(voters), _sorted(learners)

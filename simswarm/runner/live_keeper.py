@@ -30,7 +30,7 @@ from simswarm.live.supervisor.restarts import Restarts
 from simswarm.live.supervisor.state import KEEPER_MODULE, StateFolder
 from simswarm.live.supervisor.takedown import (
     collect_children,
-    is_there,
+    is_running,
     kill_containers,
     left_running,
 )
@@ -92,7 +92,7 @@ class Keeper:
     def _dead_nodes(self) -> list[str]:
         """Return the nodes that have no process."""
         names = [config.node.name for config in self._state.load().nodes]
-        if not all(name in self._pids and is_there(self._pids[name]) for name in names):
+        if not all(name in self._pids and is_running(self._pids[name]) for name in names):
             self._pids = {name: pid for pid, name in self._state.processes().items()}
         return [name for name in names if name not in self._pids]
 

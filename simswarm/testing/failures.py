@@ -53,7 +53,7 @@ def remembered() -> Source | None:
     return _remembered[-1] if _remembered else None
 
 
-class Kept(NamedTuple):
+class SavedRun(NamedTuple):
     """The files saved for a failed run."""
 
     scenario: Path
@@ -65,17 +65,17 @@ class Kept(NamedTuple):
     def lines(self) -> list[str]:
         """Return the lines for the report."""
         found = [
-            f"falsifying scenario  {shown(self.scenario)}",
+            f"falsifying scenario  {relative_path(self.scenario)}",
             f"again                {self.again}",
         ]
         if self.bundle is not None:
-            found.append(f"look                 simswarm replay {shown(self.bundle)}")
+            found.append(f"look                 simswarm replay {relative_path(self.bundle)}")
         if self.remark:
             found.append(f"note                 {self.remark}")
         return found
 
 
-def keep(source: Source, folder: Path, test: str, command: str) -> Kept:
+def save_run(source: Source, folder: Path, test: str, command: str) -> SavedRun:
     """Save the run of a failed test.
 
     Args:
@@ -86,7 +86,7 @@ def keep(source: Source, folder: Path, test: str, command: str) -> Kept:
             passes, because an assertion of the test failed.
     """
     folder.mkdir(parents=True, exist_ok=True)
-    stem = _words(test)
+    stem = _file_stem(test)
     text = source.scenario_text(stem, folder)
     name = f"{stem}-{sha256(text.encode()).hexdigest()[:4]}"
     scenario = folder / f"{name}{SUFFIX}"
@@ -94,21 +94,21 @@ def keep(source: Source, folder: Path, test: str, command: str) -> Kept:
     return _run(scenario, folder / f"{name}.swrun", command)
 
 
-def _run(scenario: Path, bundle: Path, command: str) -> Kept:
+def _run(scenario: Path, bundle: Path, command: str) -> SavedRun:
     from simswarm import run
 
     try:
         done = run(scenario)
         done.save(bundle)
     except SimswarmError as error:
-        return Kept(scenario, None, command, f"the scenario can't be run: {error.message}")
+        return SavedRun(scenario, None, command, f"the scenario can't be run: {error.message}")
     except Exception as error:
         # an error of simswarm itself, which the scenario repeats
-        again = f"simswarm run {shown(scenario)}"
-        return Kept(scenario, None, again, f"it ends in {type(error).__name__}: {error}")
+        again = f"simswarm run {relative_path(scenario)}"
+        return SavedRun(scenario, None, again, f"it ends in {type(error).__name__}: {error}")
     if done.verdict == "pass":
-        return Kept(scenario, bundle, command)
-    return Kept(scenario, bundle, f"simswarm run {shown(scenario)}")
+        return SavedRun(scenario, bundle, command)
+    return SavedRun(scenario, bundle, f"simswarm run {relative_path(scenario)}")
 
 
 def runs_folder(config: Any) -> Path:
@@ -117,7 +117,7 @@ def runs_folder(config: Any) -> Path:
     return folder
 
 
-def shown(path: Path) -> str:
+def relative_path(path: Path) -> str:
     """Return a path relative to the current folder if it is inside."""
     try:
         return str(path.relative_to(Path.cwd()))
@@ -125,7 +125,7 @@ def shown(path: Path) -> str:
         return str(path)
 
 
-def _words(test: str) -> str:
+def _file_stem(test: str) -> str:
     """Return a test's name in a form that file names and scenarios allow."""
-    words = re.sub(r"[^A-Za-z0-9._-]+", "-", test.rsplit("::", 1)[-1]).strip("-.")
-    return words[:_LONGEST_NAME].strip("-.") or "test"
+    stem = re.sub(r"[^A-Za-z0-9._-]+", "-", test.rsplit("::", 1)[-1]).strip("-.")
+    return stem[:_LONGEST_NAME].strip("-.") or "test"

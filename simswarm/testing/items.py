@@ -43,8 +43,8 @@ class ScenarioFile(pytest.File):
     def collect(self) -> Iterator[ScenarioItem]:
         """Yield a test for each seed, or a single one without seeds."""
         settings = _settings(self.path)
-        given = self.config.getoption("simswarm_seed")
-        seeds = [given] if given is not None else _seeds(settings.get("seeds"))
+        forced_seed = self.config.getoption("simswarm_seed")
+        seeds = [forced_seed] if forced_seed is not None else _seeds(settings.get("seeds"))
         for seed in seeds:
             stem = self.path.name.removesuffix(".swarm.yaml")
             name = stem if seed is None else f"{stem}[seed{seed}]"
@@ -73,8 +73,8 @@ def _settings(path: Path) -> dict[str, Any]:
         return {}
     fits = isinstance(found, dict) and all(key in KNOWN for key in found)
     if not fits or not isinstance(found.get("marks", []), list):
-        wish = "{seeds: 1..20, xfail: REASON, marks: [slow]}"
-        raise pytest.UsageError(f"{path}: {KEY} is {wish}, not {found!r}")
+        example = "{seeds: 1..20, xfail: REASON, marks: [slow]}"
+        raise pytest.UsageError(f"{path}: {KEY} is {example}, not {found!r}")
     return dict(found)
 
 
@@ -122,9 +122,9 @@ class ScenarioItem(pytest.Item):
 
     def kept_lines(self, _: pytest.Item) -> list[str]:
         """Return the lines for the report; the file itself is the falsifying scenario."""
-        from simswarm.testing.failures import Kept, runs_folder, shown
+        from simswarm.testing.failures import SavedRun, relative_path, runs_folder
 
-        command = f"simswarm run {shlex.quote(shown(self.path))}"
+        command = f"simswarm run {shlex.quote(relative_path(self.path))}"
         if self.seed is not None:
             command += f" --seed {self.seed}"
         bundle = None
@@ -134,7 +134,7 @@ class ScenarioItem(pytest.Item):
             stem = self.path.name.removesuffix(".swarm.yaml")
             digest = self.run.digest.rsplit(":", 1)[-1][:6]
             bundle = self.run.save(folder / f"{stem}-{self.run.seed}-{digest}.swrun")
-        return Kept(self.path, bundle, command).lines()
+        return SavedRun(self.path, bundle, command).lines()
 
 
 def _lines_of(run: Run) -> Iterator[str]:

@@ -40,10 +40,10 @@ from simswarm.testing.recorded import RecordedCluster
 from simswarm.testing.workload import IMAGES
 
 SERVICES = ("web", "api")
-GOES_ON = "--update-failure-action continue --rollback-failure-action continue"
+CONTINUE_FLAGS = "--update-failure-action continue --rollback-failure-action continue"
 """These services continue updates that fail, so that no operator has to act."""
 SPANS = ("1s", "5s", "15s", "60s")
-MOST_REPORTED = 5
+MAX_REPORTED = 5
 """Maximum number of violations in a message."""
 _WHICH = st.integers(0, 98)
 """A node, as a number modulo the number of nodes. Removing one choice changes no other."""
@@ -71,7 +71,7 @@ class SwarmMachine(RuleBasedStateMachine):
         self.drained: list[str] = []
         self.is_cut = False
         self._expect: list[dict[str, Any]] = []
-        self._lack = ""
+        self._not_converged = ""
         """The reason why the swarm has not converged; empty if it has."""
 
     @initialize(seed=st.integers(0, (1 << 16) - 1))
@@ -99,13 +99,14 @@ class SwarmMachine(RuleBasedStateMachine):
         """Deploy another service."""
         name = next(name for name in SERVICES if name not in self.services)
         self.services[name] = replicas
-        self.do(docker=f"service create --name {name} --replicas {replicas} {GOES_ON} {IMAGES[0]}")
+        flags = f"--name {name} --replicas {replicas} {CONTINUE_FLAGS}"
+        self.do(docker=f"service create {flags} {IMAGES[0]}")
 
     @precondition(lambda self: self.services)
     @rule(which=_WHICH, replicas=st.integers(0, 6))
     def scale(self, which: int, replicas: int) -> None:
         """Change a service's number of replicas."""
-        name = _one(list(self.services), which)
+        name = _pick(list(self.services), which)
         self.services[name] = replicas
         self.do(scale={name: replicas})
 
@@ -113,19 +114,19 @@ class SwarmMachine(RuleBasedStateMachine):
     @rule(which=_WHICH, image=st.sampled_from(IMAGES[::-1]))
     def update(self, which: int, image: str) -> None:
         """Change a service's image."""
-        self.do(update={"service": _one(list(self.services), which), "image": image})
+        self.do(update={"service": _pick(list(self.services), which), "image": image})
 
     @precondition(lambda self: self.services)
     @rule(which=_WHICH)
     def rollback(self, which: int) -> None:
         """Restore a service's previous spec."""
-        self.do(rollback=_one(list(self.services), which))
+        self.do(rollback=_pick(list(self.services), which))
 
     @precondition(lambda self: self.services)
     @rule(which=_WHICH)
     def remove(self, which: int) -> None:
         """Remove a service."""
-        name = _one(list(self.services), which)
+        name = _pick(list(self.services), which)
         del self.services[name]
         self.do(remove={"service": name})
 
@@ -135,7 +136,7 @@ class SwarmMachine(RuleBasedStateMachine):
     @rule(which=_WHICH, lose=st.sampled_from(("nothing", "unsynced")))
     def crash(self, which: int, lose: str) -> None:
         """Crash a node."""
-        name = _one([name for name in self.nodes if name not in self.down], which)
+        name = _pick([name for name in self.nodes if name not in self.down], which)
         self.down.append(name)
         if name in self.paused:
             self.paused.remove(name)
@@ -145,7 +146,7 @@ class SwarmMachine(RuleBasedStateMachine):
     @rule(which=_WHICH)
     def restart(self, which: int) -> None:
         """Restart a crashed node."""
-        name = _one(self.down, which)
+        name = _pick(self.down, which)
         self.down.remove(name)
         self.do(restart=name)
 
@@ -154,7 +155,7 @@ class SwarmMachine(RuleBasedStateMachine):
     def pause(self, which: int) -> None:
         """Pause a node's process."""
         stopped = (*self.down, *self.paused)
-        name = _one([name for name in self.nodes if name not in stopped], which)
+        name = _pick([name for name in self.nodes if name not in stopped], which)
         self.paused.append(name)
         self.do(pause=name)
 
@@ -162,14 +163,14 @@ class SwarmMachine(RuleBasedStateMachine):
     @rule(which=_WHICH)
     def resume(self, which: int) -> None:
         """Resume a paused node."""
-        name = _one(self.paused, which)
+        name = _pick(self.paused, which)
         self.paused.remove(name)
         self.do(resume=name)
 
     @rule(which=_WHICH)
     def drain(self, which: int) -> None:
         """Drain a node."""
-        name = _one(self.nodes, which)
+        name = _pick(self.nodes, which)
         if name not in self.drained:
             self.drained.append(name)
         self.do(drain=name)
@@ -178,7 +179,7 @@ class SwarmMachine(RuleBasedStateMachine):
     @rule(which=_WHICH)
     def activate(self, which: int) -> None:
         """Make a drained node active again."""
-        name = _one(self.drained, which)
+        name = _pick(self.drained, which)
         self.drained.remove(name)
         self.do(activate=name)
 
@@ -215,13 +216,13 @@ class SwarmMachine(RuleBasedStateMachine):
         """Check the swarm's own invariants."""
         broken = self.swarm.violations
         assert not broken, "; ".join(
-            f"{name}: {violation}" for name, violation in broken[:MOST_REPORTED]
+            f"{name}: {violation}" for name, violation in broken[:MAX_REPORTED]
         )
 
-    def check_invariants(self, *given: Any) -> None:
+    def check_invariants(self, *args: Any) -> None:
         """Check all invariants, including those of subclasses."""
         with self._reproducible():
-            super().check_invariants(*given)
+            super().check_invariants(*args)
 
     def teardown(self) -> None:
         """Undo all faults; then the swarm must converge."""
@@ -237,24 +238,26 @@ class SwarmMachine(RuleBasedStateMachine):
             self.advance("60s")  # until there is a leader again
             self.do(activate=list(self.drained))
         with self._reproducible():
-            if not self._converges() and (forgotten := self._forgotten()):
+            if not self._converges() and (forgotten := self._services_with_dropped_tasks()):
                 for name in forgotten:
                     self.do(update={"service": name, "force": True})
                 self._converges()
-            assert not self._lack, f"within {self.settle} of healing: {self._lack}"
+            assert not self._not_converged, (
+                f"within {self.settle} of healing: {self._not_converged}"
+            )
             self.invariants_of_the_swarm_hold()
 
     def _converges(self) -> bool:
         since = format_duration(round(self.swarm.now * 1000) * MILLISECOND)
         self._expect = [{"converged": {"after": since, "within": self.settle}}]
-        self._lack = ""
+        self._not_converged = ""
         try:
             self.swarm.advance(self.settle, until="converged")
         except NotConverged as error:
-            self._lack = str(error)
-        return not self._lack
+            self._not_converged = str(error)
+        return not self._not_converged
 
-    def _forgotten(self) -> list[str]:
+    def _services_with_dropped_tasks(self) -> list[str]:
         """Return the services with tasks that were pending when the service was changed. Swarm's
         scheduler drops such tasks, so an operator must force an update."""
         return [
@@ -285,5 +288,5 @@ class SwarmMachine(RuleBasedStateMachine):
             raise
 
 
-def _one(names: list[str], which: int) -> str:
+def _pick(names: list[str], which: int) -> str:
     return names[which % len(names)]

@@ -185,14 +185,14 @@ def _kept_lines(item: pytest.Item) -> list[str]:
     source = _remembered()
     if source is None:
         return []
-    from simswarm.testing.failures import keep, runs_folder
+    from simswarm.testing.failures import runs_folder, save_run
 
     command = f"pytest {shlex.quote(item.nodeid)}"
     seed = item.config.getoption("simswarm_seed")
     if seed is not None:
         command += f" --simswarm-seed={seed}"
     try:
-        return keep(source, runs_folder(item.config), item.name, command).lines()
+        return save_run(source, runs_folder(item.config), item.name, command).lines()
     except OSError as error:
         return [f"the run can't be saved: {error}"]
 

@@ -41,11 +41,11 @@ from simswarm.testing.workload import (
     Draw,
     Event,
     Kind,
+    draw_services,
     images,
-    lasting,
+    long_running,
     operation,
     repairs,
-    some_services,
 )
 
 SLOT = 500
@@ -145,10 +145,10 @@ faults = Faults()
 @st.composite
 def _events(draw: Draw, nodes: tuple[str, ...], kinds: tuple[Kind, ...], most: int) -> list[Event]:
     exist = [kind for kind in kinds if draw(st.booleans())]
-    return _timed(Chooser(draw, nodes), tuple(exist), most)
+    return _draw_events(Chooser(draw, nodes), tuple(exist), most)
 
 
-def _timed(c: Chooser, kinds: tuple[Kind, ...], most: int) -> list[Event]:
+def _draw_events(c: Chooser, kinds: tuple[Kind, ...], most: int) -> list[Event]:
     """Draw events of these kinds, each of them at some time or not at all."""
     found = []
     for _ in range(c.number(0, most)) if kinds else ():
@@ -188,8 +188,8 @@ def scenarios(
         cluster: Further settings for the scenario's `cluster`.
     """
     counts = [
-        draw(st.sampled_from([wish] if isinstance(wish, int) else list(wish)))
-        for wish in (managers, workers)
+        draw(st.sampled_from([choices] if isinstance(choices, int) else list(choices)))
+        for choices in (managers, workers)
     ]
     nodes = tuple(
         f"{letter}{number}"
@@ -197,11 +197,11 @@ def scenarios(
         for number in range(1, count + 1)
     )
     c = Chooser(draw, nodes)
-    services = some_services(c, max_services)
+    services = draw_services(c, max_services)
     events = draw(_events(nodes, tuple(faults), max_events))
     last: list[Event] = []
-    if operations and lasting(services):
-        done = _timed(c, (partial(operation, services=services),), 4)
+    if operations and long_running(services):
+        done = _draw_events(c, (partial(operation, services=services),), 4)
         last = repairs(services, done)
         events += done
     parts: dict[str, Any] = {
@@ -213,10 +213,10 @@ def scenarios(
         parts["stack"] = {"services": services}
     if behaviour := images(services, events):
         parts["images"] = behaviour
-    return Drawn(_ended(parts, events, last, settle))
+    return Drawn(_with_recovery(parts, events, last, settle))
 
 
-def _ended(
+def _with_recovery(
     parts: dict[str, Any], events: list[Event], last: list[Event], settle: str | None
 ) -> dict[str, Any]:
     """Return the scenario with its events in order, the end of all faults, and the expectations
@@ -260,14 +260,14 @@ def simulate(
         done = run(scenario.text, seed)
     else:
         done = run(scenario, seed)
-        remember(_Ran(done))
+        remember(_FinishedRun(done))
     if check:
         wrong = broken(done)
         assert not wrong, "\n".join([f"verdict: {done.verdict}", *wrong])
     return done
 
 
-class _Ran:
+class _FinishedRun:
     """A run of a scenario that was not generated."""
 
     def __init__(self, done: Run) -> None:

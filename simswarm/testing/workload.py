@@ -66,7 +66,7 @@ Services = Mapping[str, Any]
 """Services as in a stack file."""
 
 
-def lasting(services: Services) -> tuple[str, ...]:
+def long_running(services: Services) -> tuple[str, ...]:
     """Return the services whose tasks keep running: all but jobs."""
     return tuple(name for name in services if not name.startswith("job"))
 
@@ -75,12 +75,12 @@ def images(services: Services, events: Sequence[Event]) -> dict[str, Any]:
     """Return the behaviour of those images in use that differ from the default."""
     used = [service["image"] for service in services.values()]
     used += [event["update"].get("image") for event in events if "update" in event]
-    return {image: how for image, how in BEHAVIOUR.items() if image in used}
+    return {image: behaviour for image, behaviour in BEHAVIOUR.items() if image in used}
 
 
 def operation(c: Chooser, services: Services) -> Event:
     """Draw a command that changes a service or drains a node."""
-    name = c.among(*lasting(services))
+    name = c.among(*long_running(services))
     match c.among("scale", "update", "fail", "force", "rollback", "drain", "exit"):
         case "scale" if "replicas" in services[name]["deploy"]:
             return {"scale": {name: c.number(0, 5)}}
@@ -105,7 +105,7 @@ def repairs(services: Services, events: Sequence[Event]) -> list[Event]:
     command = f"service update --force --image {IMAGES[0]}"
     return [
         {"docker": {"command": f"{command} {name}", "retry": "1s"}}
-        for name in lasting(services)
+        for name in long_running(services)
         if name in changed
     ]
 
@@ -119,7 +119,7 @@ def _changes(event: Event) -> tuple[str, ...]:
     return tuple(event.get("scale", ()))
 
 
-def some_services(c: Chooser, most: int) -> dict[str, Any]:
+def draw_services(c: Chooser, most: int) -> dict[str, Any]:
     """Draw services, up to this number."""
     services: dict[str, Any] = {}
     for number in range(1, c.number(0, most) + 1):

@@ -62,7 +62,7 @@ def test_rounds_take_turns_and_must_agree(monkeypatch):
     monkeypatch.setattr("benchmarks.running.run", one)
     cases = [find("idle-5"), find("idle-25")]
     with pytest.raises(RuntimeError, match="idle-25: rounds with different digests"):
-        rounds(cases, 2, tiny=True, say=lambda line: None)
+        rounds(cases, 2, tiny=True, log=lambda line: None)
     assert asked == ["idle-5", "idle-25", "idle-5", "idle-25"]
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from benchmarks import detection
 from benchmarks.catalogues import BUGS, CONTROLS
-from benchmarks.detection import Bench, controls, searches, shrinks
+from benchmarks.detection import JobRunner, controls, searches, shrinks
 from benchmarks.detectionpage import write_pages
 from benchmarks.journal import Journal
 from benchmarks.situations import FAULT_KINDS, PROBES
@@ -34,7 +34,7 @@ def journal(tmp_path):
 def carry_out(journal, jobs, until=None):
     # in this process, so that nothing is planted in another test's worker
     with ThreadPoolExecutor(1) as pool:
-        Bench(journal, pool, 1, until or time.monotonic() + 60).run(list(jobs))
+        JobRunner(journal, pool, 1, until or time.monotonic() + 60).run(list(jobs))
 
 
 def search(mutant="E05", *, repeat=0, part="main", **figures):
@@ -68,7 +68,7 @@ def test_a_search_continues_after_the_seeds_it_has_tried(journal):
     journal.add(search("E12", cpu=2.0))
     (job,) = searches(journal, options(only=["E12"]))
     assert job.cpu == pytest.approx(1.0)
-    assert job.first == 1 + detection.APART + 20
+    assert job.first == 1 + detection.SEED_DISTANCE + 20
     assert not list(searches(journal, options(only=["E12"], cpu=4.0)))
     assert list(searches(journal, options(only=["E12"], cpu=60.0)))
 
@@ -76,7 +76,7 @@ def test_a_search_continues_after_the_seeds_it_has_tried(journal):
 def test_violations_of_the_correct_code_are_no_findings(journal, monkeypatch):
     accused = BUGS["R07"].targets["main"]("R07")
     monkeypatch.setitem(BUGS["R07"].targets, "main", lambda bug: accused)
-    monkeypatch.setattr(detection, "LOOK", 0.1)
+    monkeypatch.setattr(detection, "CHECKPOINT_SECONDS", 0.1)
     carry_out(journal, searches(journal, options(cpu=0.1)))
     assert not journal.search("main", "R07", 0).found
     assert sum(line["alarms"] for line in journal.of("main")) > 0

@@ -6,14 +6,14 @@ from collections import Counter
 
 import pytest
 
-from benchmarks.hostfaults import NAMED, Case, Outcome, draw, page, problems
+from benchmarks.hostfaults import CAUSES, Case, Outcome, draw, page, problems
 
 SHORT = Case(1, "slow disk", 3.0, 2.0, ("m1",), True)
 
 
 def test_every_fault_hits_scenarios_that_fail_and_that_pass() -> None:
     counted = Counter((case.fault, case.breaks) for case in map(draw, range(80)))
-    assert counted == dict.fromkeys(((fault, bad) for fault in NAMED for bad in (True, False)), 10)
+    assert counted == dict.fromkeys(((fault, bad) for fault in CAUSES for bad in (True, False)), 10)
 
 
 @pytest.mark.parametrize(

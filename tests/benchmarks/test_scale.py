@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from benchmarks.scale import TINY, growth, live, page
+from benchmarks.scale import TINY, growth, measure, page
 
 
 def test_all_phases_are_measured_and_their_growth_reported():
-    small, large = (live(*size) for size in TINY)
+    small, large = (measure(*size) for size in TINY)
     names = [phase.name for phase in small.phases]
     assert names == ["create", "update", "outage", "recovery", "quiet"]
     assert all(phase.steps > 0 for phase in small.phases)

@@ -200,7 +200,7 @@ def test_a_checker_that_fails_leaves_the_run_undecided_and_says_so(monkeypatch):
     def fail(*_) -> None:
         raise RuntimeError("out of order")
 
-    monkeypatch.setattr(OneLiveTaskPerSlot, "_judge", fail)
+    monkeypatch.setattr(OneLiveTaskPerSlot, "_check_slot", fail)
     run = simswarm.run("drain")
     assert run.verdict == "undecided"
     stopped = {entry["name"]: entry.get("stopped") for entry in run.result["invariants"]}

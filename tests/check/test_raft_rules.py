@@ -8,7 +8,7 @@ import pytest
 
 from simswarm.base.effects import Channel, Send, Write, WriteMode, Written
 from simswarm.check.durability import DurableBeforeAcknowledged
-from simswarm.check.raft_rules import RaftRules, meet
+from simswarm.check.raft_rules import RaftRules, quorums_overlap
 from simswarm.check.raft_safety import RaftSafety
 from simswarm.raft.messages import (
     AppendEntriesReply,
@@ -236,8 +236,8 @@ def test_configurations_without_a_common_voter_are_caught():
     ],
 )
 def test_majorities_overlap_or_not(one, other, overlap):
-    assert meet(one, other) is overlap
-    assert meet(other, one) is overlap
+    assert quorums_overlap(one, other) is overlap
+    assert quorums_overlap(other, one) is overlap
 
 
 def acknowledged(bench: Bench, match: int, *, next: int = 9, inflight: int = 0) -> None:

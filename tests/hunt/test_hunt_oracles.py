@@ -369,10 +369,10 @@ def test_a_change_before_an_entry_of_the_own_term():
 
 def test_quorums_that_need_not_meet():
     oracle = oracles_module
-    assert oracle.meet(Membership((1, 2, 3)), Membership((1, 2, 3, 4)))
-    assert not oracle.meet(Membership((1, 2, 3)), Membership((1, 2, 3, 4, 5)))
-    assert oracle.meet(Membership((1, 2, 3, 4, 5), (1, 2, 3)), Membership((1, 2, 3)))
-    assert not oracle.meet(Membership((1, 2), (1, 3)), Membership((4, 5)))
+    assert oracle.quorums_overlap(Membership((1, 2, 3)), Membership((1, 2, 3, 4)))
+    assert not oracle.quorums_overlap(Membership((1, 2, 3)), Membership((1, 2, 3, 4, 5)))
+    assert oracle.quorums_overlap(Membership((1, 2, 3, 4, 5), (1, 2, 3)), Membership((1, 2, 3)))
+    assert not oracle.quorums_overlap(Membership((1, 2), (1, 3)), Membership((4, 5)))
 
 
 def test_an_election_in_a_configuration_that_has_nothing_to_do_with_the_committed_one():

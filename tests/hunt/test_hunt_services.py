@@ -6,7 +6,7 @@ import dataclasses
 
 import simswarm
 from simswarm.hunt.swarm.failures import run_scenario
-from simswarm.hunt.swarm.operating import CALM, unusual
+from simswarm.hunt.swarm.operating import CALM, draw_scenario
 from simswarm.hunt.swarm.services import FEATURES
 from simswarm.hunt.swarm.target import OWN, Swarm
 from simswarm.scenario.loading.load import load_data, load_scenario
@@ -20,14 +20,14 @@ def control_plane(**settings: object) -> Swarm:
 
 def test_what_is_drawn_can_be_run_and_is_over_before_it_is_calm():
     for seed in range(1, 16):
-        scenario = load_scenario(as_file(unusual(seed)), runnable=True)
+        scenario = load_scenario(as_file(draw_scenario(seed)), runnable=True)
         ends = [event.at + (event.undo_after or 0) for event in scenario.events]
         assert max(ends) == CALM == scenario.event("calm").at
 
 
 def test_what_is_drawn_is_read_as_its_file_would_be():
     for seed in range(1, 16):
-        data = unusual(seed)
+        data = draw_scenario(seed)
         assert load_data(data) == load_scenario(as_file(data), runnable=True)
 
 
@@ -40,7 +40,7 @@ def test_hunts_of_swarms_hash_nothing_and_find_the_same():
 
 
 def test_many_hunts_see_every_kind_of_service_and_command():
-    drawn = [unusual(seed) for seed in range(300)]
+    drawn = [draw_scenario(seed) for seed in range(300)]
     services = [one for data in drawn for one in data["stack"]["services"].values()]
     keys = {key for one in services for key in (*one, *one["deploy"])}
     assert len(keys) > len(FEATURES)
@@ -53,14 +53,14 @@ def test_many_hunts_see_every_kind_of_service_and_command():
 
 
 def test_no_global_job_is_expected_to_end_when_a_node_is_removed():
-    data = unusual(702)
+    data = draw_scenario(702)
     assert data["stack"]["services"]["s3"]["deploy"]["mode"] == "global-job"
     assert "node rm --force newcomer" in [event.get("docker") for event in data["events"]]
     assert "expect" not in data
 
 
 def test_no_update_of_a_global_service_is_expected_to_end_when_a_node_is_removed():
-    data = unusual(3003)
+    data = draw_scenario(3003)
     assert data["stack"]["services"]["s5"]["deploy"]["mode"] == "global"
     commands = [event.get("docker") for event in data["events"]]
     assert "node rm --force newcomer" in commands
@@ -70,7 +70,7 @@ def test_no_update_of_a_global_service_is_expected_to_end_when_a_node_is_removed
 
 def test_no_waiting_task_of_an_earlier_spec_version_is_expected_to_run():
     """s3 may only run on w1. It is scaled, and changed while w1 is drained."""
-    data = unusual(5645)
+    data = draw_scenario(5645)
     assert data["stack"]["services"]["s3"]["deploy"]["placement"]["constraints"]
     assert "expect" not in data
 

@@ -31,7 +31,7 @@ from simswarm.live.control import (
     read_order,
     read_report,
 )
-from simswarm.live.supervisor.restarts import CALM, FIRST_DELAY, Restarts
+from simswarm.live.supervisor.restarts import FIRST_DELAY, RESET_AFTER, Restarts
 from simswarm.live.supervisor.state import SOCKET_PATH_LIMIT, StateFolder
 from simswarm.live.supervisor.takedown import take_down
 from simswarm.live.system import SystemEntropy
@@ -166,6 +166,6 @@ def test_a_node_that_keeps_dying_is_started_ever_later() -> None:
         now += delay
         assert restarts.take_due(now) == ["m1"]
     assert delays == [0.5, 1, 2, 4, 8, 16, 30, 30]
-    assert restarts.plan("m1", now + CALM) == FIRST_DELAY
+    assert restarts.plan("m1", now + RESET_AFTER) == FIRST_DELAY
     restarts.cancel("m1")
-    assert restarts.take_due(now + 2 * CALM) == []
+    assert restarts.take_due(now + 2 * RESET_AFTER) == []

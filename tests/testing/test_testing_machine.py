@@ -12,7 +12,7 @@ from simswarm.raft import quorum
 from simswarm.runner.cluster import NotConverged
 from simswarm.testing import SwarmMachine
 from simswarm.testing.failures import remembered
-from simswarm.testing.machine import GOES_ON
+from simswarm.testing.machine import CONTINUE_FLAGS
 from simswarm.testing.recorded import RecordedCluster
 
 QUICK = settings(
@@ -64,7 +64,7 @@ def test_a_forced_update_replaces_tasks_that_swarm_forgets():
     machine = Tiny()
     machine.swarm = RecordedCluster(machine.managers, machine.workers, seed=0)
     machine.do(drain=machine.nodes)
-    machine.do(docker=f"service create --name web --replicas 2 {GOES_ON} app:1")
+    machine.do(docker=f"service create --name web --replicas 2 {CONTINUE_FLAGS} app:1")
     machine.advance("5s")
     machine.do(update={"service": "web", "image": "app:2"})
     machine.advance("5s")

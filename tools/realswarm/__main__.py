@@ -51,7 +51,7 @@ def main() -> None:
         try:
             bed.up()
             for name in chosen.names or SITUATIONS:
-                lines = [encode(one) + b"\n" for one in record(bed, name, chosen.runs)]
+                lines = [encode(entry) + b"\n" for entry in record(bed, name, chosen.runs)]
                 whole = gzip.compress(b"".join(lines), mtime=0)
                 (chosen.out / f"{name}.jsonl.gz").write_bytes(whole)
         finally:

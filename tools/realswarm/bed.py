@@ -155,7 +155,7 @@ class Bed:
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
-        self.hosts = {f"node-{one}": Host(folder, one) for one in range(1, HOSTS + 1)}
+        self.hosts = {f"node-{number}": Host(folder, number) for number in range(1, HOSTS + 1)}
         self.worker_token = ""
 
     def up(self) -> None:
@@ -193,8 +193,8 @@ class Bed:
             (root / "bin" / name).chmod(0o755)
         for image, command in IMAGES.items():
             # a message of its own gives each image a different id
-            said = f"--change 'CMD [\"{command}\"]' --message {image}"
-            run(f"tar -C {root} -c . | docker import {said} - {image}")
+            options = f"--change 'CMD [\"{command}\"]' --message {image}"
+            run(f"tar -C {root} -c . | docker import {options} - {image}")
         run(f"docker save {' '.join(IMAGES)} --output {archive}")
         return archive
 
@@ -231,5 +231,5 @@ def _is_whole(nodes: Sequence[dict[str, Any]]) -> bool:
     return (
         len(nodes) == HOSTS
         and all(node["Status"]["State"] == "ready" for node in nodes)
-        and [one.get("Reachability") for one in managers] == ["reachable"] * MANAGERS
+        and [manager.get("Reachability") for manager in managers] == ["reachable"] * MANAGERS
     )

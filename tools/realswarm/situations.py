@@ -35,8 +35,8 @@ class Stage:
         t = self.watcher.now()
         done = self._hosts[to].docker(line)
         took = round(self.watcher.now() - t, 3)
-        said = {"host": to, "cmd": f"docker {line}", "rc": done.returncode, "took": took}
-        self.watcher.put("cmd", t, **said)
+        entry = {"host": to, "cmd": f"docker {line}", "rc": done.returncode, "took": took}
+        self.watcher.put("cmd", t, **entry)
         return done.returncode
 
     def crash(self, *hosts: str) -> None:
@@ -68,11 +68,11 @@ class Stage:
 
     def until_running(self, **services: int) -> None:
         """Wait until services have these numbers of running tasks."""
-        self.watcher.until(lambda: all(self._running(*one) for one in services.items()))
+        self.watcher.until(lambda: all(self._running(*service) for service in services.items()))
 
     def _running(self, service: str, count: int) -> bool:
-        tasks = [one for one in self.watcher.tasks.values() if one["service"] == service]
-        return [(one["state"], one["desired"]) for one in tasks].count(("running",) * 2) == count
+        tasks = [task for task in self.watcher.tasks.values() if task["service"] == service]
+        return [(task["state"], task["desired"]) for task in tasks].count(("running",) * 2) == count
 
     def until_node(self, node: str, status: str) -> None:
         """Wait until the managers report this status of a node."""

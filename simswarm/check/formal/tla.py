@@ -94,14 +94,14 @@ def entries(heads: Sequence[Head]) -> str:
     return "<<" + ", ".join(f"<<{term}, {value}>>" for term, value in heads) + ">>"
 
 
-def message(said: RaftMessage, names: Mapping[int, str], contents: Contents) -> str:
+def message(raft_message: RaftMessage, names: Mapping[int, str], contents: Contents) -> str:
     """Return a message; empty if it only carries its sender's term.
 
     Raises:
         Unsupported: the specification has no such message.
     """
     more: tuple[tuple[str, str], ...] = ()
-    match said:
+    match raft_message:
         case PreVote() | PreVoteReply(granted=True):
             return ""
         case RequestVote(last_index=last, last_term=term):
@@ -109,7 +109,7 @@ def message(said: RaftMessage, names: Mapping[int, str], contents: Contents) -> 
         case RequestVoteReply(granted=True):
             kind = "grant"
         case AppendEntries(previous_index=before, previous_term=term, commit=commit):
-            heads = entries([contents.head(entry) for entry in said.entries])
+            heads = entries([contents.head(entry) for entry in raft_message.entries])
             kind = "append"
             more = (("p", str(before)), ("pt", str(term)), ("e", heads), ("c", str(commit)))
         case AppendEntriesReply(rejected=False, index=index):
@@ -120,8 +120,8 @@ def message(said: RaftMessage, names: Mapping[int, str], contents: Contents) -> 
             kind, more = "snap", (("n", str(state.index)), ("nt", str(state.term)))
         case _:
             kind = "word"
-    head = (("k", text(kind)), ("t", str(said.term)))
-    way = (("s", text(names[said.source])), ("d", text(names[said.target])))
+    head = (("k", text(kind)), ("t", str(raft_message.term)))
+    way = (("s", text(names[raft_message.source])), ("d", text(names[raft_message.target])))
     return record(head + way + more)
 
 

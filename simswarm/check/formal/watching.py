@@ -56,11 +56,11 @@ _ROLES = {role: tla.text(role.name.lower()) for role in Role}
 # msgspec accepts a union type as a value; mypy has no way to say that
 _records: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(Entry | HardState | Snapshot)
 
-REST: Duration = 5 * MILLISECOND
+QUIET_PERIOD: Duration = 5 * MILLISECOND
 """After this time without a message, none is under way in the network in which swarms form."""
 
 
-class Seen:
+class TracedMember:
     """A running manager: its Raft member, and its state after the last step."""
 
     def __init__(self, name: str, consensus: Consensus, log: list[Head], hard: HardState) -> None:
@@ -73,7 +73,7 @@ class Seen:
         self.term = log[-1][0] if newer else hard.term
         self.commit = consensus.raw.raft.log.committed
         self.role = Role.FOLLOWER
-        self.holding = WriteBarrier()
+        self.barrier = WriteBarrier()
         self.writes: dict[int, None] = {}
         """Unfinished writes of the log."""
         self.matched: dict[int, int] = {}
@@ -87,15 +87,15 @@ class _Forming:
         self._clock = clock
         self._managers: dict[str, Consensus] = {}
         self._writing: dict[tuple[str, int], None] = {}
-        self._last_said: Instant = 0
+        self._last_sent: Instant = 0
         self.entries: list[Entry] = []
         """All committed entries."""
 
-    def stepped(self, host: Host, given: Input, effects: Sequence[Effect]) -> None:
+    def stepped(self, host: Host, input: Input, effects: Sequence[Effect]) -> None:
         """Follow a step of a node."""
         manager = getattr(host.node, "manager", None)
-        if type(given) is Written:
-            self._writing.pop((host.name, given.token), None)
+        if type(input) is Written:
+            self._writing.pop((host.name, input.token), None)
         if not isinstance(manager, Manager):
             return
         consensus = self._managers[host.name] = manager.replica.consensus
@@ -106,16 +106,16 @@ class _Forming:
             if type(effect) is Write:
                 self._writing[host.name, effect.token] = None
             elif type(effect) is Send and isinstance(codec.decode(effect.frame), RaftMessage):
-                self._last_said = self._clock()
+                self._last_sent = self._clock()
 
-    def at_rest(self) -> Mapping[str, Consensus]:
+    def idle_managers(self) -> Mapping[str, Consensus]:
         """Return the managers by name if all have the same log and no message is under way."""
         end = len(self.entries)
         for consensus in self._managers.values():
             log = consensus.raw.raft.log
             if not log.committed == log.last_index == end:
                 return {}
-        quiet = not self._writing and self._clock() - self._last_said >= REST
+        quiet = not self._writing and self._clock() - self._last_sent >= QUIET_PERIOD
         return self._managers if quiet else {}
 
 
@@ -127,7 +127,7 @@ class FormalTrace:
         self._clock = clock
         self._contents = Contents()
         self._raw: list[Event] = []
-        self._members: dict[str, Seen] = {}
+        self._members: dict[str, TracedMember] = {}
         self._names: dict[int, str] = {0: ""}
         self._logs: dict[str, list[Head]] = {}
         """Each member's log when it was last up."""
@@ -143,19 +143,19 @@ class FormalTrace:
 
     def begin(self) -> bool:
         """Begin the trace if the swarm has formed and no message is under way."""
-        group = self._forming.at_rest()
+        group = self._forming.idle_managers()
         if not group:
             return False
         self._begun = True
-        leader = next(name for name, one in group.items() if one.raw.raft.role is Role.LEADER)
+        leader = next(name for name, member in group.items() if member.raw.raft.role is Role.LEADER)
         self._chosen = [self._contents.formed(entry) for entry in self._forming.entries]
-        self._names |= {one.raw.raft.id: name for name, one in group.items()}
+        self._names |= {member.raw.raft.id: name for name, member in group.items()}
         self.members = tuple(self._names[number] for number in sorted(self._names) if number)
         states = []
         for name, consensus in group.items():
             raft = consensus.raw.raft
             hard = HardState(raft.term, raft.vote, raft.log.committed)
-            seen = self._members[name] = Seen(name, consensus, list(self._chosen), hard)
+            seen = self._members[name] = TracedMember(name, consensus, list(self._chosen), hard)
             seen.role = raft.role
             if raft.role is Role.LEADER:
                 seen.matched = dict.fromkeys(self._names, len(seen.log))
@@ -183,7 +183,7 @@ class FormalTrace:
             raise Unsupported(f"{host.name} lost its disk: Raft gives no guarantees then")
         snapshot, base, heads, hard = self._disk(consensus.recovered)
         log = [*self._logs.get(host.name, ())[:base], *heads]
-        seen = self._members[host.name] = Seen(host.name, consensus, log, hard)
+        seen = self._members[host.name] = TracedMember(host.name, consensus, log, hard)
         disk = tla.record(
             (
                 ("term", str(hard.term)),
@@ -198,17 +198,17 @@ class FormalTrace:
         self._effects(seen, effects)
         self._close(seen)
 
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
+    def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         """Follow a step of a node, before its effects are performed."""
         if not self._begun:
-            self._forming.stepped(host, given, effects)
+            self._forming.stepped(host, input, effects)
             return
         seen = self._members.get(host.name)
         if seen is None:
             return
-        if type(given) is Written:
-            self._written(seen, given)
-        message = _message(seen.consensus, given, effects) if type(given) is Deliver else None
+        if type(input) is Written:
+            self._written(seen, input)
+        message = _message(seen.consensus, input, effects) if type(input) is Deliver else None
         self._changes(seen, message, effects)
         self._effects(seen, effects)
         self._close(seen)
@@ -228,23 +228,23 @@ class FormalTrace:
 
     # ── one step ─────────────────────────────────────────────────────────────────────────────
 
-    def _written(self, seen: Seen, given: Written) -> None:
+    def _written(self, seen: TracedMember, written: Written) -> None:
         """Record the end of a write: the messages that waited for it leave before the step."""
-        if given.token in seen.writes:
-            del seen.writes[given.token]
-            if given.error is None:
+        if written.token in seen.writes:
+            del seen.writes[written.token]
+            if written.error is None:
                 self._record(seen, "synced")
-        for effect in seen.holding.release(given.token, failed=given.error is not None):
-            if said := self._in_tla(effect):
-                self._record(seen, "send", message=said)
+        for effect in seen.barrier.release(written.token, failed=written.error is not None):
+            if encoded := self._in_tla(effect):
+                self._record(seen, "send", message=encoded)
 
     def _changes(
-        self, seen: Seen, heard: RaftMessage | None, effects: Sequence[Effect] = ()
+        self, seen: TracedMember, received: RaftMessage | None, effects: Sequence[Effect] = ()
     ) -> None:
         """Derive the actions of a step from the state that has changed."""
         raft = seen.consensus.raw.raft
-        if heard is not None and not raft.fatal_error:
-            self._hears(seen, heard, effects)
+        if received is not None and not raft.fatal_error:
+            self._on_message(seen, received, effects)
         if raft.term == seen.term + 1 and raft.role in (Role.CANDIDATE, Role.LEADER):
             self._record(seen, "campaign")
             seen.term, seen.role = raft.term, Role.CANDIDATE
@@ -263,51 +263,53 @@ class FormalTrace:
                 content = self._contents.head(entry)[1]
                 self._record(seen, "propose", ("v", str(content)))
 
-    def _hears(self, seen: Seen, heard: RaftMessage, effects: Sequence[Effect]) -> None:
+    def _on_message(
+        self, seen: TracedMember, received: RaftMessage, effects: Sequence[Effect]
+    ) -> None:
         """Record a peer's message, and the changes that it caused."""
         raft = seen.consensus.raw.raft
-        said = tla.message(heard, self._names, self._contents)
-        if said and seen.term < heard.term <= raft.term:
-            self._record(seen, "adopt", message=said)
-            seen.term, seen.role = heard.term, Role.FOLLOWER
-        if not said or heard.term != seen.term or heard.term > raft.term:
+        encoded = tla.message(received, self._names, self._contents)
+        if encoded and seen.term < received.term <= raft.term:
+            self._record(seen, "adopt", message=encoded)
+            seen.term, seen.role = received.term, Role.FOLLOWER
+        if not encoded or received.term != seen.term or received.term > raft.term:
             return
         leads = seen.role is Role.LEADER
-        match heard:
-            case RequestVote() if any(_grants(effect, heard) for effect in effects):
-                self._record(seen, "grant", message=said)
+        match received:
+            case RequestVote() if any(_grants(effect, received) for effect in effects):
+                self._record(seen, "grant", message=encoded)
             case RequestVoteReply(granted=True) if seen.role is Role.CANDIDATE:
-                self._record(seen, "count", message=said)
+                self._record(seen, "count", message=encoded)
             case AppendEntries() | InstallSnapshot() if not leads:
-                action = "merge" if isinstance(heard, AppendEntries) else "install"
-                self._record(seen, action, message=said)
+                action = "merge" if isinstance(received, AppendEntries) else "install"
+                self._record(seen, action, message=encoded)
                 seen.role = Role.FOLLOWER
             case LeaderHeartbeat() if not leads:
                 if raft.log.committed > seen.commit or seen.role is not Role.FOLLOWER:
-                    self._record(seen, "learn", message=said)
+                    self._record(seen, "learn", message=encoded)
                     seen.role = Role.FOLLOWER
             case AppendEntriesReply(rejected=False, index=index, source=source) if leads:
                 if seen.matched.get(source, 0) < index <= len(seen.log):
                     seen.matched[source] = index
-                    self._record(seen, "acknowledged", message=said)
+                    self._record(seen, "acknowledged", message=encoded)
 
-    def _effects(self, seen: Seen, effects: Sequence[Effect]) -> None:
+    def _effects(self, seen: TracedMember, effects: Sequence[Effect]) -> None:
         """Record the writes and messages of the step."""
         for effect in effects:
             if type(effect) is Write:
-                seen.holding.writing(effect.token)
+                seen.barrier.writing(effect.token)
                 write = seen.consensus.wal.in_clear(effect)
                 if write is not None and write.records:
                     seen.writes[write.token] = None
                     self._record(seen, "give", ("w", self._write(write)))
             elif isinstance(effect, Send | Reply):
-                said = self._in_tla(effect)
-                if said and not said.startswith(('[k |-> "grant"', '[k |-> "ack"')):
-                    self._record(seen, "say", message=said)
-                if not seen.holding.holds(effect) and said:
-                    self._record(seen, "send", message=said)
+                encoded = self._in_tla(effect)
+                if encoded and not encoded.startswith(('[k |-> "grant"', '[k |-> "ack"')):
+                    self._record(seen, "say", message=encoded)
+                if not seen.barrier.holds(effect) and encoded:
+                    self._record(seen, "send", message=encoded)
 
-    def _close(self, seen: Seen) -> None:
+    def _close(self, seen: TracedMember) -> None:
         """Record the member's state and log after the step."""
         raft = seen.consensus.raw.raft
         log = raft.log
@@ -333,7 +335,7 @@ class FormalTrace:
         self._raw.extend(seen.step_events)
         seen.step_events = []
 
-    def _difference(self, seen: Seen) -> int:
+    def _difference(self, seen: TracedMember) -> int:
         """Return the first index at which the log has changed; 0 if it hasn't."""
         log, known = seen.consensus.raw.raft.log, seen.log
         floor = log.compacted_index
@@ -353,7 +355,9 @@ class FormalTrace:
     def _event(self, name: str, action: str, *fields: tuple[str, str], message: str = "") -> Event:
         return Event(self._clock(), action, name, fields, message)
 
-    def _record(self, seen: Seen, action: str, *fields: tuple[str, str], message: str = "") -> None:
+    def _record(
+        self, seen: TracedMember, action: str, *fields: tuple[str, str], message: str = ""
+    ) -> None:
         """Add an event to the present step of a member."""
         seen.step_events.append(self._event(seen.name, action, *fields, message=message))
 
@@ -362,7 +366,7 @@ class FormalTrace:
             return ""
         message = codec.decode(effect.frame)
         if isinstance(message, SnapshotChunk):
-            message = _whole(message)
+            message = _as_snapshot(message)
         if not isinstance(message, RaftMessage):
             return ""
         return tla.message(message, self._names, self._contents)
@@ -400,7 +404,7 @@ class FormalTrace:
         return snapshot, base, heads, hard
 
 
-def _whole(chunk: SnapshotChunk) -> InstallSnapshot:
+def _as_snapshot(chunk: SnapshotChunk) -> InstallSnapshot:
     """Return the snapshot that a chunk belongs to, without its data."""
     snapshot = Snapshot(chunk.index, chunk.index_term, chunk.membership, b"")
     return InstallSnapshot(chunk.term, chunk.source, chunk.target, snapshot)
@@ -412,23 +416,25 @@ def _completes(effects: Sequence[Effect]) -> bool:
     return next((status.arrived for status in sent if isinstance(status, SnapshotStatus)), False)
 
 
-def _message(consensus: Consensus, given: Deliver, effects: Sequence[Effect]) -> RaftMessage | None:
+def _message(
+    consensus: Consensus, delivery: Deliver, effects: Sequence[Effect]
+) -> RaftMessage | None:
     """Return a peer's message if it belongs to Raft and its sender is genuine."""
     try:
-        message = codec.decode(given.frame)
+        message = codec.decode(delivery.frame)
     except RemoteProtocolError:
         return None
     if isinstance(message, SnapshotChunk) and _completes(effects):
-        message = _whole(message)
+        message = _as_snapshot(message)
     if not isinstance(message, RaftMessage) or isinstance(message, PreVote):
         return None
     if isinstance(message, PreVoteReply) and message.granted:
         return None
-    known = consensus.group.at(given.source) == message.source
+    known = consensus.group.at(delivery.source) == message.source
     return message if known and message.target == consensus.raw.raft.id else None
 
 
-def _grants(effect: Effect, asked: RequestVote) -> bool:
+def _grants(effect: Effect, request: RequestVote) -> bool:
     """Return True if this effect grants the requested vote."""
     if type(effect) is not Send or effect.target == "":
         return False
@@ -436,5 +442,5 @@ def _grants(effect: Effect, asked: RequestVote) -> bool:
     return (
         isinstance(message, RequestVoteReply)
         and message.granted
-        and (message.term, message.target) == (asked.term, asked.source)
+        and (message.term, message.target) == (request.term, request.source)
     )

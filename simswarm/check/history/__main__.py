@@ -26,16 +26,16 @@ USAGE, INTERRUPTED = 2, 130
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Check the history in a file and print the verdict; return the exit code."""
-    given = _parser().parse_args(arguments)
+    args = _parser().parse_args(arguments)
     try:
-        lines = _read(given.file)
+        lines = _read(args.file)
         history = [line.operation for line in lines]
-        verdict = check(history, Register(given.initial), steps=given.steps)
+        verdict = check(history, Register(args.initial), steps=args.steps)
     except InvalidSpec as error:
         sys.stderr.write(printable(f"{error.message}\n"))
         return USAGE
     except OSError as error:
-        sys.stderr.write(printable(f"{given.file}: {error.strerror or error}\n"))
+        sys.stderr.write(printable(f"{args.file}: {error.strerror or error}\n"))
         return USAGE
     except KeyboardInterrupt:
         sys.stderr.write("interrupted\n")

@@ -83,7 +83,7 @@ def check(
     register = model if isinstance(model, Register) else model()
     operations = list(history)
     lines = timelines(operations, register)
-    searches = [Search(one.register, [one.initial], one.ended, one.open) for one in lines]
+    searches = [Search(line.register, [line.initial], line.ended, line.open) for line in lines]
     outcomes = _run_all(searches, steps)
     spent = sum(search.steps for search in searches)
     failed = [

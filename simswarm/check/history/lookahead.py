@@ -50,8 +50,8 @@ class IndeterminateOperations:
     def __init__(self, transitions: Transitions, indeterminate: Sequence[Placed]) -> None:
         """`indeterminate` is sorted by start. `transitions` already knows the other operations."""
         by_kind: dict[int, list[int]] = {}
-        for one in indeterminate:
-            by_kind.setdefault(transitions.kind(one.action), []).append(one.start)
+        for operation in indeterminate:
+            by_kind.setdefault(transitions.kind(operation.action), []).append(operation.start)
         self.kinds = list(by_kind)
         """The action of each group."""
         self._starts = list(by_kind.values())

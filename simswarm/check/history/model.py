@@ -78,8 +78,8 @@ def mistake(operation: Operation) -> Mistake | None:
 
 
 def _mistake_in_cas(operation: Operation) -> Mistake | None:
-    given = operation.input
-    if not isinstance(given, list | tuple) or len(given) != 2:
+    argument = operation.input
+    if not isinstance(argument, list | tuple) or len(argument) != 2:
         return Mistake("input", "a cas needs an old and a new value", 'write "input": [old, new]')
     if operation.end is not None and not isinstance(operation.output, bool):
         message = "the output of a finished cas is neither true nor false"

@@ -71,9 +71,9 @@ class Timeline:
         self.register = register
         self.initial = initial
         self.size = len(placed)
-        self.ended = [one for one in placed if one.end is not None]
+        self.ended = [operation for operation in placed if operation.end is not None]
         """Operations with a known outcome, sorted by start."""
-        self.open = [one for one in placed if one.end is None]
+        self.open = [operation for operation in placed if operation.end is None]
         """Operations with an unknown outcome, sorted by start. Reads are left out, as they have no
         effect."""
         self.reach = list(accumulate(map(end_of, self.ended), max))
@@ -81,7 +81,7 @@ class Timeline:
         self.written = _written(placed)
         """Value → position from which it may be present; sorted by position. Results of appends are
         not included."""
-        appends = (one.start for one in placed if isinstance(one.action, Append))
+        appends = (operation.start for operation in placed if isinstance(operation.action, Append))
         self.appended = min(appends, default=NEVER)
         """Position at which the first append starts."""
 
@@ -147,8 +147,6 @@ def _without_the_unseen(actions: Sequence[Action | None]) -> list[Action | None]
         match action:
             case Read(value=value) | Swap(old=value) | NotSwap(old=value):
                 seen.add(value)
-            case _:
-                pass
     plain: list[Action | None] = []
     for action in actions:
         match action:
@@ -163,10 +161,8 @@ def _without_the_unseen(actions: Sequence[Action | None]) -> list[Action | None]
 
 def _written(placed: Sequence[Placed]) -> dict[Frozen, int]:
     written: dict[Frozen, int] = {}
-    for one in placed:
-        match one.action:
+    for operation in placed:
+        match operation.action:
             case Write(value=value) | Swap(new=value):
-                written.setdefault(value, one.start)
-            case _:
-                pass
+                written.setdefault(value, operation.start)
     return written

@@ -82,8 +82,8 @@ def _remarks(verdict: Verdict, window: Window) -> list[str]:
 
 def _rows(operations: Sequence[Operation], lines: Sequence[int]) -> list[str]:
     cells = [
-        (f"line {line}", f"client {shown(one.client)}", words(one))
-        for line, one in zip(lines, operations, strict=True)
+        (f"line {line}", f"client {shown(operation.client)}", words(operation))
+        for line, operation in zip(lines, operations, strict=True)
     ]
     widths = [max(len(row[column]) for row in cells) for column in range(3)]
     return [

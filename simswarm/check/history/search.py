@@ -69,11 +69,11 @@ class Search:
         optional: int = 0,
     ) -> None:
         transitions = self._transitions = Transitions(register)
-        self._starts = [one.start for one in finite]
-        self._ends = [end_of(one) for one in finite]
+        self._starts = [operation.start for operation in finite]
+        self._ends = [end_of(operation) for operation in finite]
         self._groups = [
-            transitions.kind(one.action) << 1 | (place < optional)
-            for place, one in enumerate(finite)
+            transitions.kind(operation.action) << 1 | (place < optional)
+            for place, operation in enumerate(finite)
         ]
         """For each operation the number of its action, doubled, plus 1 if it need not happen."""
         self._looks = [not changes(action) for action in transitions.actions]

@@ -62,8 +62,8 @@ class _Windows:
 
     def __init__(self, line: Timeline, steps: int) -> None:
         self._line = line
-        self._starts = [one.start for one in line.ended]
-        self._ends = [end_of(one) for one in line.ended]
+        self._starts = [operation.start for operation in line.ended]
+        self._ends = [end_of(operation) for operation in line.ended]
         self._left = steps
         self.boxed = False
 
@@ -106,8 +106,8 @@ class _Windows:
         """Return a window as a result."""
         early, late = self._around(window)
         return Piece(
-            tuple(one.number for one in self._inside(window)),
-            tuple(one.number for one in sorted((*early, *late), key=_start)),
+            tuple(operation.number for operation in self._inside(window)),
+            tuple(operation.number for operation in sorted((*early, *late), key=_start)),
             window.begin == 0,
             shortest,
         )
@@ -130,10 +130,20 @@ class _Windows:
                 reaching.append(line.ended[place])
             place -= 1
         reaching.reverse()
-        early = [one for one in reaching if end_of(one) <= end and changes(one.action)]
-        late = [one for one in (*reaching, *line.ended[first:until]) if end_of(one) > end]
-        late += [one for one in line.open if one.start < end]
-        return early, sorted((one for one in late if changes(one.action)), key=_start)
+        early = [
+            operation
+            for operation in reaching
+            if end_of(operation) <= end and changes(operation.action)
+        ]
+        late = [
+            operation
+            for operation in (*reaching, *line.ended[first:until])
+            if end_of(operation) > end
+        ]
+        late += [operation for operation in line.open if operation.start < end]
+        return early, sorted(
+            (operation for operation in late if changes(operation.action)), key=_start
+        )
 
     def _roots(self, window: _Window, around: Sequence[Placed]) -> list[Frozen]:
         """Return the values that the register may hold when a window begins."""
@@ -143,12 +153,10 @@ class _Windows:
         if line.appended < window.begin:
             return [Tail()]
         looked_for: dict[Frozen, None] = {}
-        for one in (*self._inside(window), *around):
-            match one.action:
+        for operation in (*self._inside(window), *around):
+            match operation.action:
                 case Read(value=value) | Swap(old=value) | NotSwap(old=value):
                     looked_for[value] = None
-                case _:
-                    pass
         return self._possible(looked_for, window.begin)
 
     def _possible(self, looked_for: dict[Frozen, None], begin: int) -> list[Frozen]:
@@ -218,5 +226,5 @@ def _first(count: int, fails: Callable[[int], bool]) -> int:
     return found
 
 
-def _start(one: Placed) -> int:
-    return one.start
+def _start(operation: Placed) -> int:
+    return operation.start

@@ -52,8 +52,8 @@ WRONG_STATES = ("applied entries match the log", "linearizable", "state machine 
 def _leader_counts_itself_early(patch: Patch) -> None:
     append = leader.append
 
-    def mutant(raft: Raft, *given: Any) -> int:
-        index = append(raft, *given)
+    def mutant(raft: Raft, *args: Any) -> int:
+        index = append(raft, *args)
         raft.progress[raft.id].match = index
         return index
 
@@ -82,7 +82,7 @@ bug(
     report="https://github.com/etcd-io/raft/blob/main/testdata/"
     "async_storage_writes_append_aba_race.txt",
 )
-def _late_write_proves_what_took_its_place(patch: Patch) -> None:
+def _late_write_counts_for_new_entries(patch: Patch) -> None:
     truncate: Any = Log._truncate
 
     def mutant(log: Log, index: int) -> None:
@@ -104,9 +104,9 @@ def _late_write_proves_what_took_its_place(patch: Patch) -> None:
     report="https://github.com/MartinKalema/horizontal-scaling-convex/issues/145",
 )
 def _restart_skips_what_is_committed(
-    original: Any, node: RawNode, *given: Any, **named: Any
+    original: Any, node: RawNode, *args: Any, **named: Any
 ) -> None:
-    original(node, *given, **named)
+    original(node, *args, **named)
     log = node.raft.log
     log.applied = log.committed
 
@@ -245,9 +245,9 @@ def _torn_tail_stops_the_boot(_: Any, image: bytes, name: str) -> Recovered:
     rule="a member id is never used again",
     report="https://github.com/moby/moby/issues/29180",
 )
-def _empty_disk_comes_back(original: Any, nemesis: Nemesis, *given: object) -> None:
+def _empty_disk_comes_back(original: Any, nemesis: Nemesis, *args: object) -> None:
     before = list(nemesis.lost)
-    original(nemesis, *given)
+    original(nemesis, *args)
     for name in [name for name in nemesis.lost if name not in before]:
         del nemesis.lost[name]
 
@@ -260,7 +260,7 @@ def _empty_disk_comes_back(original: Any, nemesis: Nemesis, *given: object) -> N
     rule="a removed member needs a new id to join again",
     report="https://github.com/moby/swarmkit/issues/1991",
 )
-def _removed_member_starts_anew(patch: Patch) -> None:
+def _removed_member_restarts_empty(patch: Patch) -> None:
     on_step = Nemesis.on_step
 
     def start_anew(nemesis: Nemesis, name: str) -> None:
@@ -269,9 +269,9 @@ def _removed_member_starts_anew(patch: Patch) -> None:
         nemesis.world.crash(name, "disk")
         nemesis.world.restart(name)
 
-    def mutant(nemesis: Nemesis, host: Host, given: Input, effects: list[Effect]) -> None:
+    def mutant(nemesis: Nemesis, host: Host, input: Input, effects: list[Effect]) -> None:
         before = len(nemesis.removed)
-        on_step(nemesis, host, given, effects)
+        on_step(nemesis, host, input, effects)
         if len(nemesis.removed) > before:
             delay = nemesis.plan.max_election_timeout * MILLISECOND
             nemesis.world.env.call_in(delay, partial(start_anew, nemesis), host.name)
@@ -334,10 +334,10 @@ def _segment_forgets_the_vote(patch: Patch) -> None:
     begin: Any = WriteAheadLog._begin
     take: Any = log_files._Reader.take
 
-    def mutant(wal: WriteAheadLog, *given: Any, **named: Any) -> Any:
+    def mutant(wal: WriteAheadLog, *args: Any, **named: Any) -> Any:
         hard, wal._hard = wal._hard, None
         try:
-            return begin(wal, *given, **named)
+            return begin(wal, *args, **named)
         finally:
             wal._hard = hard
 

@@ -33,14 +33,20 @@ from simswarm.raft.rawnode import RawNode
 from simswarm.raft.step import RULES
 from simswarm.raftmember.wal import WriteAheadLog
 
-HEARING = (
+ELECTION_RULES = (
     "members follow the leader they hear",
     "live leaders keep their followers",
     "election timeouts start elections",
     "pre-votes are answered",
 )
-NOBODY_LEADS = ("a leader is elected", "progress", "members catch up", *HEARING)
-UNREST = ("a stable leader", "progress", "a leader is elected", "members catch up", *HEARING)
+NO_LEADER_ELECTED = ("a leader is elected", "progress", "members catch up", *ELECTION_RULES)
+UNSTABLE_LEADER = (
+    "a stable leader",
+    "progress",
+    "a leader is elected",
+    "members catch up",
+    *ELECTION_RULES,
+)
 
 
 def _refuse_vote(raft: Raft, message: RequestVote) -> None:
@@ -50,12 +56,12 @@ def _refuse_vote(raft: Raft, message: RequestVote) -> None:
 @bug(
     "E10",
     "granting a pre-vote restarts the election timeout",
-    caught_by=NOBODY_LEADS,
+    caught_by=NO_LEADER_ELECTED,
     changes="raft.candidate.on_pre_vote",
     rule="only a granted vote or a message from the leader resets the timer",
     report="https://github.com/hashicorp/raft/pull/609",
 )
-def _pre_vote_calms(original: Any, raft: Raft, message: PreVote) -> None:
+def _pre_vote_resets_timer(original: Any, raft: Raft, message: PreVote) -> None:
     before = len(raft.messages)
     original(raft, message)
     for out in raft.messages[before:]:
@@ -66,7 +72,7 @@ def _pre_vote_calms(original: Any, raft: Raft, message: PreVote) -> None:
 bug(
     "E12",
     "a pre-vote request of a lower term gets no answer",
-    caught_by=NOBODY_LEADS,
+    caught_by=NO_LEADER_ELECTED,
     changes="raft.step._on_smaller_term",
     rule="a pre-vote request of a lower term is rejected with the present term",
     report="https://github.com/etcd-io/etcd/issues/8243",
@@ -84,16 +90,16 @@ bug(
 def _old_leader_is_not_told(original: Any, raft: Raft, message: RaftMessage) -> None:
     before = len(raft.messages)
     original(raft, message)
-    told = [
+    kept = [
         out for out in raft.messages[before:] if not isinstance(out.message, AppendEntriesReply)
     ]
-    raft.messages[before:] = told
+    raft.messages[before:] = kept
 
 
 bug(
     "E14",
     "followers of a live leader vote",
-    caught_by=(*UNREST, "a lease is exclusive"),
+    caught_by=(*UNSTABLE_LEADER, "a lease is exclusive"),
     changes="raft.raft.Raft.in_lease",
     rule="PAPER section 6; THESIS 4.2.3",
     report="https://github.com/etcd-io/etcd/issues/14893",
@@ -103,7 +109,7 @@ bug(
 @bug(
     "E16",
     "election timeouts are not random",
-    caught_by=NOBODY_LEADS,
+    caught_by=NO_LEADER_ELECTED,
     changes="raft.raft.Raft._reset",
     rule="PAPER 5.2: randomized election timeouts",
     report="https://github.com/rethinkdb/rethinkdb/issues/6038",
@@ -116,7 +122,7 @@ def _election_timeout_is_constant(original: Any, raft: Raft, term: int) -> None:
 @patched_bug(
     "E18",
     "a member that doesn't know yet that it is a voter refuses its vote",
-    caught_by=NOBODY_LEADS,
+    caught_by=NO_LEADER_ELECTED,
     changes="raft.follower.on_vote_request",
     rule="members vote whatever they know of the membership",
     report="https://github.com/etcd-io/raft/blob/main/testdata/campaign_learner_must_vote.txt",
@@ -143,7 +149,7 @@ def _learner_refuses(patch: Patch) -> None:
 bug(
     "E20",
     "a leader that is told to campaign does so",
-    caught_by=("no impossible state (AssertionError)", *NOBODY_LEADS),
+    caught_by=("no impossible state (AssertionError)", *NO_LEADER_ELECTED),
     changes="raft.rawnode.RawNode.campaign",
     rule="PAPER fig. 2: followers start elections",
     report="https://github.com/databendlabs/openraft/pull/1839",
@@ -153,14 +159,14 @@ bug(
 bug(
     "E21",
     "the same candidate asking again is refused",
-    caught_by=NOBODY_LEADS,
+    caught_by=NO_LEADER_ELECTED,
     changes="raft.follower.on_vote_request",
     rule="PAPER fig. 2: votedFor is null or candidateId",
     report="https://github.com/ktoso/akka-raft/issues/29",
     equivalent="a candidate of ours asks each voter once a term: there is no second request to "
     "refuse. What the network doubles is refused after the grant, and a candidate counts a "
     "voter's first answer; a refusal that overtakes its grant costs one candidacy, after which "
-    "time-outs are drawn anew",
+    "time-outs are drawn again",
 )(lambda original, raft, message: (_refuse_vote if raft.vote else original)(raft, message))
 
 
@@ -177,7 +183,7 @@ bug(
 @patched_bug(
     "E30",
     "a candidate ignores the leader of its term",
-    caught_by=UNREST,
+    caught_by=UNSTABLE_LEADER,
     changes="raft.step.RULES[CANDIDATE]",
     rule="PAPER 5.2: a candidate that hears a leader of its term follows",
 )
@@ -189,7 +195,7 @@ def _candidate_does_not_listen(patch: Patch) -> None:
 bug(
     "E31",
     "pre-votes are granted against a live leader",
-    caught_by=UNREST,
+    caught_by=UNSTABLE_LEADER,
     changes="raft.candidate._hears_a_leader",
     rule="THESIS 9.6: no pre-vote within an election timeout of the leader's last message",
 )(lambda *_: False)
@@ -198,7 +204,7 @@ bug(
 bug(
     "E32",
     "refusing a vote restarts the election timeout",
-    caught_by=NOBODY_LEADS,
+    caught_by=NO_LEADER_ELECTED,
     changes="raft.follower.on_vote_request",
     rule="PAPER fig. 2: granting a vote resets the timer, refusing doesn't",
 )(then_set(election_elapsed=0))
@@ -207,7 +213,7 @@ bug(
 @bug(
     "E33",
     "a vote of an earlier term binds in later ones",
-    caught_by=(*NOBODY_LEADS, "no impossible state (AssertionError)"),
+    caught_by=(*NO_LEADER_ELECTED, "no impossible state (AssertionError)"),
     changes="raft.raft.Raft._reset",
     rule="PAPER fig. 2: a new term begins without a vote",
 )
@@ -226,7 +232,7 @@ UNSAFE_VOTES = (
     "no impossible state (AssertionError)",
 )
 WRONG_LEADERS = ("leader completeness", "state machine safety", "committed entries are durable")
-EVENLY = ("elected by a majority", "election safety", "committed entries are durable")
+WRONG_MAJORITY = ("elected by a majority", "election safety", "committed entries are durable")
 
 
 @bug(
@@ -238,8 +244,8 @@ EVENLY = ("elected by a majority", "election safety", "committed entries are dur
     report="https://github.com/seaweedfs/raft/pull/9",
     rare=True,
 )
-def _vote_is_not_stored(original: Any, node: RawNode, *given: Any) -> HardState | None:
-    state = original(node, *given)
+def _vote_is_not_stored(original: Any, node: RawNode, *args: Any) -> HardState | None:
+    state = original(node, *args)
     return HardState(state.term, 0, state.commit) if state else None
 
 
@@ -274,7 +280,7 @@ bug(
 @bug(
     "E05",
     "replies are counted, not voters",
-    caught_by=(*EVENLY, "a leader is elected"),
+    caught_by=(*WRONG_MAJORITY, "a leader is elected"),
     changes="raft.raft.Raft.record_vote",
     rule="PAPER 5.2: votes from a majority of servers",
     report="https://github.com/ktoso/akka-raft/issues/45",
@@ -288,7 +294,7 @@ def _replies_are_counted(_: Any, raft: Raft, voter: int, granted: bool) -> VoteR
 @bug(
     "E06",
     "grants of earlier terms are counted",
-    caught_by=EVENLY,
+    caught_by=WRONG_MAJORITY,
     changes="raft.step._on_smaller_term",
     rule="PAPER 5.1: stale terms are rejected",
     report="https://github.com/ktoso/akka-raft/issues/45",
@@ -314,7 +320,7 @@ bug(
 @patched_bug(
     "E09",
     "pre-votes that come late count as votes",
-    caught_by=EVENLY,
+    caught_by=WRONG_MAJORITY,
     changes="raft.step.RULES[CANDIDATE]",
     rule="THESIS 9.6: a pre-vote isn't a vote",
     report="https://github.com/canonical/raft/issues/196",
@@ -330,7 +336,7 @@ def _pre_votes_count_as_votes(patch: Patch) -> None:
 @patched_bug(
     "E17",
     "learners are asked for votes, and counted",
-    caught_by=EVENLY,
+    caught_by=WRONG_MAJORITY,
     changes="raft.raft.Raft.adopt, raft.quorum._tally",
     rule="THESIS 4.2.1: non-voting members don't vote",
     report="https://github.com/etcd-io/etcd/pull/10864",
@@ -427,7 +433,7 @@ def _candidate_votes_for_another(original: Any, raft: Raft, message: RequestVote
 @bug(
     "E28",
     "refusals count as votes",
-    caught_by=EVENLY,
+    caught_by=WRONG_MAJORITY,
     changes="raft.candidate.on_vote_reply",
     rule="PAPER 5.2: votes granted",
 )
@@ -439,7 +445,7 @@ def _refusals_count(_: Any, raft: Raft, message: RequestVoteReply) -> None:
 bug(
     "R07",
     "half of an even number is a majority",
-    caught_by=EVENLY,
+    caught_by=WRONG_MAJORITY,
     changes="raft.quorum.majority",
     rule="PAPER 5.2: more than half",
 )(lambda _, voters: max(1, voters // 2))

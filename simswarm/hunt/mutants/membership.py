@@ -164,7 +164,7 @@ def _removed_leader_stays(_: Any, raft: Raft, committed: Sequence[Entry]) -> Non
     rule="THESIS 4.2.3: disruptive servers",
     report="https://github.com/hashicorp/raft/issues/524",
 )
-def _strangers_disrupt(original: Any, raft: Raft, message: RaftMessage) -> bool:
+def _removed_members_disrupt(original: Any, raft: Raft, message: RaftMessage) -> bool:
     if isinstance(message, RequestVote) and message.source not in raft.peers:
         message = replace(message, transfer=True)
     return bool(original(raft, message))
@@ -230,7 +230,7 @@ def _any_change_at_any_time(_: Any, raft: Raft, wanted: ConfChange) -> str:
 
 bug(
     "M15",
-    "a restart doesn't commit the changes that its log proves to be",
+    "a restart doesn't commit the changes that its log proves to be committed",
     caught_by=SPLIT,
     changes="raft.log.Log.commit_proven_changes",
     rule="a restart is at most one change behind",
@@ -257,7 +257,7 @@ def _learners_count(original: Any, raft: Raft) -> None:
 
 @bug(
     "M17",
-    "a majority of the voters of before is enough after one is added",
+    "the old majority is enough after a voter is added",
     caught_by=SPLIT,
     changes="raft.leader.maybe_commit",
     rule="THESIS 4.1: majorities of the configuration in force",

@@ -33,8 +33,8 @@ MOBY = "https://github.com/moby/moby"
 def with_config(**changes: object) -> Callable[..., None]:
     """Return a wrong constructor of updates: they have another configuration than the service."""
 
-    def wrong(original: Any, run: UpdateRun, *given: object) -> None:
-        original(run, *given)
+    def wrong(original: Any, run: UpdateRun, *args: object) -> None:
+        original(run, *args)
         run.config = replace(run.config, **changes)
 
     return wrong
@@ -71,7 +71,7 @@ def _deleted_at_once(
 
 bug(
     "O12",
-    "tasks that shall stop are deleted while they run",
+    "tasks that should stop are deleted while they run",
     caught_by=("running tasks are not deleted", "node resources are not exceeded"),
     changes="manager.orchestrator.reaper._is_deletable",
     rule="only ended tasks belong to the task history",
@@ -121,7 +121,7 @@ def _placement_is_a_difference(_: Any, service: Service, task: Task, node: Node 
     rule="a replaced task is shut down in the same write",
     report=f"{SWARMKIT}/issues/575",
 )
-def _old_ones_are_not_told(
+def _old_task_is_not_stopped(
     original: Any, restarts: RestartSupervisor, tx: Tx, service: Service, task: Task
 ) -> None:
     ended = task.status.state > TaskState.RUNNING
@@ -177,7 +177,7 @@ bug(
     rule="the last slot is monitored, too",
     report=f"{SWARMKIT}/issues/1245",
 )
-def _nobody_watches(original: Any, run: UpdateRun) -> int:
+def _monitoring_is_skipped(original: Any, run: UpdateRun) -> int:
     original(run)
     return 0
 
@@ -191,7 +191,7 @@ def _nobody_watches(original: Any, run: UpdateRun) -> int:
     report=f"{MOBY}/issues/37493",
 )
 def _a_slot_is_forgotten(original: Any, run: UpdateRun) -> list[Worker]:
-    if len(run.slots) > 1 and run._given == 0:
+    if len(run.slots) > 1 and run._handed_out == 0:
         run.slots = run.slots[:-1]
         del run.workers[len(run.slots) :]
     found: list[Worker] = original(run)
@@ -232,7 +232,7 @@ def _all_at_once(
     original: Any, run: UpdateRun, number: int, service: Service, found: list[Slot]
 ) -> None:
     original(run, number, service, found)
-    run.workers = [Worker(one) for one in range(len(found))]
+    run.workers = [Worker(number) for number in range(len(found))]
 
 
 bug(
@@ -246,12 +246,12 @@ bug(
 
 @bug(
     "O51",
-    "a failing update is rolled back whatever it is told, a rollback too",
+    "every failing update or rollback is rolled back, whatever its failure action",
     caught_by=("update states change in a valid order",),
     changes="manager.orchestrator.updates.pause",
     rule="a rollback is never rolled back",
 )
-def _back_and_back_again(_: Any, tx: Tx, service_id: str, message: str) -> None:
+def _rollback_is_rolled_back(_: Any, tx: Tx, service_id: str, message: str) -> None:
     service = tx.get(Service, service_id)
     if service is not None and service.update_status is not None:
         state = replace(service.update_status, state=UpdateState.UPDATING)
@@ -274,7 +274,7 @@ bug(
     changes="manager.orchestrator.replicated.new_task",
     rule="every task has a service",
 )
-def _tasks_of_nobody(
+def _task_without_service(
     original: Any, tx: Tx, service: Service, entropy: Entropy, **place: Any
 ) -> Task:
     made: Task = original(tx, service, entropy, **place)
@@ -311,7 +311,7 @@ bug(
     changes="manager.orchestrator.restart.RestartHistory.should_restart",
     rule="restart_policy.condition: any",
 )
-def _done_is_done(
+def _complete_task_is_not_restarted(
     original: Any, history: RestartHistory, key: SlotKey, task: Task, is_job: bool = False
 ) -> bool:
     return task.status.state != TaskState.COMPLETE and original(history, key, task, is_job)
@@ -328,7 +328,7 @@ bug(
 
 @bug(
     "O63",
-    "a new leader starts at once what still has to wait",
+    "a new leader ignores the rest of restart delays",
     caught_by=("replacements do not start early",),
     changes="manager.orchestrator.reconciler._resume_start",
     rule="the next leader waits for the rest of a restart delay",
@@ -352,14 +352,14 @@ def _back_instead_of_paused(original: Any, run: UpdateRun, task_id: str, now: in
 
 @bug(
     "O83",
-    "an update does not see tasks fail that have run already",
+    "an update ignores failures of tasks that have reached RUNNING",
     caught_by=("updates respect parallelism and order",),
     changes="manager.orchestrator.updates.UpdateRun.judge",
     rule="update_config.monitor",
 )
-def _who_runs_is_fine(original: Any, run: UpdateRun, task_id: str, now: int) -> Verdict:
-    if run._made.get(task_id) is not None:
-        return Verdict.GO_ON
+def _late_failure_is_ignored(original: Any, run: UpdateRun, task_id: str, now: int) -> Verdict:
+    if run._created.get(task_id) is not None:
+        return Verdict.CONTINUE
     verdict: Verdict = original(run, task_id, now)
     return verdict
 
@@ -375,7 +375,7 @@ bug(
 
 bug(
     "O72",
-    "a new leader never starts what waited for its restart delay",
+    "a new leader never starts tasks that waited for their restart delay",
     caught_by=("delayed tasks are started",),
     changes="manager.orchestrator.reconciler._resume_start",
     rule="the next leader waits for the rest of a restart delay",

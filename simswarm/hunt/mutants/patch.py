@@ -83,14 +83,14 @@ class RarePatch(Patch):
 
 
 def _seldom(wrong: Callable[..., Any], original: Callable[..., Any]) -> Callable[..., Any]:
-    def mostly_right(*given: Any, **named: Any) -> Any:
-        rule = wrong if _is_the_time(given[0]) else original
-        return rule(*given, **named)
+    def mostly_right(*args: Any, **named: Any) -> Any:
+        rule = wrong if _is_rare_call(args[0]) else original
+        return rule(*args, **named)
 
     return mostly_right
 
 
-def _is_the_time(subject: Any) -> bool:
+def _is_rare_call(subject: Any) -> bool:
     raft = subject.raft if isinstance(subject, RawNode) else subject
     log = raft.log if isinstance(raft, Raft) else raft
     assert isinstance(log, Log), "a rare bug is one of a member's Raft or log"
@@ -189,7 +189,7 @@ def bug(id: str, mutation: str, *, changes: str, **fields: Any) -> Callable[[Any
     def take(wrong: Callable[..., Any]) -> Callable[..., Any]:
         def plant(patch: Patch) -> None:
             for place in changes.split(", "):
-                _misplace(patch, wrong, *place.rsplit(".", 1))
+                _replace_function(patch, wrong, *place.rsplit(".", 1))
 
         patched_bug(id, mutation, changes=changes, **fields)(plant)
         return wrong
@@ -200,8 +200,8 @@ def bug(id: str, mutation: str, *, changes: str, **fields: Any) -> Callable[[Any
 def then_set(**values: Any) -> Callable[..., Any]:
     """Return a wrong function that calls the right one, and then sets attributes of its subject."""
 
-    def wrong(original: Any, subject: Any, *given: Any, **named: Any) -> Any:
-        output = original(subject, *given, **named)
+    def wrong(original: Any, subject: Any, *args: Any, **named: Any) -> Any:
+        output = original(subject, *args, **named)
         for name, value in values.items():
             setattr(subject, name, value)
         return output
@@ -209,12 +209,12 @@ def then_set(**values: Any) -> Callable[..., Any]:
     return wrong
 
 
-def _misplace(patch: Patch, wrong: Callable[..., Any], owner: str, name: str) -> None:
+def _replace_function(patch: Patch, wrong: Callable[..., Any], owner: str, name: str) -> None:
     where = resolve_name(f"simswarm.{owner}")
     original = where.__dict__[name]
 
-    def mutant(*given: Any, **named: Any) -> Any:
-        return wrong(original, *given, **named)
+    def mutant(*args: Any, **named: Any) -> Any:
+        return wrong(original, *args, **named)
 
     patch.attribute(where, name, property(mutant) if type(original) is property else mutant)
 

@@ -43,7 +43,7 @@ patched_bug(
 
 bug(
     "O05",
-    "a new leader leaves tasks alone that were new when it came",
+    "a new leader ignores tasks that were NEW at its election",
     caught_by=("converged",),
     changes="manager.allocator.allocator.Allocator.start",
     rule="a new leader continues with the tasks that the last one created",
@@ -53,7 +53,7 @@ bug(
 
 bug(
     "O06",
-    "what could not be allocated once is never tried again",
+    "a failed allocation is never tried again",
     caught_by=("converged",),
     changes="manager.allocator.allocator.Allocator._retry",
     rule="a task that waits for an address gets the next free one",
@@ -122,7 +122,7 @@ bug(
     rule="released resources are available again",
     report=f"{MOBY}/issues/23709",
 )
-def _nobody_is_woken(patch: Patch) -> None:
+def _pending_tasks_are_not_retried(patch: Patch) -> None:
     original: Any = Tracker.forget
     follow: Any = Tracker.on_change
 
@@ -149,7 +149,7 @@ bug(
 
 bug(
     "O46",
-    "placement constraints are not looked at",
+    "placement constraints are ignored",
     caught_by=("placement constraints are met",),
     changes="manager.scheduler.filters.ConstraintFilter.passes",
     rule="placement constraints are met",
@@ -205,7 +205,7 @@ bug(
 
 @bug(
     "O34",
-    "a manager that leads again waits for ever for what it wrote when it led before",
+    "a leader waits for ever for a write of its earlier leadership",
     caught_by=("converged",),
     changes="store.store.Store.refuse",
     rule="losing the leadership cancels pending writes",
@@ -246,7 +246,7 @@ def _fullest_first(patch: Patch) -> None:
 
 bug(
     "O81",
-    "placement preferences are not looked at",
+    "placement preferences are ignored",
     caught_by=("tasks are spread evenly",),
     changes="manager.scheduler.spread.preference_levels",
     rule="placement preferences",

@@ -69,9 +69,9 @@ def _sessions_end_by_own_clock(patch: Patch) -> None:
     step = HuntNode.step
     clock = [0]
 
-    def look(node: HuntNode, given: Input, now: Now) -> list[Effect]:
+    def look(node: HuntNode, input: Input, now: Now) -> list[Effect]:
         clock[0] = now.wall // MILLISECOND
-        return step(node, given, now)
+        return step(node, input, now)
 
     def mutant(table: SessionTable, stamp: int) -> None:
         advance(table, clock[0])
@@ -288,7 +288,7 @@ bug(
     rule="a new configuration needs a new lease",
     equivalent="any quorum of the new configuration has a member of the majority that promised: "
     "quorums of neighbours meet. A second change is committed by a majority that heard the leader "
-    "after the first was applied, and who hears a leader promises anew, so that later ones don't "
+    "after the first was applied, and each heartbeat renews a promise, so that later ones don't "
     "outrun the lease either. To void it is to be on the safe side",
 )(lambda _, raft: reads._confirm(raft))
 
@@ -328,7 +328,7 @@ def _promise_of_a_lease_is_forgotten(_: Any, raft: Raft) -> bool:
     changes="raft.reads.start_read",
     rule="THESIS 6.4: a follower asks the leader for a read index",
 )
-def _follower_knows_best(original: Any, raft: Raft, request: int) -> bool:
+def _follower_answers_reads(original: Any, raft: Raft, request: int) -> bool:
     if _leads(raft) or raft.leader == NO_LEADER:
         return bool(original(raft, request))
     raft.reads.forwarded.append(request)

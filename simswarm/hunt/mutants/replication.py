@@ -126,7 +126,7 @@ def _heartbeat_answer_renews_nothing(_: Any, raft: Raft, message: LeaderHeartbea
 
 @bug(
     "R24",
-    "heartbeats tell no commit index",
+    "heartbeats carry no commit index",
     caught_by=BEHIND,
     changes="raft.leader._send_heartbeats",
     rule="PAPER fig. 2: leaderCommit in heartbeats too",
@@ -262,7 +262,7 @@ def _cut_entries_stay(_: Any, log: Log, index: int) -> None:
 
 @bug(
     "R12",
-    "heartbeats tell the whole commit index",
+    "heartbeats carry the leader's commit index, even beyond the follower's match",
     caught_by=("no conflict with committed entries", "state machine safety", *ASSERTS),
     changes="raft.leader._send_heartbeats",
     rule="a heartbeat's commit index is at most the follower's match index",

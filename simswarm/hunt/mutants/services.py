@@ -44,7 +44,7 @@ bug(
 
 bug(
     "O84",
-    "an update stops at the first failure, whatever it forgives",
+    "an update stops at the first failure, whatever its max_failure_ratio",
     caught_by=("updates tolerate the allowed failures",),
     changes="manager.orchestrator.updates.UpdateRun.__init__",
     rule="update_config.max_failure_ratio",
@@ -89,12 +89,12 @@ bug(
 
 @bug(
     "O88",
-    "a task that is never to be restarted is",
+    "tasks with the restart condition none are restarted",
     caught_by=("restarts follow the restart policy",),
     changes="manager.orchestrator.restart.RestartHistory.should_restart",
     rule="restart_policy.condition: none",
 )
-def _everybody_comes_back(
+def _always_restarts(
     original: Any, history: RestartHistory, key: SlotKey, task: Task, is_job: bool = False
 ) -> bool:
     policy = task.spec.restart
@@ -106,7 +106,7 @@ def _everybody_comes_back(
 
 bug(
     "O89",
-    "constraints with != are not looked at",
+    "constraints with != are ignored",
     caught_by=("placement constraints are met",),
     changes="manager.scheduler.filters.node_matches",
     rule="placement constraints are met",
@@ -139,7 +139,7 @@ def _one_port_for_all(original: Any, ports: Ports, port: Port) -> Port | None:
 
 bug(
     "O92",
-    "of the secrets that a task needs its node is sent the first alone",
+    "a node gets only the first secret of a task",
     caught_by=("converged",),
     changes="manager.dispatcher.sessions.Dependencies.add",
     rule="a node has the secrets that its tasks use",
@@ -157,19 +157,19 @@ bug(
 
 @patched_bug(
     "O94",
-    "any number of tasks gets a cluster volume that is for one alone",
+    "tasks share a cluster volume that allows no sharing",
     caught_by=("volumes only where needed",),
     changes="manager.scheduler.nodeinfo.Volumes.reserve",
     rule="access modes of cluster volumes",
 )
-def _volumes_are_everybodys(patch: Patch) -> None:
+def _volumes_are_always_shared(patch: Patch) -> None:
     patch.attribute(Volumes, "reserve", lambda *_: None)
     patch.attribute(Volumes, "unused", lambda *_: [])
 
 
 bug(
     "O95",
-    "cluster volumes stay on nodes that need them no more",
+    "cluster volumes stay on nodes that no longer need them",
     caught_by=("volumes only where needed",),
     changes="manager.scheduler.nodeinfo.Volumes.unused",
     rule="a volume that no task uses is unpublished",
@@ -201,14 +201,14 @@ def _removed_nodes_keep_replicas(
 
 @bug(
     "O98",
-    "reserved memory is not looked at",
+    "reserved memory is ignored",
     caught_by=("node resources are not exceeded",),
     changes="manager.scheduler.filters.ResourceFilter.prepare",
     rule="reservations fit into what a node has",
 )
-def _memory_is_endless(original: Any, one: Any, task: Task) -> bool:
-    asked: bool = original(one, task)
-    one._wanted = replace(one._wanted, memory_bytes=0)
+def _memory_is_endless(original: Any, filter: Any, task: Task) -> bool:
+    asked: bool = original(filter, task)
+    filter._wanted = replace(filter._wanted, memory_bytes=0)
     return asked
 
 
@@ -249,7 +249,7 @@ def _done_is_forgotten(
 
 bug(
     "O67",
-    "a job that begins anew leaves its old tasks running",
+    "a job's new iteration leaves the old tasks running",
     caught_by=("services have the desired tasks",),
     changes="manager.orchestrator.jobs._split_by_iteration",
     rule="a new iteration replaces the tasks of the old one",
@@ -308,7 +308,7 @@ def _services_move(patch: Patch) -> None:
     patch.attribute(
         Services,
         "allocate",
-        lambda allocator, one: original(allocator, replace(one, endpoint=None)),
+        lambda allocator, service: original(allocator, replace(service, endpoint=None)),
     )
 
 
@@ -341,11 +341,11 @@ bug(
     changes="manager.orchestrator.enforcers.tasks_to_reject",
     rule="only tasks that no longer fit are rejected",
 )
-def _half_a_node_is_left(original: Any, tx: Tx, node: Node, rules: Rules) -> list[str]:
-    said = node.description
-    if said is not None:
-        less = replace(said.resources, memory_bytes=said.resources.memory_bytes // 2)
-        node = replace(node, description=replace(said, resources=less))
+def _memory_is_halved(original: Any, tx: Tx, node: Node, rules: Rules) -> list[str]:
+    description = node.description
+    if description is not None:
+        less = replace(description.resources, memory_bytes=description.resources.memory_bytes // 2)
+        node = replace(node, description=replace(description, resources=less))
     found: list[str] = original(tx, node, rules)
     return found
 
@@ -361,7 +361,7 @@ bug(
 
 @bug(
     "O79",
-    "a node is told of a volume before it is there",
+    "a volume is assigned to a node before it is published",
     caught_by=("volumes only where needed",),
     changes="manager.dispatcher.sessions.AssignmentStream.put_volume",
     rule="a volume is sent once it is published",

@@ -80,13 +80,13 @@ bug(
 
 @bug(
     "O21",
-    "a node forgets tasks that have ended, and starts them again when it is told of them",
+    "a node forgets tasks that have ended, and starts them again when they are assigned",
     caught_by=("containers start only once",),
     changes="agent.worker.Worker._put",
     rule="a node keeps the states of its own tasks",
     report=f"{SWARMKIT}/pull/639",
 )
-def _ended_and_begun_again(original: Any, worker: Worker, task: Task) -> None:
+def _ended_task_starts_again(original: Any, worker: Worker, task: Task) -> None:
     known = worker._database.tasks.get(task.id)
     if known is not None and is_terminal(known.status.state):
         worker._drop(task.id)
@@ -102,7 +102,7 @@ def _ended_and_begun_again(original: Any, worker: Worker, task: Task) -> None:
     rule="a demoted node can't join the Raft group",
     report=f"{SWARMKIT}/issues/1991",
 )
-def _back_again(patch: Patch) -> None:
+def _demoted_manager_rejoins(patch: Patch) -> None:
     patch.attribute(RaftMembership, "_is_demoted", lambda *_: False)
     patch.attribute(swarm_lifecycle, "ROLE_CHANGE_TIMEOUT", 0)
 

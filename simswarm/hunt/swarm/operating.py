@@ -1,9 +1,9 @@
 """Generates an operator's commands on random services, and the scenario that contains both.
 
-    unusual(seed) ──> cluster, images, stack, events with exact times, `converged`
+    draw_scenario(seed) ──> cluster, images, stack, events with exact times, `converged`
 
-What an event changes in a node is undone by another one before `calm`, so that services can come to
-rest afterwards; `DrawnService` records what commands change in a service, and whether it can.
+Every change of a node is undone before the event `calm`, so that services can converge afterwards.
+`DrawnService` records the changes to a service, and whether it can still converge.
 
 Not here: the services (`services.py`), faults (`target.py`).
 """
@@ -34,14 +34,14 @@ REST = 12 * SECOND
 """The time for invariants after the last event, if there are no expectations."""
 CONVERGENCE_LIMIT = "60s"
 """The time in which services must converge after `calm`."""
-LONGEST = 5
+MAX_SECONDS = 5
 """Maximum time in seconds for which a node is down or drained."""
 MESH = "mesh"
 """A network that no stack declares."""
 STEP = 100 * MILLISECOND
 
 
-class Plot:
+class Draft:
     """The services, nodes and events drawn so far."""
 
     def __init__(self, dice: Dice) -> None:
@@ -78,8 +78,8 @@ class Plot:
         }
 
 
-OperatorCommand = Callable[[Plot, DrawnService], list[tuple[int, Data]]]
-"""Events, each with the seconds after which it comes; none where it makes no sense."""
+OperatorCommand = Callable[[Draft, DrawnService], list[tuple[int, Data]]]
+"""Draws events, each with its delay in seconds; none if the command doesn't apply."""
 
 
 # ── services ─────────────────────────────────────────────────────────────────────────────────
@@ -103,11 +103,11 @@ def _label(dice: Dice, one: DrawnService) -> str:
 
 
 def _constraint(dice: Dice, one: DrawnService) -> str:
-    there = one.placement.get("constraints", [])
-    if there and dice.one_in(2):
-        return f"--constraint-rm {dice.one(there)}"
+    present = one.placement.get("constraints", [])
+    if present and dice.one_in(2):
+        return f"--constraint-rm {dice.one(present)}"
     added = dice.one(CONSTRAINTS)
-    one.placement["constraints"] = [*there, *([] if added in there else [added])]
+    one.placement["constraints"] = [*present, *([] if added in present else [added])]
     return f"--constraint-add {added}"
 
 
@@ -128,10 +128,10 @@ def _mount(dice: Dice, one: DrawnService) -> str:
 
 
 def _secret(dice: Dice, one: DrawnService) -> str:
-    there = one.content.get("secrets", [])
+    present = one.content.get("secrets", [])
     name = dice.one(SECRETS)
-    one.content["secrets"] = [text for text in SECRETS if (text in there) != (text == name)]
-    return f"--secret-{'rm' if name in there else 'add'} {name}"
+    one.content["secrets"] = [text for text in SECRETS if (text in present) != (text == name)]
+    return f"--secret-{'rm' if name in present else 'add'} {name}"
 
 
 def _network(dice: Dice, one: DrawnService) -> str:
@@ -146,7 +146,7 @@ def _restart(dice: Dice, one: DrawnService) -> str:
     )
 
 
-def _pace(dice: Dice, one: DrawnService) -> str:
+def _update_settings(dice: Dice, one: DrawnService) -> str:
     return dice.one(
         ("--update-parallelism 2", "--update-delay 1s", "--update-order start-first",
          "--update-monitor 3s", "--update-max-failure-ratio 0.4")
@@ -160,44 +160,46 @@ def _max_replicas(dice: Dice, one: DrawnService) -> str:
 
 CHANGES = (
     *(_image, _image, _variable, _force, _label, _constraint, _reservation, _port, _mount),
-    *(_secret, _network, _restart, _pace, _max_replicas),
+    *(_secret, _network, _restart, _update_settings, _max_replicas),
 )
-"""Flags of `docker service update`, and what they make of a service."""
+"""Flags of `docker service update`; each also records its effect on the service."""
 
 
-def _update(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
-    chosen = plot.dice.some(CHANGES, plot.dice.weighted(((1, 3), (2, 2), (3, 1))))
+def _update(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+    chosen = draft.dice.some(CHANGES, draft.dice.weighted(((1, 3), (2, 2), (3, 1))))
     one.is_updated = True
-    flags = dict.fromkeys(change(plot.dice, one) for change in chosen)
+    flags = dict.fromkeys(change(draft.dice, one) for change in chosen)
     return [(0, {"docker": f"service update {' '.join(flags)} {one.name}"})]
 
 
-def _scale(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
+def _scale(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
     if one.mode != "replicated":
         return []
     one.is_scaled = True
-    return [(0, {"scale": {one.name: plot.dice.number(0, 7)}})]
+    return [(0, {"scale": {one.name: draft.dice.number(0, 7)}})]
 
 
-def _roll_back(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
-    one.settles = False  # there may be any earlier spec
+def _roll_back(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+    one.converges = False  # there may be any earlier spec
     return [(0, {"rollback": one.name})]
 
 
-def _exit(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
-    place = plot.dice.one(plot.nodes) if one.mode.startswith("global") else plot.dice.number(1, 3)
+def _exit(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+    place = (
+        draft.dice.one(draft.nodes) if one.mode.startswith("global") else draft.dice.number(1, 3)
+    )
     target = f"{one.name}.{place}"
-    return [(0, {"container": {"target": target, "exit": plot.dice.number(0, 1)}})]
+    return [(0, {"container": {"target": target, "exit": draft.dice.number(0, 1)}})]
 
 
-def _remove(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
-    plot.services.remove(one)
+def _remove(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+    draft.services.remove(one)
     return [(0, {"docker": f"service rm {one.name}"})]
 
 
-def _create(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
+def _create(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
     """Return a command that creates a job, which a stack file can't describe."""
-    dice = plot.dice
+    dice = draft.dice
     image = dice.one(("brief:1", "flaky:1"))
     attempts = dice.one(("", "--restart-max-attempts 2 ", "--restart-delay 1s "))
     total, at_once = dice.number(1, 7), dice.number(1, 3)
@@ -207,9 +209,9 @@ def _create(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
     return [(0, {"docker": line})]
 
 
-def _store(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
+def _cluster_volume(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
     """Return a service with a cluster volume, which may be shared, drained and left."""
-    dice, name = plot.dice, f"disk{plot.dice.number(1, 99)}"
+    dice, name = draft.dice, f"disk{draft.dice.number(1, 99)}"
     scope = dice.one(("single", "multi"))
     sharing = dice.one(("none", "onewriter", "all"))
     access = f"--driver csi --type mount --scope {scope} --sharing {sharing}"
@@ -222,75 +224,74 @@ def _store(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
     return [
         (0, {"docker": f"volume create {access} {name}"}),
         (1, {"docker": f"{create} good:1"}),
-        (dice.number(3, LONGEST), {"docker": later}),
+        (dice.number(3, MAX_SECONDS), {"docker": later}),
     ]
 
 
 # ── nodes ────────────────────────────────────────────────────────────────────────────────────
 
 
-def _drain(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
-    how = plot.dice.one(("drain", "drain", "pause_node"))
-    return [(0, {how: plot.dice.one(plot.nodes), "for": f"{plot.dice.number(1, LONGEST)}s"})]
+def _drain(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+    how = draft.dice.one(("drain", "drain", "pause_node"))
+    return [(0, {how: draft.dice.one(draft.nodes), "for": f"{draft.dice.number(1, MAX_SECONDS)}s"})]
 
 
-def _relabel(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
-    node = plot.dice.one(plot.nodes[plot.managers :: 2])
+def _relabel(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+    node = draft.dice.one(draft.nodes[draft.managers :: 2])
     lose = {"label": {"target": node, "remove": "disk"}}
     regain = {"command": f"node update --label-add disk=ssd {node}", "retry": "1s"}
-    return [(0, lose), (plot.dice.number(1, LONGEST), {"docker": regain})]
+    return [(0, lose), (draft.dice.number(1, MAX_SECONDS), {"docker": regain})]
 
 
-def _new_role(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
-    node = plot.dice.one(plot.nodes[plot.managers :])
-    return [(0, {"promote": node}), (plot.dice.number(2, LONGEST), {"demote": node})]
+def _new_role(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+    node = draft.dice.one(draft.nodes[draft.managers :])
+    return [(0, {"promote": node}), (draft.dice.number(2, MAX_SECONDS), {"demote": node})]
 
 
-def _newcomer(plot: Plot, one: DrawnService) -> list[tuple[int, Data]]:
-    leave = (plot.dice.number(2, LONGEST), {"leave": "newcomer"})
-    remove = (LONGEST + 1, {"docker": "node rm --force newcomer"})
-    return [(0, {"join": "newcomer"}), *plot.dice.one(((leave, remove), (remove,), ()))]
+def _join_node(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+    leave = (draft.dice.number(2, MAX_SECONDS), {"leave": "newcomer"})
+    remove = (MAX_SECONDS + 1, {"docker": "node rm --force newcomer"})
+    return [(0, {"join": "newcomer"}), *draft.dice.one(((leave, remove), (remove,), ()))]
 
 
 COMMANDS: tuple[tuple[OperatorCommand, int], ...] = (
     *((_update, 8), (_scale, 5), (_exit, 3), (_drain, 4), (_relabel, 2), (_create, 2)),
-    *((_roll_back, 1), (_remove, 3), (_new_role, 1), (_newcomer, 1)),
+    *((_roll_back, 1), (_remove, 3), (_new_role, 1), (_join_node, 1)),
 )
 """The operator's commands, with their relative frequency."""
-WITH_VOLUMES = (*COMMANDS, (_store, 12))
+WITH_VOLUMES = (*COMMANDS, (_cluster_volume, 12))
 
 
-def _events(plot: Plot) -> Iterator[tuple[Instant, Data]]:
+def _events(draft: Draft) -> Iterator[tuple[Instant, Data]]:
     """Draw the operator's commands, each with its time."""
-    dice, once = plot.dice, [_new_role, _newcomer]
-    settling = [service for service in plot.services if service.settles][: dice.number(0, 1)]
+    dice, once = draft.dice, [_new_role, _join_node]
+    converging = [service for service in draft.services if service.converges][: dice.number(0, 1)]
     first, last = (moment // STEP for moment in WINDOW)
     for at in sorted(dice.number(first, last) for _ in range(dice.number(4, 14))):
-        command = dice.weighted(WITH_VOLUMES if plot.has_volumes else COMMANDS)
-        if not plot.services or (command in (_new_role, _newcomer) and command not in once):
+        command = dice.weighted(WITH_VOLUMES if draft.has_volumes else COMMANDS)
+        if not draft.services or (command in (_new_role, _join_node) and command not in once):
             continue
         once = [other for other in once if other is not command]
-        # one that settles is mostly left alone
-        one = dice.one(
-            [service for service in plot.services if service not in settling] or plot.services
-        )
-        for later, event in command(plot, one):
-            yield at * STEP + later * SECOND, event
-        one.judge()
+        # a service that must converge is mostly left alone
+        others = [service for service in draft.services if service not in converging]
+        service = dice.one(others or draft.services)
+        for delay, event in command(draft, service):
+            yield at * STEP + delay * SECOND, event
+        service.update_converges()
 
 
-def unusual(seed: int) -> Data:
+def draw_scenario(seed: int) -> Data:
     """Generate a scenario with unusual services, as plain data."""
-    plot = Plot(Dice(Entropy(seed, "/hunt/services")))
+    draft = Draft(Dice(Entropy(seed, "/hunt/services")))
     data = {
         "simswarm": 1,
         "name": f"unusual-{seed}",
         "seed": seed,
-        "cluster": plot.cluster,
+        "cluster": draft.cluster,
         "images": IMAGES,
-        "stack": stack(plot.services),
+        "stack": stack(draft.services),
     }
-    events = sorted(_events(plot), key=itemgetter(0))
+    events = sorted(_events(draft), key=itemgetter(0))
     data["events"] = [
         {"at": "1s", "docker": f"network create --driver overlay {MESH}"},
         *({"at": format_duration(at), **event} for at, event in events),
@@ -298,15 +299,17 @@ def unusual(seed: int) -> Data:
     ]
     # as in Swarm, a manager that leads for the second time never comes to an end with jobs, and
     # global jobs and updates of global services wait for ever for a task on a removed node
-    endless = {"replicated-job", "global-job"} if plot.managers > 1 else set()
+    endless = {"replicated-job", "global-job"} if draft.managers > 1 else set()
     if any(str(event.get("docker")).startswith("node rm") for _, event in events):
         endless.add("global-job")
-        for service in plot.services:
-            service.settles &= not (service.mode == "global" and service.is_updated)
-    if settling := [
-        service.name for service in plot.services if service.settles and service.mode not in endless
+        for service in draft.services:
+            service.converges &= not (service.mode == "global" and service.is_updated)
+    if converging := [
+        service.name
+        for service in draft.services
+        if service.converges and service.mode not in endless
     ]:
-        wanted = {"service": settling, "after": "calm", "within": CONVERGENCE_LIMIT}
+        wanted = {"service": converging, "after": "calm", "within": CONVERGENCE_LIMIT}
         data["expect"] = [{"name": "converged", "converged": wanted}]
     else:
         data["until"] = format_duration(CALM + REST)

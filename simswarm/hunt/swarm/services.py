@@ -3,7 +3,7 @@
     which features exist in this hunt ──> 2 to 5 services, each with some of them ──> a stack
 
 Invariants:
-    I1. A service that `settles` has all its tasks sooner or later, whatever faults there were.
+    I1. A service that `converges` has all its tasks sooner or later, whatever faults there were.
 
 Not here: what an operator does with them (`operating.py`), faults (`target.py`).
 """
@@ -31,7 +31,7 @@ IMAGES: dict[str, Data] = {
     "broken:1": {"pull": "300ms", "start": "fail"},
     "absent:1": {"pull": "missing"},
 }
-LASTING = ("good:1", "good:2", "slow:1", "deaf:1")
+LONG_RUNNING = ("good:1", "good:2", "slow:1", "deaf:1")
 """Images whose containers start, and run until they are stopped."""
 CONSTRAINTS = (
     "node.labels.disk==ssd",
@@ -57,7 +57,7 @@ class DrawnService:
     is_updated: bool = False
     is_scaled: bool = False
     is_in_mesh: bool = False
-    settles: bool = True
+    converges: bool = True
     """True if the service must converge after the last event."""
 
     @property
@@ -81,10 +81,9 @@ class DrawnService:
         placement: Data = self.deploy.setdefault("placement", {})
         return placement
 
-    def judge(self) -> None:
-        """Look whether it still settles: not if its containers end, if they may be given up, if
-        there may be no room for them, or if an update may be paused. A command may fail: what has
-        been asked for once counts.
+    def update_converges(self) -> None:
+        """Clear `converges` if containers may end or not be restarted, if there may be no room for
+        them, or if an update may pause. Commands may fail, so it is never set again.
 
         A waiting task may be given up after an update or scaling, because the scheduler forgets
         tasks of an earlier spec version as soon as it finds no node for them.
@@ -94,9 +93,9 @@ class DrawnService:
         on_failure = self.deploy.get("update_config", {}).get("failure_action")
         is_changed = self.is_updated or self.is_scaled
         constraints = self.placement.get("constraints", ())
-        self.settles = (
-            self.settles
-            and (image == "brief:1" if self.is_job else image in LASTING)
+        self.converges = (
+            self.converges
+            and (image == "brief:1" if self.is_job else image in LONG_RUNNING)
             and (on_failure == "continue" or not self.is_updated or self.is_job)
             and restarts.get("condition", "any") == "any"
             and "max_attempts" not in restarts
@@ -111,64 +110,66 @@ class DrawnService:
 Feature = Callable[[Dice, DrawnService], None]
 
 
-def _mode(dice: Dice, one: DrawnService) -> None:
-    one.deploy["mode"] = mode = dice.one(("global", "replicated-job", "global-job"))
+def _mode(dice: Dice, service: DrawnService) -> None:
+    service.deploy["mode"] = mode = dice.one(("global", "replicated-job", "global-job"))
     if mode != "replicated-job":
-        del one.deploy["replicas"]
-    if one.is_job:
-        one.content["image"] = "brief:1"
-        one.deploy.pop("update_config", None)
+        del service.deploy["replicas"]
+    if service.is_job:
+        service.content["image"] = "brief:1"
+        service.deploy.pop("update_config", None)
 
 
-def _image(dice: Dice, one: DrawnService) -> None:
-    one.content["image"] = dice.one(("brief:1", "flaky:1", *(() if one.is_job else IMAGES)))
+def _image(dice: Dice, service: DrawnService) -> None:
+    service.content["image"] = dice.one(("brief:1", "flaky:1", *(() if service.is_job else IMAGES)))
 
 
-def _constraints(dice: Dice, one: DrawnService) -> None:
-    one.placement["constraints"] = dice.some(CONSTRAINTS, dice.weighted(((1, 3), (2, 1))))
+def _constraints(dice: Dice, service: DrawnService) -> None:
+    service.placement["constraints"] = dice.some(CONSTRAINTS, dice.weighted(((1, 3), (2, 1))))
 
 
-def _preferences(dice: Dice, one: DrawnService) -> None:
+def _preferences(dice: Dice, service: DrawnService) -> None:
     keys = dice.some(("node.labels.zone", "node.labels.disk"), dice.number(1, 2))
-    one.placement["preferences"] = [{"spread": key} for key in keys]
+    service.placement["preferences"] = [{"spread": key} for key in keys]
 
 
-def _max_replicas(dice: Dice, one: DrawnService) -> None:
-    if one.mode == "replicated":
-        one.placement["max_replicas_per_node"] = dice.number(1, 2)
+def _max_replicas(dice: Dice, service: DrawnService) -> None:
+    if service.mode == "replicated":
+        service.placement["max_replicas_per_node"] = dice.number(1, 2)
 
 
-def _resources(dice: Dice, one: DrawnService) -> None:
+def _resources(dice: Dice, service: DrawnService) -> None:
     """Reserve more resources than the nodes may have, so that some tasks stay pending."""
     gpu = {"discrete_resource_spec": {"kind": "gpu", "value": 1}}
     reserved: Sequence[tuple[Data, int]] = (
         *(({"cpus": "2"}, 2), ({"memory": "3G"}, 2), ({"cpus": "0.5", "memory": "1500M"}, 1)),
         *(({"cpus": "1.5", "memory": "500M"}, 1), ({"generic_resources": [gpu]}, 1)),
     )
-    one.deploy["resources"] = {"reservations": dice.weighted(reserved)}
+    service.deploy["resources"] = {"reservations": dice.weighted(reserved)}
     if dice.one_in(2):
-        one.deploy["resources"]["limits"] = {"cpus": "3", "memory": "4G"}
-    if "replicas" in one.deploy:
-        one.deploy["replicas"] = dice.number(4, 8)
+        service.deploy["resources"]["limits"] = {"cpus": "3", "memory": "4G"}
+    if "replicas" in service.deploy:
+        service.deploy["replicas"] = dice.number(4, 8)
 
 
-def _restarts(dice: Dice, one: DrawnService) -> None:
+def _restarts(dice: Dice, service: DrawnService) -> None:
     condition = dice.one(("any", "none", "on-failure"))
     policy: Data = {"delay": dice.one(("0s", "500ms", "2s", "4s")), "condition": condition}
     if dice.one_in(2):
         policy["max_attempts"] = dice.number(1, 3)
         if dice.one_in(2):
             policy["window"] = dice.one(("3s", "8s"))
-    one.deploy["restart_policy"] = policy
-    if (len(policy) > 2 or condition != "any") and not one.is_job:  # which shows where tasks end
-        one.content["image"] = dice.one(("flaky:1", "brief:1", one.content["image"]))
+    service.deploy["restart_policy"] = policy
+    if (
+        len(policy) > 2 or condition != "any"
+    ) and not service.is_job:  # which shows where tasks end
+        service.content["image"] = dice.one(("flaky:1", "brief:1", service.content["image"]))
 
 
-def _updates(dice: Dice, one: DrawnService) -> None:
-    if one.is_job:
+def _updates(dice: Dice, service: DrawnService) -> None:
+    if service.is_job:
         return
     for key in ("update_config", "rollback_config"):
-        one.deploy[key] = config = {
+        service.deploy[key] = config = {
             "parallelism": dice.number(0, 3),
             "delay": dice.one(("0s", "500ms", "2s")),
             "monitor": dice.one(("500ms", "2s", "4s")),
@@ -181,48 +182,48 @@ def _updates(dice: Dice, one: DrawnService) -> None:
             config["max_failure_ratio"] = dice.one((0.3, 0.6))
 
 
-def _ports(dice: Dice, one: DrawnService) -> None:
+def _ports(dice: Dice, service: DrawnService) -> None:
     port: Data = {"target": 80}
-    one.content["ports"] = [port]
+    service.content["ports"] = [port]
     if dice.one_in(2):
-        port["published"] = 8000 + one.number
+        port["published"] = 8000 + service.number
     if dice.one_in(3):
         port["mode"] = "host"
 
 
-def _no_address(dice: Dice, one: DrawnService) -> None:
-    if "ports" not in one.content:
-        one.deploy["endpoint_mode"] = "dnsrr"
+def _dnsrr(dice: Dice, service: DrawnService) -> None:
+    if "ports" not in service.content:
+        service.deploy["endpoint_mode"] = "dnsrr"
 
 
-def _volumes(dice: Dice, one: DrawnService) -> None:
-    one.content["volumes"] = [f"{name}:/{name}" for name in dice.subset(VOLUMES)]
+def _volumes(dice: Dice, service: DrawnService) -> None:
+    service.content["volumes"] = [f"{name}:/{name}" for name in dice.subset(VOLUMES)]
 
 
-def _secrets(dice: Dice, one: DrawnService) -> None:
-    one.content["secrets"] = dice.subset(SECRETS)
+def _secrets(dice: Dice, service: DrawnService) -> None:
+    service.content["secrets"] = dice.subset(SECRETS)
 
 
-def _configs(dice: Dice, one: DrawnService) -> None:
-    one.content["configs"] = dice.subset(CONFIGS)
+def _configs(dice: Dice, service: DrawnService) -> None:
+    service.content["configs"] = dice.subset(CONFIGS)
 
 
-def _networks(dice: Dice, one: DrawnService) -> None:
-    one.content["networks"] = dice.subset(NETWORKS)
+def _networks(dice: Dice, service: DrawnService) -> None:
+    service.content["networks"] = dice.subset(NETWORKS)
 
 
-def _health(dice: Dice, one: DrawnService) -> None:
+def _health(dice: Dice, service: DrawnService) -> None:
     interval = dice.one(("500ms", "2s"))
-    one.content["healthcheck"] = {"test": "true", "interval": interval, "retries": 2}
+    service.content["healthcheck"] = {"test": "true", "interval": interval, "retries": 2}
 
 
-def _grace(dice: Dice, one: DrawnService) -> None:
-    one.content["stop_grace_period"] = dice.one(("1s", "4s"))
+def _grace(dice: Dice, service: DrawnService) -> None:
+    service.content["stop_grace_period"] = dice.one(("1s", "4s"))
 
 
 FEATURES: tuple[Feature, ...] = (
     *(_mode, _image, _constraints, _preferences, _max_replicas, _resources, _restarts, _updates),
-    *(_ports, _no_address, _volumes, _secrets, _configs, _networks, _health, _grace),
+    *(_ports, _dnsrr, _volumes, _secrets, _configs, _networks, _health, _grace),
 )
 """The possible features of a service, in the order in which they are drawn."""
 
@@ -233,21 +234,23 @@ def services(dice: Dice) -> list[DrawnService]:
     plain = dice.number(0, 1)  # number of services without any feature
     found = []
     for number in range(1, dice.number(2, 5) + 1):
-        one = DrawnService(number, {"image": "good:1"}, {"replicas": dice.number(1, 5)})
+        service = DrawnService(number, {"image": "good:1"}, {"replicas": dice.number(1, 5)})
         if dice.one_in(2):
-            one.deploy["update_config"] = {"failure_action": "continue"}
+            service.deploy["update_config"] = {"failure_action": "continue"}
         for feature in exist:
             if number > plain and dice.one_in(2):
-                feature(dice, one)
-        one.judge()
-        found.append(one)
+                feature(dice, service)
+        service.update_converges()
+        found.append(service)
     return found
 
 
 def stack(found: Sequence[DrawnService]) -> Data:
     """Return the present specs of these services as a stack."""
     content = {
-        "services": {one.name: {**one.content, "deploy": one.deploy} for one in found},
+        "services": {
+            service.name: {**service.content, "deploy": service.deploy} for service in found
+        },
         "networks": {name: {} for name in NETWORKS},
         "volumes": {name: {} for name in VOLUMES},
         "secrets": {name: {"file": name} for name in SECRETS},

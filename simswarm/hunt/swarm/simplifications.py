@@ -103,7 +103,7 @@ def scenario_shrinker(
     on_best: Callable[[Scenario, RunOutcome, int], None] | None = None,
 ) -> ScenarioShrinker:
     """Return a shrinker for a failing scenario; `outcome` is the result of its run."""
-    assert outcome.failure is not None, "only what fails can fail with less"
+    assert outcome.failure is not None, "only a failing run can be shrunk"
     passes = _Passes(outcome.failure, Control(scenario, outcome.failure))
     with_quorum = keeps_quorum(scenario)
     return Shrinker(
@@ -177,8 +177,8 @@ class _Passes:
             _expecting(shrinker, (*expect[:position], *expect[position + 1 :]))
 
     def simplify(self, shrinker: ScenarioShrinker) -> None:
-        """Try simpler forms of every part of the file. What was refused isn't tried again; what was
-        taken changes what comes next."""
+        """Try simpler forms of every part of the file. A rejected form isn't tried again; an
+        accepted one is the base of the next."""
         refused = 0
         while data := next(islice(self._simpler(shrinker.best), refused, None), None):
             if shrinker.is_over:

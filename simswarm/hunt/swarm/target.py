@@ -1,6 +1,6 @@
 """Hunts bugs in a whole swarm: adds random faults to a scenario's own events.
 
-Invariant: a seed gives the scenario its noise and its faults; both are in the file of a catch.
+Invariant: a seed determines a run's latencies and faults; a counterexample's file has both.
 
 Not here: what all targets have in common (`hunt/target.py`).
 """
@@ -19,7 +19,7 @@ from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import Duration, Instant
 from simswarm.hunt.run import Outcome
 from simswarm.hunt.swarm.failures import Failure, RunOutcome, run_scenario
-from simswarm.hunt.swarm.operating import WINDOW, unusual
+from simswarm.hunt.swarm.operating import WINDOW, draw_scenario
 from simswarm.hunt.swarm.simplifications import scenario_shrinker
 from simswarm.hunt.target import Counterexample, NotReproducible, OnText
 from simswarm.runner.faults import expand
@@ -140,7 +140,7 @@ class Swarm:
         """Return the scenario of a seed, with its random commands and faults."""
         scenario = _scenario(self.text)
         if scenario.x_services and seed % OWN:
-            return self._unusual(seed, scenario.x_mutant)
+            return self._with_drawn_services(seed, scenario.x_mutant)
         named = expand(scenario.model_copy(update={"seed": seed, "sweep": None}), seed)
         return with_events(named, self._faults(named, self.window), "fault")
 
@@ -148,9 +148,9 @@ class Swarm:
         keep = self.keep_quorum
         return faults(scenario, scenario.seed, self.profile, window=window, keep_quorum=keep)
 
-    def _unusual(self, seed: int, mutant: str | None) -> Scenario:
+    def _with_drawn_services(self, seed: int, mutant: str | None) -> Scenario:
         """Generated services, with few faults, because a swarm that works tests more code."""
-        data = unusual(seed) | ({"x-mutant": mutant} if mutant else {})
+        data = draw_scenario(seed) | ({"x-mutant": mutant} if mutant else {})
         scenario = load_data(data)
         dice = Dice(Entropy(seed, "/hunt/services/faults"))
         # a machine that has lost its disk comes back as another node, without its labels
@@ -181,7 +181,7 @@ def _loses_disk(event: Event) -> bool:
 
 @lru_cache(maxsize=4)
 def _scenario(text: str) -> Scenario:
-    """Reading takes longer than a run's first second."""
+    """Read a locked scenario. Cached, because that takes longer than a run's first second."""
     return load_locked(text)
 
 
@@ -194,7 +194,7 @@ def smallest(
         if on_text is not None:
             on_text(written(best), played)
 
-    assert outcome.failure is not None, "only what fails can fail with less"
+    assert outcome.failure is not None, "only a failing run can be shrunk"
     shrinker = scenario_shrinker(scenario, outcome, on_best=on_best)
     small = shrinker.shrink()
     necessary = shrinker.necessary()

@@ -57,7 +57,7 @@ class TraceFollower:
             if host.is_followed:
                 self._check_silence(host, host.silence(now))
                 if asks:
-                    host.tell(Mark())
+                    host.send(Mark())
         if asks:
             self._asked = now
 

@@ -43,7 +43,7 @@ from simswarm.live.control import (
 from simswarm.live.node_process import BUG, MAX_LINE_BYTES, REFUSED, STOPPED, UNTRACED
 from simswarm.live.sharedkey import Endpoint
 from simswarm.live.supervisor.state import MODULE, StateFolder
-from simswarm.live.supervisor.takedown import is_there, left_running, send_signal
+from simswarm.live.supervisor.takedown import is_running, left_running, send_signal
 from simswarm.live.traces import TraceReader
 
 CONNECT_SECONDS = 30.0
@@ -65,7 +65,10 @@ class LiveHost:
     """One node of a live swarm."""
 
     def __init__(
-        self, config: ProcessConfig, state: StateFolder, heard: Callable[[LiveHost, Report], None]
+        self,
+        config: ProcessConfig,
+        state: StateFolder,
+        on_report: Callable[[LiveHost, Report], None],
     ) -> None:
         self.process_config = config
         self.config = config.node
@@ -82,14 +85,14 @@ class LiveHost:
         """The time (CLOCK_MONOTONIC) up to which its trace is complete."""
         self.stalled: Duration = 0
         """Time for which its trace has been stalled; 0: it isn't."""
-        self._awake: Instant = 0
+        self._running_since: Instant = 0
         """Since when it has been able to write its trace; 0 until the process is connected."""
         self._halt_report: Halted | None = None
         self.endpoint: Endpoint | None = None
         self.pid = 0
         self.trace = TraceReader(state.trace_file(self.name))
         self._state = state
-        self._heard = heard
+        self._on_report = on_report
         self._child: subprocess.Popen[bytes] | None = None
         self._writer: asyncio.StreamWriter | None = None
         self._waiting: list[bytes] = []
@@ -103,11 +106,11 @@ class LiveHost:
     @property
     def is_followed(self) -> bool:
         """True if its trace is expected to grow."""
-        return self.up and self._awake > 0 and not self.paused
+        return self.up and self._running_since > 0 and not self.paused
 
     def silence(self, now: Instant) -> Duration:
         """Return how long an expected entry in its trace has been missing."""
-        return now - max(self.reached, self._awake)
+        return now - max(self.reached, self._running_since)
 
     def use(self, config: ProcessConfig) -> None:
         """Use this configuration from the next boot on."""
@@ -136,18 +139,18 @@ class LiveHost:
         self.up, self.should_run = True, True
         self.reached = time.monotonic_ns()  # This process observes nothing before this time.
         self._state.note(started=self.name, boot=self.boot_number, pid=self.pid)
-        self._link = loop.create_task(self._converse())
+        self._link = loop.create_task(self._read_reports())
 
     def attach(self, loop: asyncio.AbstractEventLoop, pid: int) -> None:
         """Take over a process that another supervisor started."""
         self.pid, self.up, self.should_run = pid, True, True
-        self._link = loop.create_task(self._converse())
+        self._link = loop.create_task(self._read_reports())
 
     def kill(self) -> None:
         """Send SIGKILL; the node stays down until somebody starts it."""
         self._state.mark_stopped(self.name)
         self._signal(signal.SIGKILL)
-        self._gone("killed")
+        self._on_exit("killed")
 
     def pause(self) -> None:
         """Send SIGSTOP."""
@@ -157,7 +160,7 @@ class LiveHost:
     def resume(self) -> None:
         """Send SIGCONT."""
         self.paused = False
-        self._awake = time.monotonic_ns()
+        self._running_since = time.monotonic_ns()
         self._signal(signal.SIGCONT)
 
     def _signal(self, number: signal.Signals) -> None:
@@ -172,16 +175,16 @@ class LiveHost:
             return None  # Its last report hasn't been read yet.
         code = None if self._child is None else self._child.returncode
         ending = self._ending(code, self._halt_report)
-        self._gone(ending.reason)
+        self._on_exit(ending.reason)
         return ending
 
     def _is_running(self) -> bool:
-        return is_there(self.pid) if self._child is None else self._child.poll() is None
+        return is_running(self.pid) if self._child is None else self._child.poll() is None
 
-    def _ending(self, code: int | None, words: Halted | None) -> Ending:
+    def _ending(self, code: int | None, halted: Halted | None) -> Ending:
         """Describe the end of a process; `code` is None if it wasn't this supervisor's child."""
-        if code is None and words is not None:
-            code = words.code
+        if code is None and halted is not None:
+            code = halted.code
         log = self._state.path / "nodes" / self.name / "log"
         match code:
             case None:
@@ -196,17 +199,17 @@ class LiveHost:
                 reason = f"it could not start (see {log})"
             case _:
                 reason = f"its process ended with code {code}"
-        if words is not None:
-            reason = words.reason
+        if halted is not None:
+            reason = halted.reason
         return Ending(
             reason, was_stopped=code == STOPPED, is_trace_incomplete=code in (BUG, UNTRACED)
         )
 
-    def _gone(self, how: str) -> None:
+    def _on_exit(self, reason: str) -> None:
         self.up = self.paused = self.booted = False
-        self.stalled, self._awake, self._halt_report = 0, 0, None
+        self.stalled, self._running_since, self._halt_report = 0, 0, None
         self.endpoint = None
-        self._state.note(ended=self.name, boot=self.boot_number, pid=self.pid, how=how)
+        self._state.note(ended=self.name, boot=self.boot_number, pid=self.pid, how=reason)
         if self._child is not None:
             self._child.wait()
             self._child = None
@@ -219,7 +222,7 @@ class LiveHost:
 
     # ── the control connection ───────────────────────────────────────────────────────────────
 
-    def tell(self, order: Order) -> None:
+    def send(self, order: Order) -> None:
         """Send an order, once the connection is open."""
         if not self.up:
             return
@@ -230,12 +233,12 @@ class LiveHost:
 
     def call(self, call: Call) -> None:
         """Send a client's request to the node."""
-        self.tell(ClientCall(call.id, call.identity.name, call.frame))
+        self.send(ClientCall(call.id, call.identity.name, call.frame))
 
     def cancel_call(self, id: int) -> None:
-        self.tell(CancelCall(id))
+        self.send(CancelCall(id))
 
-    async def _converse(self) -> None:
+    async def _read_reports(self) -> None:
         try:
             async with asyncio.timeout(CONNECT_SECONDS):
                 reader, writer = await self._connect()
@@ -247,7 +250,7 @@ class LiveHost:
                 match report:
                     case Listening(endpoint=endpoint, pid=pid, booted=booted):
                         self.endpoint, self.pid, self.booted = endpoint, pid, booted
-                        self._awake = time.monotonic_ns()
+                        self._running_since = time.monotonic_ns()
                         self._writer = writer
                         for order in self._waiting:
                             writer.write(order)
@@ -256,9 +259,7 @@ class LiveHost:
                         self.booted = True
                     case Halted():
                         self._halt_report = report
-                    case _:
-                        pass
-                self._heard(self, report)
+                self._on_report(self, report)
         except (OSError, RemoteProtocolError, ValueError):
             pass
         finally:

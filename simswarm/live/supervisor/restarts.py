@@ -6,7 +6,7 @@ from simswarm.base.time import MILLISECOND, MINUTE, SECOND, Duration, Instant
 
 FIRST_DELAY: Duration = 500 * MILLISECOND
 LONGEST_DELAY: Duration = 30 * SECOND
-CALM: Duration = MINUTE
+RESET_AFTER: Duration = MINUTE
 """After this time without a crash, a node starts again with the first delay."""
 
 
@@ -21,8 +21,8 @@ class Restarts:
     def plan(self, name: str, now: Instant) -> Duration:
         """Schedule the restart of a node that has died or failed to start; returns the delay."""
         last, delay = self._delays.get(name, (0, 0))
-        is_calm = not delay or now - last >= CALM
-        delay = FIRST_DELAY if is_calm else min(2 * delay, LONGEST_DELAY)
+        starts_over = not delay or now - last >= RESET_AFTER
+        delay = FIRST_DELAY if starts_over else min(2 * delay, LONGEST_DELAY)
         self._due[name] = now + delay
         self._delays[name] = (now + delay, delay)
         return delay

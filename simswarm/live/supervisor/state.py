@@ -202,15 +202,15 @@ class StateFolder:
         """Return the process ids of this swarm's running nodes, with the nodes' names."""
         folder = str(self.path / "nodes")
         found: dict[int, str] = {}
-        for pid, words in _command_lines():
-            if MODULE in words and words[-1].startswith(folder + os.sep):
-                found[pid] = Path(words[-1]).parent.name
+        for pid, argv in _command_lines():
+            if MODULE in argv and argv[-1].startswith(folder + os.sep):
+                found[pid] = Path(argv[-1]).parent.name
         return found
 
     def keepers(self) -> list[int]:
         """Return the process ids of this swarm's running keepers: one or none."""
         ending = [KEEPER_MODULE, str(self.path)]
-        return [pid for pid, words in _command_lines() if words[-2:] == ending]
+        return [pid for pid, argv in _command_lines() if argv[-2:] == ending]
 
     def delete(self) -> None:
         """Delete the folder and the sockets."""
@@ -257,11 +257,11 @@ def _command_lines() -> list[tuple[int, list[str]]]:
         for entry in proc.iterdir():
             if entry.name.isdigit():
                 try:
-                    words = (entry / "cmdline").read_bytes().split(b"\0")
+                    argv = (entry / "cmdline").read_bytes().split(b"\0")
                 except OSError:
                     continue  # It has ended in the meantime.
-                if len(words) > 1:
-                    lines.append((int(entry.name), [os.fsdecode(word) for word in words[:-1]]))
+                if len(argv) > 1:
+                    lines.append((int(entry.name), [os.fsdecode(word) for word in argv[:-1]]))
         return lines
     listed = subprocess.run(
         ["ps", "-axww", "-o", "pid=,command="], capture_output=True, text=True, check=True

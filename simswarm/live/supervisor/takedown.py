@@ -100,7 +100,7 @@ def send_signal(pid: int, number: signal.Signals) -> None:
         os.kill(pid, number)
 
 
-def is_there(pid: int) -> bool:
+def is_running(pid: int) -> bool:
     """True if a process runs; False for a zombie."""
     try:
         os.kill(pid, 0)
@@ -118,8 +118,8 @@ def remove_containers(label: str) -> int:
     Raises:
         Unavailable: there is no engine.
     """
-    with _sweeper() as sweeper:
-        return sweeper.remove(label)
+    with _containers() as containers:
+        return containers.remove(label)
 
 
 def kill_containers(label: str, node: str) -> list[ContainerConfig]:
@@ -128,8 +128,8 @@ def kill_containers(label: str, node: str) -> list[ContainerConfig]:
     Raises:
         Unavailable: there is no engine.
     """
-    with _sweeper() as sweeper:
-        return sweeper.kill(label, node)
+    with _containers() as containers:
+        return containers.kill(label, node)
 
 
 def kill_task(label: str, task: str) -> None:
@@ -138,12 +138,12 @@ def kill_task(label: str, task: str) -> None:
     Raises:
         Unavailable: there is no engine.
     """
-    with _sweeper() as sweeper:
-        sweeper.kill_task(label, task)
+    with _containers() as containers:
+        containers.kill_task(label, task)
 
 
 @contextlib.contextmanager
-def _sweeper() -> Iterator[SwarmContainers]:
+def _containers() -> Iterator[SwarmContainers]:
     with needed_by("simswarm live"):
         from simswarm.live.docker import SwarmContainers, connect
 

@@ -85,7 +85,7 @@ class LiveWorld(BaseWorld[LiveHost]):
         self.observers: list[RecordSink] = []
         """The observers of the trace; append to this list before the first boot."""
         recorder = Recorder(env, "full", self.observers)
-        faults = NetworkFaults(self._order_links)
+        faults = NetworkFaults(self._send_links)
         super().__init__(env, recorder, faults, Calls(env), Digest(hashes=False))
         self.on_applied: Callable[[str, tuple[Change, ...], int], None] = lambda *entry: None
         """Called with a manager's name and the changes and index of an entry that it applied."""
@@ -135,14 +135,14 @@ class LiveWorld(BaseWorld[LiveHost]):
     def _use(self, config: NodeConfig) -> None:
         host = self.host(config.name)
         host.use(replace(host.process_config, node=config))
-        self._save(nodes=tuple(one.process_config for one in self.hosts.values()))
+        self._save(nodes=tuple(host.process_config for host in self.hosts.values()))
 
     def _save(self, **changes: Any) -> None:
         self.record = replace(self.record, **changes)
         self.state.save(self.record)
 
     def _adopt(self, config: ProcessConfig) -> LiveHost:
-        host = LiveHost(config, self.state, self._heard)
+        host = LiveHost(config, self.state, self._on_report)
         self.hosts[host.name] = host
         return host
 
@@ -182,11 +182,11 @@ class LiveWorld(BaseWorld[LiveHost]):
         except OSError as error:
             if self._recorder.origin is None:
                 raise
-            self._schedule_restart(host, f"could not be started: {_words(error)}")
+            self._schedule_restart(host, f"could not be started: {_error_text(error)}")
             return True
         kind = "process.restart" if host.boot_number > 1 else "process.boot"
         self._fault(name, kind, boot=host.boot_number)
-        host.tell(self._use_images())
+        host.send(self._use_images())
         self._starting[name] = None
         return True
 
@@ -231,7 +231,7 @@ class LiveWorld(BaseWorld[LiveHost]):
         """Ask a node to stop gracefully. False: it is down."""
         host = self.host(name)
         host.should_run = False
-        host.tell(Stop())
+        host.send(Stop())
         return host.up
 
     def exit_container(self, node: str, task: str, code: int) -> bool:
@@ -255,7 +255,7 @@ class LiveWorld(BaseWorld[LiveHost]):
         """Set the real images to run in place of those in services' specs, on all nodes."""
         self._images = dict(images)
         for host in self.hosts.values():
-            host.tell(self._use_images())
+            host.send(self._use_images())
 
     def _use_images(self) -> UseImages:
         return UseImages(tuple(sorted(self._images.items())))
@@ -266,9 +266,9 @@ class LiveWorld(BaseWorld[LiveHost]):
             fields = dict(config.trace_fields)
             self.observe(name, "engine.container", **fields, action="die", exit_code=KILLED)
 
-    def _order_links(self) -> None:
+    def _send_links(self) -> None:
         for host in self.hosts.values():
-            host.tell(Links(self._table(host.name)))
+            host.send(Links(self._table(host.name)))
 
     def _table(self, source: str) -> LinkTable:
         table = []
@@ -290,15 +290,13 @@ class LiveWorld(BaseWorld[LiveHost]):
 
     # ── reports of processes ─────────────────────────────────────────────────────────────────
 
-    def _heard(self, host: LiveHost, report: Report) -> None:
+    def _on_report(self, host: LiveHost, report: Report) -> None:
         match report:
             case Listening():
                 self._on_listening(host)
             case Answer(id, frame, last):
                 # After the observations that led to it.
                 self.env.call_at(time.monotonic_ns(), self._calls.replied, Reply(id, frame, last))
-            case _:
-                pass
 
     def _on_listening(self, host: LiveHost) -> None:
         """Boot nodes that were started together once all of them listen; tell the others."""
@@ -308,8 +306,8 @@ class LiveWorld(BaseWorld[LiveHost]):
             started, self._starting = self._starting, {}
             endpoints = self._endpoints()
             for other in self.hosts.values():
-                other.tell(Links(self._table(other.name)))
-                other.tell(Start(endpoints) if other.name in started else Moved(endpoints))
+                other.send(Links(self._table(other.name)))
+                other.send(Start(endpoints) if other.name in started else Moved(endpoints))
 
     def _endpoints(self) -> tuple[tuple[str, tuple[str, int]], ...]:
         return tuple(
@@ -343,8 +341,8 @@ class LiveWorld(BaseWorld[LiveHost]):
         """Handle an entry of a node's trace at its time."""
         self.env.call_at(max(entry.at, self.now), self._take, (node, entry))
 
-    def _take(self, given: tuple[str, Entry]) -> None:
-        node, entry = given
+    def _take(self, delivery: tuple[str, Entry]) -> None:
+        node, entry = delivery
         match entry:
             case Applied(index=index, changes=changes):
                 self.on_applied(node, changes, index)
@@ -362,7 +360,7 @@ class LiveWorld(BaseWorld[LiveHost]):
             try:
                 self._turn(until)
             except OSError as error:
-                raise Unobserved(f"simswarm itself failed: {_words(error)}") from error
+                raise Unobserved(f"simswarm itself failed: {_error_text(error)}") from error
             if self._failure is not None:
                 raise self._failure
             await asyncio.sleep(TURN_SECONDS)
@@ -459,7 +457,7 @@ class LiveWorld(BaseWorld[LiveHost]):
         self._loop.close()
 
 
-def _words(error: OSError) -> str:
+def _error_text(error: OSError) -> str:
     where = "" if error.filename is None else f"{error.filename}: "
     return f"{where}{error.strerror or error}"
 

@@ -56,20 +56,20 @@ class TaskAddresses:
         self, view: View, task: Task, service: Service | None
     ) -> tuple[Attachment, ...] | None:
         """Return a task's attachments to all its networks. None: an address is missing."""
-        given: list[Attachment] = []
+        allocated: list[Attachment] = []
         for wanted in self._wanted_networks(task, service):
             network = view.get(Network, wanted.target)
             if network is None:
                 continue
             addresses = self._addresses(wanted)
             if addresses is None:
-                self._networks.detach(given)
+                self._networks.detach(allocated)
                 return None
             name, driver = network.spec.name, network.spec.driver_name
-            given.append(Attachment(network.id, name, driver, addresses, wanted.aliases))
-        if given:
+            allocated.append(Attachment(network.id, name, driver, addresses, wanted.aliases))
+        if allocated:
             self._allocated[task.id] = None
-        return tuple(given)
+        return tuple(allocated)
 
     def release(self, task: Task) -> bool:
         """Release the addresses of a task. False: it had none."""
@@ -246,7 +246,7 @@ class Allocator(StagedLoop):
     def start(self) -> None:
         """Restore the allocations of previous leaders, then queue what is missing."""
         store = self._store
-        networks = sorted(store.find(Network), key=lambda one: not one.spec.ingress)
+        networks = sorted(store.find(Network), key=lambda item: not item.spec.ingress)
         for network in networks:
             if network.spec.ingress and not self._networks.ingress:
                 self._networks.ingress = network.id

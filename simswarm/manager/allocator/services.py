@@ -59,11 +59,11 @@ class Ports:
         available."""
         taken: list[Port] = []
         for port in ports:
-            given = self._take(port) if port.mode == "ingress" else port
-            if given is None:
+            allocated = self._take(port) if port.mode == "ingress" else port
+            if allocated is None:
                 self.release(taken)
                 return None
-            taken.append(given)
+            taken.append(allocated)
         return tuple(taken)
 
     def release(self, ports: Iterable[Port]) -> None:
@@ -136,11 +136,11 @@ class _AllocatedPorts:
 
     def take(self, port: Port) -> Port | None:
         """Remove and return the allocated port that matches, or None."""
-        given = self._by_key.get(_key(port), {})
+        allocated = self._by_key.get(_key(port), {})
         if port.published:
-            return given.pop(port.published, None)
-        number = next((number for number in given if number), None)
-        return None if number is None else given.pop(number)
+            return allocated.pop(port.published, None)
+        number = next((number for number in allocated if number), None)
+        return None if number is None else allocated.pop(number)
 
 
 def _key(port: Port) -> _Key:
@@ -171,22 +171,22 @@ class Services:
             return
         for port in service.endpoint.ports:
             self.ports.take((port,))
-        for one in service.endpoint.virtual:
-            self._take(one)
+        for vip in service.endpoint.virtual:
+            self._take(vip)
             self._with_vips[service.id] = None
 
     def is_allocated(self, service: Service) -> bool:
         """True if the service has exactly what its spec asks for."""
         spec, endpoint = service.spec, service.endpoint
         wanted = [network.target for network in spec.task.networks]
-        given = [] if endpoint is None else [one.network_id for one in endpoint.virtual]
+        allocated = [] if endpoint is None else [vip.network_id for vip in endpoint.virtual]
         has_vips = service.id in self._with_vips
         if _is_dnsrr(spec.endpoint):
             if has_vips:
                 return False
-        elif wanted and not (has_vips and all(one in given for one in wanted)):
+        elif wanted and not (has_vips and all(network_id in allocated for network_id in wanted)):
             return False
-        for id in given:
+        for id in allocated:
             if self._networks.is_ingress(id) and needs_ingress(spec.endpoint):
                 if not has_vips:
                     return False
@@ -210,7 +210,7 @@ class Services:
                 ingress = self._networks.ingress
                 if not ingress:
                     return AllocationResult(endpoint, done=False)
-                if all(one.network_id != ingress for one in endpoint.virtual):
+                if all(vip.network_id != ingress for vip in endpoint.virtual):
                     ingress_vip = VirtualAddress(ingress)
                     endpoint = replace(endpoint, virtual=(*endpoint.virtual, ingress_vip))
         elif endpoint is not None:
@@ -227,56 +227,56 @@ class Services:
 
     def release(self, id: str, endpoint: Endpoint) -> Endpoint:
         """Release everything that a service has. Returns the endpoint without it."""
-        for one in endpoint.virtual:
-            self._networks.release_address(one.network_id, one.address)
+        for vip in endpoint.virtual:
+            self._networks.release_address(vip.network_id, vip.address)
         self.ports.release(endpoint.ports)
         self._with_vips.pop(id, None)
         return Endpoint(endpoint.spec)
 
     def _allocate_addresses(self, service: Service, endpoint: Endpoint) -> AllocationResult:
         if _is_dnsrr(endpoint.spec):
-            for one in endpoint.virtual:
-                self._networks.release_address(one.network_id, one.address)
+            for vip in endpoint.virtual:
+                self._networks.release_address(vip.network_id, vip.address)
             self._with_vips.pop(service.id, None)
             return AllocationResult(replace(endpoint, virtual=()), done=True)
         wanted = [network.target for network in service.spec.task.networks]
-        given: list[VirtualAddress] = []
-        for one in endpoint.virtual:
-            is_ingress = self._networks.is_ingress(one.network_id) and needs_ingress(endpoint.spec)
-            if is_ingress or one.network_id in wanted:
-                taken = self._take(one)
+        allocated: list[VirtualAddress] = []
+        for vip in endpoint.virtual:
+            is_ingress = self._networks.is_ingress(vip.network_id) and needs_ingress(endpoint.spec)
+            if is_ingress or vip.network_id in wanted:
+                taken = self._take(vip)
                 if taken is None:
-                    return self._fail(service, endpoint, given)
-                given.append(taken)
+                    return self._fail(service, endpoint, allocated)
+                allocated.append(taken)
             else:
-                self._networks.release_address(one.network_id, one.address)
-        had = [one.network_id for one in endpoint.virtual]
+                self._networks.release_address(vip.network_id, vip.address)
+        had = [other.network_id for other in endpoint.virtual]
         for id in wanted:
             if id in had:
                 continue
             taken = self._take(VirtualAddress(id))
             if taken is None:
-                return self._fail(service, endpoint, given)
-            given.append(taken)
-        if given:
+                return self._fail(service, endpoint, allocated)
+            allocated.append(taken)
+        if allocated:
             self._with_vips[service.id] = None
         else:
             self._with_vips.pop(service.id, None)
-        return AllocationResult(replace(endpoint, virtual=tuple(given)), done=True)
+        return AllocationResult(replace(endpoint, virtual=tuple(allocated)), done=True)
 
-    def _take(self, one: VirtualAddress) -> VirtualAddress | None:
-        if one.network_id not in self._networks:
+    def _take(self, vip: VirtualAddress) -> VirtualAddress | None:
+        if vip.network_id not in self._networks:
             return None
-        local = self._networks.is_node_local(one.network_id)
-        if local or self._networks.has_address(one.network_id, one.address):
-            return one
-        address = self._networks.take_address(one.network_id, one.address)
-        return None if address is None else VirtualAddress(one.network_id, address)
+        local = self._networks.is_node_local(vip.network_id)
+        if local or self._networks.has_address(vip.network_id, vip.address):
+            return vip
+        address = self._networks.take_address(vip.network_id, vip.address)
+        return None if address is None else VirtualAddress(vip.network_id, address)
 
     def _fail(
-        self, service: Service, endpoint: Endpoint, given: list[VirtualAddress]
+        self, service: Service, endpoint: Endpoint, allocated: list[VirtualAddress]
     ) -> AllocationResult:
-        had = replace(endpoint, virtual=(*endpoint.virtual, *given))
+        had = replace(endpoint, virtual=(*endpoint.virtual, *allocated))
         return AllocationResult(self.release(service.id, had), done=False, retry=True)
 
 

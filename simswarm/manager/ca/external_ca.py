@@ -114,7 +114,7 @@ def urls_for_root(
 
     An external CA that is configured without a root certificate signs for the `current` one.
     """
-    return tuple(one.url for one in external_cas if _root_of(one, current) == root)
+    return tuple(ca.url for ca in external_cas if _root_of(ca, current) == root)
 
 
 def _root_of(external_ca: ExternalCA, current: bytes) -> bytes:

@@ -151,9 +151,9 @@ def _required_cas(
         RequiredCA(which, root, urls_for_root(root, root_ca.certificate, wanted.external_cas))
         for which, root in roots
     )
-    for one in required:
-        if not one.urls:
-            raise one.unreachable_error
+    for ca in required:
+        if not ca.urls:
+            raise ca.unreachable_error
     return required
 
 
@@ -226,8 +226,8 @@ class ExternalApproval:
         """Send the next request, or finish if none is needed."""
         required = self._plan.required
         if self._reached < len(required):
-            one = required[self._reached]
-            self._client.request(one.urls, b"", one.root, self._on_answer)
+            ca = required[self._reached]
+            self._client.request(ca.urls, b"", ca.root, self._on_answer)
             return
         new = self._plan.unsigned_rotation
         if new is None:

@@ -352,9 +352,9 @@ class CertificateAuthority(ControlLoop):
 
 def role_by_token(token: str, root_ca: RootCA) -> NodeRole | None:
     """Return the role that a join token grants, or None. Compares in constant time."""
-    given = token.encode()
-    if compare_digest(given, root_ca.manager_token.encode()):
+    presented = token.encode()
+    if compare_digest(presented, root_ca.manager_token.encode()):
         return NodeRole.MANAGER
-    if compare_digest(given, root_ca.worker_token.encode()):
+    if compare_digest(presented, root_ca.worker_token.encode()):
         return NodeRole.WORKER
     return None

@@ -156,7 +156,7 @@ def _matches(resource: Resource, wanted: control.ListResources) -> bool:
     spec, name = resource.spec, resource.spec.name.lower()
     if wanted.names or wanted.name_prefixes or wanted.prefixes:
         named = (
-            name in [one.lower() for one in wanted.names]
+            name in [name.lower() for name in wanted.names]
             or name.startswith(tuple(name_prefix.lower() for name_prefix in wanted.name_prefixes))
             or resource.id.startswith(wanted.prefixes)
         )

@@ -51,10 +51,12 @@ def select(
     """Return the objects with these names, ids or id prefixes, in order of id."""
     if not names and not ids and not prefixes:
         return tuple(view.find(kind))
-    found = {one.id: one for name in names for one in view.find(kind, by_name(name))}
-    found |= {one.id: one for id in ids if (one := view.get(kind, id)) is not None}
+    found = {item.id: item for name in names for item in view.find(kind, by_name(name))}
+    found |= {
+        candidate.id: candidate for id in ids if (candidate := view.get(kind, id)) is not None
+    }
     if prefixes:
-        found |= {one.id: one for one in view.find(kind) if one.id.startswith(prefixes)}
+        found |= {item.id: item for item in view.find(kind) if item.id.startswith(prefixes)}
     return tuple(found[id] for id in sorted(found))
 
 

@@ -99,8 +99,8 @@ def check_ingress_not_requested(view: View, spec: ServiceSpec) -> None:
     Raises:
         InvalidSpec: it does.
     """
-    for one in spec.task.networks:
-        network = view.get(Network, one.target)
+    for attachment in spec.task.networks:
+        network = view.get(Network, attachment.target)
         if network is not None and network.spec.ingress:
             name = network.spec.name
             raise InvalidSpec(

@@ -174,8 +174,8 @@ def _check_ports(tx: Tx, spec: ServiceSpec, id: str) -> None:
                 port.mode == "ingress" and (port.published, port.protocol, "host") in wanted
             )
             if conflicts:
-                how = "an ingress port" if port.mode == "ingress" else "a host-published port"
+                port_kind = "an ingress port" if port.mode == "ingress" else "a host-published port"
                 raise InUse(
                     f"port '{port.published}' is already in use by service "
-                    f"'{other.spec.name}' ({other.id}) as {how}"
+                    f"'{other.spec.name}' ({other.id}) as {port_kind}"
                 )

@@ -119,12 +119,12 @@ def volume_operation(
 def list_volumes(view: View, request: control.ListVolumes) -> control.VolumeList:
     """Return the volumes that match all filters, in order of id."""
 
-    def matches(one: Volume) -> bool:
-        spec = one.spec
+    def matches(volume: Volume) -> bool:
+        spec = volume.spec
         driver = "" if spec.driver is None else spec.driver.name
         return (
             (not request.names or spec.name in request.names)
-            and (not request.prefixes or one.id.startswith(request.prefixes))
+            and (not request.prefixes or volume.id.startswith(request.prefixes))
             and (not request.groups or spec.group in request.groups)
             and (not request.drivers or driver in request.drivers)
         )

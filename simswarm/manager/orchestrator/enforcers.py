@@ -179,7 +179,7 @@ class VolumeEnforcer(StagedLoop):
         # only nodes to which the volume is published, or will be, can have tasks that use it
         for publication in volume.publications:
             for task in self._store.find(Task, by_node(publication.node_id)):
-                if _is_live(task) and any(one.id == volume.id for one in task.volumes):
+                if _is_live(task) and any(attached.id == volume.id for attached in task.volumes):
                     self._tasks[task.id] = None
         if self._tasks:
             self.add(ENFORCE)

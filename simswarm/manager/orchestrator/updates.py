@@ -154,7 +154,7 @@ class Step(IntEnum):
 class Verdict(IntEnum):
     """The consequence of a failed task."""
 
-    GO_ON = 0
+    CONTINUE = 0
     PAUSE = 1
     ROLL_BACK = 2
     PAUSE_ROLLBACK = 3
@@ -198,9 +198,9 @@ class UpdateRun:
         one."""
         assert slots
         self.number = number
-        given = service.spec.rollback if is_rolling_back(service) else service.spec.update
+        configured = service.spec.rollback if is_rolling_back(service) else service.spec.update
         self.service = service
-        self.config = given or DEFAULT_CONFIG
+        self.config = configured or DEFAULT_CONFIG
         self.monitor: Duration = (
             UPDATE_MONITOR if self.config.monitor is None else self.config.monitor
         )
@@ -214,8 +214,8 @@ class UpdateRun:
         """Failed tasks of this update that have not been judged yet."""
         size = min(self.config.parallelism or len(slots), len(slots))
         self.workers = [Worker(number) for number in range(size)]
-        self._given = 0
-        self._made: dict[str, Instant | None] = {}
+        self._handed_out = 0
+        self._created: dict[str, Instant | None] = {}
         self._failed: dict[str, None] = {}
 
     def hand_out(self) -> list[Worker]:
@@ -223,12 +223,12 @@ class UpdateRun:
         busy: list[Worker] = []
         for worker in self.workers:
             if self.phase == Phase.FEEDING and worker.step == Step.IDLE:
-                worker.slot = self.slots[self._given]
+                worker.slot = self.slots[self._handed_out]
                 worker.step = Step.WRITING
                 worker.task_id, worker.seen = "", None
                 busy.append(worker)
-                self._given += 1
-                if self._given == len(self.slots):
+                self._handed_out += 1
+                if self._handed_out == len(self.slots):
                     self.phase = Phase.DRAINING
         return busy
 
@@ -236,17 +236,17 @@ class UpdateRun:
         return all(worker.step == Step.IDLE for worker in self.workers)
 
     def has_made(self, task_id: str) -> bool:
-        return task_id in self._made
+        return task_id in self._created
 
     def made(self, task_id: str) -> None:
         """Record a task that this update created. Its failure counts at any time until it has
         run."""
-        self._made[task_id] = None
+        self._created[task_id] = None
 
     def reached(self, task_id: str, now: Instant) -> None:
         """Record when a task of this update was first seen RUNNING or past it."""
-        if task_id in self._made:
-            self._made[task_id] = now
+        if task_id in self._created:
+            self._created[task_id] = now
 
     def begin_monitoring(self) -> Duration:
         """Enter MONITORING, and return how long it lasts.
@@ -261,15 +261,15 @@ class UpdateRun:
 
     def judge(self, task_id: str, now: Instant) -> Verdict:
         """Count a failed task, and return the consequence."""
-        if task_id in self._failed or task_id not in self._made:
-            return Verdict.GO_ON
-        since = self._made[task_id]
+        if task_id in self._failed or task_id not in self._created:
+            return Verdict.CONTINUE
+        since = self._created[task_id]
         if since is not None and now - since > self.monitor:
-            return Verdict.GO_ON
+            return Verdict.CONTINUE
         self._failed[task_id] = None
         ratio = _float32(len(self._failed) / len(self.slots))
         if ratio <= _float32(self.config.max_failure_ratio):
-            return Verdict.GO_ON
+            return Verdict.CONTINUE
         if self.config.failure_action == FailureAction.PAUSE:
             return Verdict.PAUSE
         if is_rolling_back(self.service):
@@ -301,7 +301,7 @@ class Action:
 
     run: UpdateRun
     worker: Worker | None = None
-    verdict: Verdict = Verdict.GO_ON
+    verdict: Verdict = Verdict.CONTINUE
     message: str = ""
 
     def size(self) -> int:
@@ -365,7 +365,7 @@ class UpdateSupervisor:
 
     def _write_status(self, tx: Tx, action: Action) -> None:
         run, service_id = action.run, action.run.service.id
-        if action.verdict == Verdict.GO_ON:
+        if action.verdict == Verdict.CONTINUE:
             complete(tx, service_id)
             self._end(run)
             return
@@ -426,7 +426,7 @@ class UpdateSupervisor:
         watches = run.config.failure_action != FailureAction.CONTINUE
         if watches and task.status.state > TaskState.RUNNING and run.has_made(task.id):
             run.failures.append(task.id)
-            self._look_at_failures(run)
+            self._check_failures(run)
         _, worker = self._by_task.get(task.id, (run, None))
         if worker is None:
             return
@@ -505,14 +505,14 @@ class UpdateSupervisor:
             self._end(run)
             return
         self._out.set_timer(self._key(MONITOR, run), run.begin_monitoring())
-        self._look_at_failures(run)
+        self._check_failures(run)
 
-    def _look_at_failures(self, run: UpdateRun) -> None:
+    def _check_failures(self, run: UpdateRun) -> None:
         """Judge failures, if the phase is one in which they count."""
         while run.failures and run.phase in (Phase.FEEDING, Phase.MONITORING):
             task_id = run.failures.pop(0)
             verdict = run.judge(task_id, self._out.now.mono)
-            if verdict == Verdict.GO_ON:
+            if verdict == Verdict.CONTINUE:
                 continue
             self._actions.append(Action(run, None, verdict, f"{_MESSAGES[verdict]} {task_id}"))
             run.stopped = verdict != Verdict.PAUSE_ROLLBACK

@@ -86,8 +86,8 @@ def explain(store: Store, task: Task, now: Instant, scheduler: Tracker | None = 
             return recorder.decision
         if key == group_key(task):
             found = recorder.decide(list(tracker.nodes()), None)
-            words = pipeline.explain()
-            return found._replace(reason=f"no suitable node ({words})" if words else "")
+            explanation = pipeline.explain()
+            return found._replace(reason=f"no suitable node ({explanation})" if explanation else "")
     return recorder.decide(list(tracker.nodes()), None)
 
 
@@ -137,5 +137,12 @@ class _Recorder:
         )
 
 
-def _best_first(one: Candidate) -> tuple[bool, bool, int, int, int, str]:
-    return not one.chosen, not one.fits, one.failures, one.service_tasks, one.all_tasks, one.node
+def _best_first(candidate: Candidate) -> tuple[bool, bool, int, int, int, str]:
+    return (
+        not candidate.chosen,
+        not candidate.fits,
+        candidate.failures,
+        candidate.service_tasks,
+        candidate.all_tasks,
+        candidate.node,
+    )
