@@ -111,7 +111,7 @@ def _queued(members: ml.MemberList, name: str) -> str:
 
 def broadcast_queue(given: Json) -> Json:
     """Return the packets that the queue fills, and what leaves it."""
-    queue: BroadcastQueue[str] = BroadcastQueue()
+    queue: BroadcastQueue[str] = BroadcastQueue(is_named=True)
     steps = []
     for step in given["steps"]:
         if step["op"] == "queue":
@@ -155,7 +155,7 @@ def _suspicion(size: int, suspects: Iterable[Json]) -> Json:
             now = max(now, deadline)
             members.expire(now)
         now = end
-        members.broadcasts = BroadcastQueue()
+        members.broadcasts = BroadcastQueue(is_named=True)
         members.receive(ml.Suspect("m1", 1, step["from"]), now)
         passed_on.append("suspect" in _queued(members, "m1"))
     while not suspect.is_gone and members.deadline is not None:
@@ -185,7 +185,7 @@ class _ProbeRun:
         if given.get("state") == "suspect":
             self._members.receive(ml.Suspect(given["target"], 1, "x"), 0)
         self._members.health.score = given.get("health", 0)
-        self._members.broadcasts = BroadcastQueue()
+        self._members.broadcasts = BroadcastQueue(is_named=True)
         self._now: Instant = 0
         self._answers: list[tuple[Instant, int, str]] = []
         self._sent: list[str] = []

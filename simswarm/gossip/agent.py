@@ -139,6 +139,8 @@ class GossipAgent:
         self._relayed: dict[int, tuple[str, int, Instant | None]] = {}
         """Pings for other members: address and sequence of the prober, and the time of the nack."""
         self._bootstrap: tuple[str, ...] = ()
+        self._first_contacts: list[str] = []
+        """The addresses whose answers to the first join are awaited."""
         self._joining_until: Instant | None = None
         """The time at which an attempt to join is given up."""
         self._joining: list[str] = []
@@ -163,6 +165,7 @@ class GossipAgent:
     def join(self, addresses: Sequence[str]) -> None:
         """Join the group of these members; repeated until one of them answers."""
         self._bootstrap = tuple(address for address in addresses if address != self._address)
+        self._first_contacts = list(self._bootstrap)
         self._contact(self._bootstrap)
 
     def leave(self, now: Instant) -> None:
@@ -183,8 +186,11 @@ class GossipAgent:
 
     def join_network(self, network: str, now: Instant) -> None:
         """Take part in a network, and fetch its entries from all its peers."""
+        self._fetch(network, self.db.join_network(network), now)
+
+    def _fetch(self, network: str, peers: Iterable[str], now: Instant) -> None:
         waiting = set()
-        for peer in self.db.join_network(network):
+        for peer in peers:
             sync = self.db.bulk_sync(peer)
             if sync is not None:
                 self._send(self.db.nodes[peer].address, sync, True)
@@ -441,12 +447,26 @@ class GossipAgent:
             self._send(source, self._state(joins=exchange.joins, is_reply=True), True)
         self.members.merge(exchange.members, now)
         self.db.merge(exchange.networks)
+        if exchange.is_reply and source in self._first_contacts:
+            self._first_contacts.remove(source)
+            self._fetch_after_join(now)
         if exchange.is_reply and exchange.joins and self._joining_until is not None:
             self._joining_until = None
             self.db.announce()
             sync = self.db.bulk_sync(exchange.source)
             if sync is not None and sync.networks:
                 self._send(source, sync, True)
+
+    def _fetch_after_join(self, now: Instant) -> None:
+        """Sync the networks that this node entered while it knew no peers.
+
+        Docker waits for the answers to its first join before it enters any network.
+        """
+        for network in self.db.table_queues:
+            peers = [peer for peer in self.db.peers[network] if peer != self.name]
+            if peers:
+                self._first_contacts.clear()
+                self._fetch(network, peers, now)
 
     def _contact(self, addresses: Iterable[str]) -> None:
         """Try to join the group of members at these addresses."""

@@ -45,9 +45,12 @@ class Queued(Generic[MessageT]):
 class BroadcastQueue(Generic[MessageT]):
     """Messages that wait to be gossiped."""
 
-    __slots__ = ("_by_key", "_last_number", "waiting")
+    __slots__ = ("_by_key", "_is_named", "_last_number", "waiting")
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_named: bool = False) -> None:
+        """`is_named`: find replaced messages in an index, as memberlist does for its own; it still
+        lists those that were lost. NetworkDB searches the queue itself."""
+        self._is_named = is_named
         self.waiting: list[Queued[MessageT]] = []
         """Sorted by place; no two have the same."""
         self._by_key: dict[str, Queued[MessageT]] = {}
@@ -66,6 +69,8 @@ class BroadcastQueue(Generic[MessageT]):
         self._last_number += 1
         queued = Queued(message, size, key, -size * _PER_BYTE - self._last_number)
         replaced = self._by_key.get(key)
+        if replaced is not None and not self._is_named and replaced not in self.waiting:
+            replaced = None
         if replaced is not None:
             self._vacate(replaced.place)
             if not self.waiting:

@@ -127,7 +127,7 @@ class MemberList:
         self.probe_order: list[Member] = []
         """All members in the order in which they are probed."""
         self.health = Health(tuning.max_health_score)
-        self.broadcasts: BroadcastQueue[MemberMessage] = BroadcastQueue()
+        self.broadcasts: BroadcastQueue[MemberMessage] = BroadcastQueue(is_named=True)
         """Messages about members that wait to be gossiped."""
         self.has_left = False
         self.deadline: Instant | None = None

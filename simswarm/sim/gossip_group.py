@@ -98,7 +98,10 @@ class GossipGroup:
             for alive in members:
                 agent.members.on_alive(alive, 0)
             agent.db.merge(NetworkState(name, 1, attachments))
-            agent.members.broadcasts, agent.db.network_queue = BroadcastQueue(), BroadcastQueue()
+            agent.members.broadcasts, agent.db.network_queue = (
+                BroadcastQueue(is_named=True),
+                BroadcastQueue(),
+            )
             agent.members.start_probe_round(0)
             self.member_news.clear()
             self.schedule(name)
