@@ -22,7 +22,8 @@ include_patterns += [
     "simswarm/gossip/README.md",
 ]
 CONTENTS = {
-    "Use": "scenario-format pages docker-cli conditions testing hunting lab histories live api",
+    "Use": "scenario-format networks pages docker-cli conditions testing hunting lab "
+    "histories live api",
     "Trust": "model-card invariants hunted-members formal security sources /results/*",
     "Develop": "/ARCHITECTURE /simswarm/raft/README /simswarm/gossip/README /CONTRIBUTING "
     "style glossary trace-format /benchmarks/README /tools/README /CHANGELOG",

@@ -21,4 +21,5 @@ events:
 expect:
   - {name: managers see nothing, always: nodes.w1.status == "ready" && nodes.w2.status == "ready"}
   - {name: all tasks run, running: {service: web, exactly: 2, during: firewall}}
-  - {name: requests fail, availability: {service: web, failed_requests: 260, during: firewall}}
+  - {name: requests fail, eventually: services.web.failed_requests > 180, after: firewall, within: 30s}
+  - {name: most still succeed, availability: {service: web, failed_requests: 260, during: firewall}}

@@ -1,4 +1,4 @@
-"""`simswarm explain`: why a task is on its node, or pending, and why a request failed."""
+"""`simswarm explain`: why a task is on its node, or pending, and where a request went."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def explain(
     name: Annotated[
         str,
         typer.Argument(
-            help="SERVICE.SLOT, SERVICE.NODE, or part of an id; the number of a failed request."
+            help="SERVICE.SLOT, SERVICE.NODE, or part of an id; the number of a request."
         ),
     ],
     at: Annotated[
@@ -32,7 +32,7 @@ def explain(
 ) -> None:
     """Say why a task has its node, or why it waits: every node with its filters and ranks.
 
-    Of a failed request: where it went, and what was there.
+    Of a request: the table entries that routed it, and what was there.
     """
     from simswarm.hunt.api import is_hunt
     from simswarm.runner.explain import explain_task
@@ -55,15 +55,24 @@ def explain(
 
 
 def _explain_request(bundle: str, number: str) -> None:
-    from simswarm.report.failed_request import explain_request
+    from simswarm.report.request import explain_request
+    from simswarm.runner.explain import trace_request
+    from simswarm.scenario.loading.load import load_locked
 
-    records = list(open_bundle(bundle).records())
-    lines = explain_request(records, int(number)) if number.isdecimal() else None
+    opened = open_bundle(bundle)
+    sent = sum(flow["requests"] for flow in opened.result.get("traffic", ()))
+    if not sent:
+        raise Refused("this run has no requests: they need `traffic` in the scenario")
+    if not number.isdecimal() or not 1 <= int(number) <= sent:
+        raise Refused(f"there is no request {number}: this run has the numbers 1 to {sent}")
+    lines = explain_request(list(opened.records()), int(number))
+    if lines is None and "live" not in opened.result:
+        end = round(float(opened.result["simulated_seconds"]) * 1e9)
+        records = trace_request(load_locked(opened.lock), int(number), end)
+        lines = explain_request(records, int(number))
     if lines is None:
-        failed = [one["request"] for one in records if one["kind"] == "request.failed"]
-        few = failed if len(failed) <= 6 else [*failed[:3], "…", *failed[-3:]]
-        known = ", ".join(map(str, few)) or "none"
-        raise Refused(f"request {number} hasn't failed; {len(failed)} have: {known}")
+        reason = "it succeeded in a live run, or was under way at the end"
+        raise Refused(f"request {number} left no record: {reason}")
     put_result({"request": int(number), "explanation": lines}, lambda: put("\n  ".join(lines)))
 
 

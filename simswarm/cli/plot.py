@@ -13,7 +13,7 @@ from simswarm.cli.state import put, put_result, say
 if TYPE_CHECKING:
     from simswarm.report.figure import Drawing
 
-OF_SWEEP, OF_RUN = ("ecdf",), ("tasks", "roles", "requests", "exposure")
+OF_SWEEP, OF_RUN = ("ecdf",), ("tasks", "roles", "requests", "exposure", "topology")
 
 
 @guarded
@@ -24,8 +24,8 @@ def plot(
     kind: Annotated[
         str | None,
         typer.Option(
-            help="ecdf (of a sweep); tasks, roles, requests, exposure (of a run). Default: "
-            "ecdf, tasks."
+            help="ecdf (of a sweep); tasks, roles, requests, exposure (of a run); topology "
+            "(of a run or a scenario file). Default: ecdf, tasks."
         ),
     ] = None,
     metric: Annotated[
@@ -48,7 +48,7 @@ def plot(
         metric, drawing = _ecdf(source, metric, by)
         target = out or source / f"{metric}-ecdf"
     else:
-        drawing = _of_run(source, chosen)
+        drawing = _topology(source) if chosen == "topology" else _of_run(source, chosen)
         target = out or source.with_name(f"{source.stem}-{chosen}")
     paths = [str(path) for path in drawing.save(target)]
     put_result({"files": paths}, lambda: put("\n".join(paths)))
@@ -99,6 +99,16 @@ def _short(value: object) -> str:
     if value is None:
         return "never"
     return f"{value:.2f}" if isinstance(value, float) else str(value)
+
+
+def _topology(source: Path) -> Drawing:
+    from simswarm.cli.bundles import open_bundle
+    from simswarm.report.topology import topology
+    from simswarm.scenario.loading.load import load_locked, load_scenario
+
+    if source.suffix in (".yaml", ".yml"):
+        return topology(load_scenario(source).cluster)
+    return topology(load_locked(open_bundle(str(source)).lock).cluster)
 
 
 def _of_run(bundle: Path, kind: str) -> Drawing:

@@ -17,6 +17,8 @@ PREDEFINED_LABEL = "com.docker.swarm.predefined"
 """Marks networks that exist on every node. Source: swarmkit networkallocator.go."""
 VXLAN_IDS = "com.docker.network.driver.overlay.vxlanid_list"
 """The driver option with an overlay's VXLAN ids. Source: libnetwork netlabel."""
+MTU_OPTION = "com.docker.network.driver.mtu"
+DEFAULT_MTU = 1500
 OVERLAY = "overlay"
 NODE_LOCAL_DRIVERS = ("bridge", "host", "ipvlan", "macvlan")
 """Drivers whose networks are local to a node: the swarm allocates nothing for them."""
@@ -60,6 +62,12 @@ class NetworkSpec(Value, frozen=True):
     def driver_name(self) -> str:
         """The driver's name; `overlay` if none is given."""
         return (self.driver.name if self.driver is not None else "") or OVERLAY
+
+    @property
+    def mtu(self) -> int:
+        """The size of the largest packet between nodes, in bytes with the headers of VXLAN."""
+        option = "" if self.driver is None else label(self.driver.options, MTU_OPTION) or ""
+        return (int(option[:9]) if option.isdecimal() else 0) or DEFAULT_MTU
 
     @property
     def is_predefined(self) -> bool:

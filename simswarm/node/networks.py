@@ -86,6 +86,8 @@ class NodeNetworks:
         )
         self._balancers: dict[str, str] = {}
         """By network: the address of this node's load balancer there."""
+        self._clients: dict[str, bool] = {}
+        """The networks of clients that are no tasks; True once they are attached."""
         self._published: dict[str, tuple[Task, bool]] = {}
         """By task: the task as published, and whether it takes requests."""
         self._has_joined = False
@@ -96,6 +98,8 @@ class NodeNetworks:
     def on_timer(self) -> None:
         """Do the gossip that is due."""
         self._deadline = None
+        if self._clients and self._has_joined:
+            self._attach_clients()
         self.gossip.on_time(self._out.now.mono)
 
     def receive(self, source: Address, message: GossipMessage) -> None:
@@ -116,16 +120,36 @@ class NodeNetworks:
                 self.discovery.ingress = attachment.network_id
         for network, address in wanted.items():
             if network not in self._balancers:
+                self._enter(network)
                 self._balancers[network] = address
-                self._observe_network(network, "join")
-                self.gossip.join_network(network, self._out.now.mono)
                 self._join(network, address, self._address)
         for network, address in list(self._balancers.items()):
             if network not in wanted:
                 del self._balancers[network]
-                self._observe_network(network, "leave")
                 self._leave(network, address, self._address)
-                self.gossip.db.leave_network(network)
+                if not self.is_on(network):
+                    self._observe_network(network, "leave")
+                    self.gossip.db.leave_network(network)
+
+    def attach_client(self, network: str, name: str) -> bool:
+        """Keep this node on a network, as `docker run --network` does; True once it is.
+
+        The node enters the network at its next timer. The managers aren't involved.
+        """
+        self._network_names[network] = name
+        return self._clients.setdefault(network, False)
+
+    def _attach_clients(self) -> None:
+        for network, is_attached in self._clients.items():
+            if not is_attached:
+                self._enter(network)
+                self._clients[network] = True
+                self._overlay(network).join("", "client")
+
+    def _enter(self, network: str) -> None:
+        if not self.is_on(network):
+            self._observe_network(network, "join")
+            self.gossip.join_network(network, self._out.now.mono)
 
     def follow(self, tasks: Iterable[tuple[Task, bool]]) -> None:
         """Publish the tasks whose containers run.
@@ -152,13 +176,13 @@ class NodeNetworks:
 
     def leave(self) -> None:
         """Leave all networks and the gossip group."""
-        for network in self._balancers:
+        for network in filter(self.is_on, self._network_names):
             self._observe_network(network, "leave")
         self.gossip.leave(self._out.now.mono)
 
     def is_on(self, network: str) -> bool:
         """True if containers of this node can be on the network."""
-        return network in self._balancers
+        return network in self._balancers or self._clients.get(network, False)
 
     def schedule(self) -> None:
         """Set the timer for the next gossip; called at the end of every step."""

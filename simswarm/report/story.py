@@ -100,6 +100,7 @@ class Story:
             "store.wedged": self._on_wedged,
             "call": self._on_call,
             "invariant": self._on_invariant,
+            "connection.broken": self._on_broken,
             "traffic.state": self._on_traffic,
             "task.state": self._services.on_task,
             "task.removed": self._services.on_removed,
@@ -143,6 +144,11 @@ class Story:
         failed, duration = record.get("failed"), float(record.get("duration") or 0)
         spell = f"{failed} failed within {duration:.1f} s" if duration else f"{failed} failed"
         self._say(record.t, f"requests to {service} succeed again: {spell}", "")
+
+    def _on_broken(self, record: TraceRecord) -> None:
+        service, cause = record.get("service"), record.get("cause")
+        text = f"a connection to {service} through {record.node} breaks: {cause}"
+        self._say_rarely(record.t, f"connection {service} {cause}", text, "")
 
     def _on_simple(self, record: TraceRecord) -> None:
         text = SENTENCES[record.kind](record)
@@ -466,13 +472,15 @@ def _partition_words(record: TraceRecord) -> str:
     return f"{what}: {' | '.join(sides)}"
 
 
-_KINDS = {"network": "the control plane", "gossip": "gossip", "requests": "requests"}
+def _routes_words(record: TraceRecord) -> str:
+    sides = " | ".join(record.get("groups")).replace(",", " ")
+    return f"no route is left between: {sides}" if sides else ""
 
 
 def only_words(record: TraceRecord) -> str:
     """Name the messages that a network fault affects, if not all."""
-    kinds = [_KINDS[kind] for kind in record.get("only", ())]
-    return f" for {' and '.join(kinds)}" if kinds else ""
+    kinds = record.get("only", ())
+    return f" for {' and '.join(kinds)} traffic" if kinds else ""
 
 
 def _role_words(record: TraceRecord) -> str:
@@ -499,6 +507,9 @@ SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
     "process.late": _late_words,
     "network.partition": _partition_words,
     "network.link": link_words,
+    "network.routes": _routes_words,
+    "switch.crash": lambda record: f"the switch {record.get('targets')[0]} loses power",
+    "switch.restart": lambda record: f"the switch {record.get('targets')[0]} is back",
     "network.heal": lambda record: "the network heals",
     "node.role": _role_words,
     "node.removed": lambda record: f"{record.get('subject')} is removed from the swarm",

@@ -301,7 +301,7 @@ class Cluster:
     def _check_names(self, event: Event) -> None:
         nodes = self._view.nodes
         for name in _node_names(tuple(dict(event.action).values())):
-            if name in nodes:
+            if name in nodes or self._view.topology.forwards(name):
                 continue
             if event.verb == "heal" and name in (e.get("id") for e in self.trace.records("event")):
                 continue
@@ -325,7 +325,7 @@ class Cluster:
 
     def plot(self, kind: str = "tasks") -> Drawing:
         """Return a figure of the swarm's life so far; see `Run.plot`."""
-        return self.trace.plot(kind, self.now)
+        return self.trace.plot(kind, self.now, self._runner.scenario.cluster)
 
     @property
     def leader(self) -> str | None:

@@ -28,10 +28,12 @@ from simswarm.runner.operator import OperatorAction, operator_request, set_avail
 from simswarm.runner.sim_settings import link_fault, simulated_image
 from simswarm.runner.state.targets import Resolver, absent, is_random
 from simswarm.runner.state.view import ClusterView
+from simswarm.runner.topology_faults import Links, links_between, links_out_of, named_switches
 from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent
-from simswarm.scenario.grammar.targets import Target
+from simswarm.scenario.grammar.targets import Group, Target, write_target
 from simswarm.scenario.model import Event, ImageBehaviour, Scenario, actions
-from simswarm.sim.network.faults import LINK_KINDS
+from simswarm.sim.distributions import MILLION
+from simswarm.sim.network.faults import LINK_KINDS, LinkFault
 from simswarm.sim.world import World
 
 LOG_FOLDERS = ("wal/", "snap/")
@@ -86,7 +88,9 @@ class EventExecutor:
         self._number = number
         self._fired[number] = self._fired.get(number, 0) + 1
         carry_out = HANDLERS.get(type(event.action), EventExecutor._operate)
-        return carry_out(self, event, event.action)
+        done = carry_out(self, event, event.action)
+        self._world.observe_routes()
+        return done
 
     def undo(self, event: Event, done: Undo) -> None:
         """Take back what `perform` did."""
@@ -94,6 +98,7 @@ class EventExecutor:
         self._observe(id=id, action=verb, targets=done.nodes, text=f"{verb} ends", undone=True)
         if done.end is not None:
             done.end()
+        self._world.observe_routes()
 
     def nemesis(self, *, begins: bool) -> None:
         """Record that the window of the nemesis begins or ends."""
@@ -238,7 +243,9 @@ class EventExecutor:
             "resume": (lambda name: name in truth.paused, "not paused", world.resume),
         }
         applies, otherwise, carry_out = ways[event.verb]
-        nodes, found = self._aim(event, action.target)
+        nodes = self._nodes(action.target, "target")
+        switches = self._switches(action)
+        found = self._missing(event, nodes + switches, action.target)
         touched = tuple(name for name in nodes if applies(name))
         idle = [name for name in nodes if name not in touched]
         wiped = [name for name in idle if self._is_wiped(name)]
@@ -247,10 +254,22 @@ class EventExecutor:
         elif idle:
             state = f"{'are' if len(idle) > 1 else 'is'} {otherwise}"
             found.append(f"{' and '.join(idle)} {state}: {event.verb} does nothing")
-        self._record(event, nodes, "", found, idle=not touched)
+        self._record(event, nodes or switches, "", found, idle=not touched and not switches)
+        for switch in switches:
+            world.set_power(switch, is_on=event.verb == "restart")
         for name in touched:
             carry_out(name)
-        return Undo(touched, partial(self._end_process, event, touched))
+        return Undo(touched, partial(self._end_process, event, touched, switches))
+
+    def _switches(self, action: actions.OnNodes) -> tuple[str, ...]:
+        """Return the switches and racks whose power an action changes."""
+        named, off = named_switches(self._world.topology, action.target), self._world.switched_off
+        match action:
+            case actions.Crash():
+                return tuple(name for name in named if name not in off)
+            case actions.Restart():
+                return tuple(name for name in off if name in named or Group.ALL in action.target)
+        return ()
 
     def _crash(self, action: actions.Crash, name: str) -> None:
         if action.at_effect is None:
@@ -258,8 +277,10 @@ class EventExecutor:
         else:
             self._world.crash_at_effect(name, action.at_effect, action.lose)
 
-    def _end_process(self, event: Event, nodes: Sequence[str]) -> None:
-        """Resume nodes that an event paused; boot those that it crashed."""
+    def _end_process(self, event: Event, nodes: Sequence[str], switches: Sequence[str]) -> None:
+        """Resume nodes that an event paused; boot the nodes and switches that it crashed."""
+        for switch in switches:
+            self._world.set_power(switch, is_on=True)
         for name in nodes:
             match event.action:
                 case actions.Pause():
@@ -284,6 +305,8 @@ class EventExecutor:
             role = "manager" if name in cluster.manager_names else "worker"
             token = current_token(self._view, role)
             self._world.configure_rejoin(name, cluster.manager_names, token)
+        if rack := self._world.topology.places.get(name):
+            self._world.set_power(rack, is_on=True)
         self._world.restart(name)
 
     def _is_wiped(self, name: str) -> bool:
@@ -321,24 +344,40 @@ class EventExecutor:
         sides = self._sides(action.groups)
         named = tuple(name for side in sides for name in side)
         found = self._missing(event, named, [one for group in action.groups for one in group])
-        if len(sides) < 2:
+        world, only = self._world, action.only or LINK_KINDS
+        links = self._links_out_of(action.groups)
+        idle = len(sides) < 2 and not links
+        if idle:
             found.append("all nodes are on one side: nothing is cut")
-        self._record(event, named, f"partition {_words(sides)}", found, idle=len(sides) < 2)
-        return self._injected(event, self._world.partition(sides, _link_kinds(action.only)))
+        text = _words([switch for switch, _ in links] if links and len(sides) < 2 else sides)
+        self._record(event, named, f"partition {text}", found, idle=idle)
+        faults = [world.set_link(*ends, LinkFault(loss=MILLION), only=only) for ends in links]
+        if len(sides) > 1 or not links:
+            faults.append(world.partition(sides, only))
+        return self._injected(event, faults)
+
+    def _links_out_of(self, groups: Sequence[Sequence[Target]]) -> list[Links]:
+        """Return the physical links that a partition cuts."""
+        network = self._world.topology
+        return [links for group in groups for links in links_out_of(network, group)]
 
     def _link(self, event: Event, action: actions.LinkFault) -> Undo:
-        sources, targets = self._nodes(action.source, "from"), self._nodes(action.target, "to")
-        found = self._missing(event, sources and targets, action.source + action.target)
-        idle = not sources or not targets
+        links = links_between(self._world.topology, action.source, action.target)
+        if links is None:
+            sources, targets = self._nodes(action.source, "from"), self._nodes(action.target, "to")
+            found = self._missing(event, sources and targets, action.source + action.target)
+            links = [(sources, targets)] if sources and targets else []
+        else:
+            sources, targets = (
+                tuple(map(write_target, end)) for end in (action.source, action.target)
+            )
+            found = (
+                [] if links else [f"no link leads from {' '.join(sources)} to {' '.join(targets)}"]
+            )
         text = f"link {' '.join(sources)} to {' '.join(targets)}"
-        self._record(event, sources, text, found, idle=idle)
-        if idle:
-            return Undo()
-        only = _link_kinds(action.only)
-        fault = self._world.set_link(
-            sources, targets, link_fault(action), oneway=action.oneway, only=only
-        )
-        return self._injected(event, fault)
+        self._record(event, sources, text, found, idle=not links)
+        inject = partial(self._world.set_link, oneway=action.oneway, only=action.only or LINK_KINDS)
+        return self._injected(event, [inject(*ends, link_fault(action)) for ends in links])
 
     def _sides(self, groups: Sequence[Sequence[Target]]) -> list[tuple[str, ...]]:
         """Return the groups of a partition, plus one with all nodes in none; each node is in one
@@ -355,14 +394,18 @@ class EventExecutor:
     def _heal(self, event: Event, action: actions.Heal) -> Undo:
         if action.event is not None:
             self._record(event, (), f"heal {action.event}")
-            for fault in [id for id, cause in self._faults.items() if cause.id == action.event]:
-                self._heal_fault(fault)
+            self._heal_faults(
+                [id for id, cause in self._faults.items() if cause.id == action.event]
+            )
         elif action.groups is not None:
             sides = self._sides(action.groups)
             self._record(event, (), f"heal {_words(sides)}")
-            self._world.heal_groups(sides)
+            for ends in (sides, *self._links_out_of(action.groups)):
+                self._world.heal_groups(ends)
         elif action.target is not None:
-            nodes, found = self._aim(event, action.target)
+            switches = named_switches(self._world.topology, action.target)
+            nodes = self._nodes(action.target, "target") + switches
+            found = self._missing(event, nodes, action.target)
             self._record(event, nodes, "", found, idle=not nodes)
             if set(nodes) >= set(self._view.nodes):
                 self._faults.clear()
@@ -371,18 +414,20 @@ class EventExecutor:
                 self._world.heal_nodes(nodes)
         return Undo()
 
-    def _injected(self, event: Event, fault: int) -> Undo:
-        self._faults[fault] = event
-        return Undo(end=partial(self._heal_fault, fault))
+    def _injected(self, event: Event, faults: Sequence[int]) -> Undo:
+        self._faults.update(dict.fromkeys(faults, event))
+        return Undo(end=partial(self._heal_faults, faults))
 
-    def _heal_fault(self, fault: int) -> None:
-        if self._faults.pop(fault, None) is not None:
-            self._world.heal(fault)
+    def _heal_faults(self, faults: Sequence[int]) -> None:
+        for fault in faults:
+            if self._faults.pop(fault, None) is not None:
+                self._world.heal(fault)
 
     def left_in_force(self) -> list[str]:
         """Describe what was done to the world and not undone."""
         truth = self._view.truth
         found = [f"{name} is still down at the end" for name in truth.down]
+        found += [f"{name} is still off at the end" for name in self._world.switched_off]
         found += [f"{name} is still paused at the end" for name in truth.paused]
         for event in self._faults.values():
             whose = f"event '{event.id}'" if event.id else f"the {event.verb} event"
@@ -441,14 +486,6 @@ HANDLERS: dict[type, Callable[[EventExecutor, Event, Any], Undo]] = {
     actions.Slow: EventExecutor._machine,
 }
 """By kind of action; operators do all others."""
-
-
-_LINK_KINDS = {"raft": "network", "gossip": "gossip", "overlay": "requests"}
-
-
-def _link_kinds(only: Sequence[str] | None) -> tuple[str, ...]:
-    """Return the kinds of links that a fault affects; None: all."""
-    return LINK_KINDS if only is None else tuple(_LINK_KINDS[one] for one in only)
 
 
 def _words(sides: Sequence[Sequence[str]]) -> str:

@@ -7,10 +7,12 @@ pending task the decision is repeated at the given time.
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass
+from typing import Any
 
 from simswarm.base.errors import ScenarioError
-from simswarm.base.time import Instant
+from simswarm.base.time import SECOND, Instant
 from simswarm.base.trace import TraceRecord
 from simswarm.manager.scheduler.explain import Decision
 from simswarm.model.objects import Task, TaskState
@@ -80,6 +82,17 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
         decided=at if placed is None else placed.t,
         decision=decision,
     )
+
+
+def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[str, Any]]:
+    """Play a run again until a request has ended; return the trace with a record of the request."""
+    runner = ScenarioRunner(scenario, digest=False)
+    traffic = runner.simulation.traffic
+    traffic.traced = number
+    runner.form()
+    while traffic.traced and runner.end < end:
+        runner.advance(runner.end + SECOND)
+    return [json.loads(record.line()) for record in runner.world.trace]
 
 
 def _replay_until(scenario: Scenario, at: Instant) -> ScenarioRunner:

@@ -122,6 +122,7 @@ class ScenarioRunner:
         if scenario.cluster.formed:
             self._age()
         world.use_profile(network_profile(scenario.cluster))
+        world.use_topology(scenario.cluster.physical_network)
         for name, image in scenario.images.items():
             world.set_image(name, simulated_image(image))
         for name, plugin in scenario.cluster.volume_plugins.items():

@@ -45,7 +45,7 @@ CONDITION_PERIOD: Duration = SECOND
 """The period in which conditions that name `time` are evaluated, even if nothing changed."""
 
 
-_FOLLOWED = ("network.", "request.")
+_FOLLOWED = ("network.", "switch.", "request.", "connection.")
 """Kinds of records that change what expectations see, beside changes of state."""
 
 
@@ -76,8 +76,7 @@ class Simulation:
         checkers = build_checkers(scenario.expect, view, resolver)
         self.expectations = ExpectationMonitor(view, checkers, self._on_verdict)
         self.convergence = StableSpan(view, None)
-        self.traffic: TrafficRunner | None = None
-        self._flows, self._entropy = scenario.traffic, entropy
+        self.traffic = TrafficRunner(world, view, scenario.traffic, entropy)
         world.observers.append(self.monitor)
         world.observers.append(self)
 
@@ -86,8 +85,7 @@ class Simulation:
         self._origin = self._world.origin
         leader = self.view.truth.leader
         self._world.observe("", "swarm.up", leader=leader, term=self.view.truth.term)
-        if self._flows:
-            self.traffic = TrafficRunner(self._world, self.view, self._flows, self._entropy)
+        self.traffic.begin()
         self.timeline.begin(snapshot(self.view))
         self._mark()
         self._plan()

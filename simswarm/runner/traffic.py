@@ -1,31 +1,33 @@
-"""Sends the requests of a scenario's `traffic`, and counts those that fail.
+"""Sends the requests of a scenario's `traffic`, and counts their outcomes.
 
-    traffic: {to: web, rate: 100/s} ──> sim.traffic ──> outcomes ──> records, counts, expectations
+    flow ──> request ──> client, simulated or live ──> outcome ──> records, counts, expectations
 
-Not here: the routing of requests (`sim/traffic.py`).
+Not here: the routing of requests (`sim/traffic/`).
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import SECOND, Duration, Instant
-from simswarm.base.values import label
-from simswarm.runner.state.committed import ServiceFacts
+from simswarm.model.networks import DEFAULT_MTU
+from simswarm.model.objects import Service
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.grammar.targets import Named, Running
-from simswarm.scenario.model.scenario import OUTSIDE, Traffic
-from simswarm.sim.traffic import Flow, Outcome, Requests, Target, Via
+from simswarm.scenario.grammar.targets import write_target
+from simswarm.scenario.model.traffic import OUTSIDE, Flow
+from simswarm.sim.traffic.client import SimulatedClient, tables_of
+from simswarm.sim.traffic.requests import BY_PORT, Break, Client, Outcome, Request
 from simswarm.sim.world import World
 
 RECOVERED: Duration = SECOND
 """Requests count as successful again after this time without a failure."""
+HTTP_PORT = 80
 
 
 @dataclass(slots=True, eq=False)
@@ -39,33 +41,33 @@ class Failing:
 
 
 @dataclass(slots=True, eq=False)
-class FlowCounts:
-    """The requests of one flow so far."""
+class FlowState:
+    """A flow and its requests so far."""
 
-    to: str
-    via: str
-    source: str
-    requests: int = 0
+    flow: Flow
+    client: Client = field(init=False)
+    service: Service | None = None
+    """The service of the last request: clients go on when it has been removed."""
+    sent: int = 0
+    broken: int = 0
+    """Number of kept connections that broke."""
     errors: Counter[str] = field(default_factory=Counter)
     """Number of failed requests by reason."""
     latencies: Counter[Duration] = field(default_factory=Counter)
     """Successful requests by latency, in whole tenths of a millisecond."""
     failing: dict[str, Failing] = field(default_factory=dict)
-    """By service; a flow to a label has several."""
-
-    @property
-    def failed(self) -> int:
-        """The number of failed requests."""
-        return self.errors.total()
+    """By service; a flow with a selector has several."""
 
     def summary(self) -> dict[str, Any]:
         """Return the numbers for a result. Latencies are in seconds."""
         return {
-            "to": self.to,
-            "via": self.via,
-            "from": self.source,
-            "requests": self.requests,
-            "failed": self.failed,
+            "to": write_target(self.flow.to),
+            "via": self.flow.via,
+            "from": self.flow.source,
+            "connections": self.flow.connections,
+            "requests": self.sent,
+            "failed": self.errors.total(),
+            "broken_connections": self.broken,
             "errors": dict(sorted(self.errors.items())),
             "latency": {f"p{share}": self._latency(share) for share in (50, 99)},
         }
@@ -84,99 +86,167 @@ class TrafficRunner:
     """All requests of one run."""
 
     def __init__(
-        self, world: World, view: ClusterView, flows: Sequence[Traffic], entropy: Entropy
+        self, world: World, view: ClusterView, flows: Sequence[Flow], entropy: Entropy
     ) -> None:
-        """Start to send at once."""
-        self._world, self._view = world, view
+        self._world, self._view, self._entropy = world, view, entropy
         self._resolver = Resolver(view, entropy.fork("traffic"))
-        self.flows: list[FlowCounts] = []
-        self._last: dict[str, ServiceFacts] = {}
-        """The last service found for each `to`: clients go on when it has been removed."""
+        self.flows = [FlowState(flow) for flow in flows]
         self._sent = 0
-        """Number of requests of all flows."""
-        for number, one in enumerate(flows):
-            flow = Flow(Via(one.via), one.rate.interval, one.timeout)
-            counts = FlowCounts(one.to, one.via, one.source)
-            self.flows.append(counts)
-            Requests(
-                world,
-                flow,
-                partial(self._look_up, one, counts),
-                entropy.fork(f"traffic/{number}"),
-                partial(self._on_request, counts),
+        """Number of requests of all flows; also the number of the last one."""
+        self.traced = 0
+        """The number of a request that is recorded even if it succeeds; 0 once it is."""
+
+    def begin(self) -> None:
+        """Start to send."""
+        for number, state in enumerate(self.flows):
+            flow, entropy = state.flow, self._entropy.fork(f"traffic/{number}")
+            on_break = partial(self._on_break, state) if flow.connections == "kept" else None
+            state.client = self._new_client(flow, entropy, on_break)
+            self._world.env.call_in(entropy.integer(1, flow.rate.interval), self._send, state)
+
+    def _new_client(
+        self, flow: Flow, entropy: Entropy, on_break: Callable[[Break], None] | None
+    ) -> Client:
+        return SimulatedClient(self._world, entropy, flow.timeout, flow.size, self._mtu, on_break)
+
+    def _mtu(self, id: str) -> int:
+        network = self._view.committed.networks.get(id)
+        return DEFAULT_MTU if network is None else network.spec.mtu
+
+    # ── requests ─────────────────────────────────────────────────────────────────────────────
+
+    def _send(self, state: FlowState) -> None:
+        """Send a flow's next request, unless there is no client or has never been a service."""
+        flow = state.flow
+        self._world.env.call_in(flow.rate.interval, self._send, state)
+        services = self._services(flow)
+        if services:
+            state.service = services[state.sent % len(services)]
+        request = None if state.service is None else self._request(flow, state.service)
+        if request is None:
+            return
+        state.sent += 1
+        self._sent += 1
+        on_outcome = partial(self._on_outcome, state, self._sent, request.service)
+        if not services and flow.service is None:
+            on_outcome(Outcome(error="no service matches the selector"))
+        elif flow.via not in BY_PORT and not request.networks:
+            on_outcome(Outcome(error="client and service have no network in common"))
+        else:
+            state.client.send(request, on_outcome)
+
+    def _services(self, flow: Flow) -> list[Service]:
+        known = self._view.committed.services_by_name
+        names = sorted(known) if flow.service is None else [flow.service]
+        services = (known[name].service for name in names if name in known)
+        return [service for service in services if flow.selects(service.spec)]
+
+    def _request(self, flow: Flow, service: Service) -> Request | None:
+        """Return the next request; None while its client doesn't run."""
+        view, networks = self._view, _networks(service)
+        request = partial(Request, service.spec.name, flow.via, _port(flow, service))
+        if flow.source == OUTSIDE:
+            entry = None if flow.entry is None else self._resolver.nodes(flow.entry)
+            return request(networks, entry)
+        nodes: list[str] = []
+        if flow.source in self._world.hosts:
+            if flow.via in BY_PORT or self._attach(flow.source, networks):
+                nodes = [flow.source]
+        elif client := view.committed.services_by_name.get(flow.source):
+            networks = tuple(id for id in networks if id in _networks(client.service))
+            nodes = [node for node in view.nodes if view.truth.healthy_on(flow.source, node)]
+        nodes = list(filter(view.truth.is_up, nodes))
+        return request(networks, nodes) if nodes else None
+
+    def _attach(self, node: str, networks: Sequence[str]) -> bool:
+        """Attach a client on a node to networks; True once it can send."""
+        tables = tables_of(self._world.hosts[node])
+        if tables is None:
+            return False
+        known = self._view.committed.networks
+        attached = [tables.attach_client(id, known[id].spec.name) for id in networks if id in known]
+        return all(attached)
+
+    # ── outcomes ─────────────────────────────────────────────────────────────────────────────
+
+    def _on_outcome(self, state: FlowState, number: int, service: str, outcome: Outcome) -> None:
+        now = self._view.now = self._world.t
+        self._view.requests[service].add(now, None if outcome.error else outcome.latency)
+        if outcome.error:
+            self._on_failure(state, service, outcome.error)
+        else:
+            self._on_success(state, service, outcome.latency)
+        is_traced = number == self.traced
+        if is_traced:
+            self.traced = 0
+        if outcome.error or is_traced:
+            route = outcome.route
+            self._world.observe(
+                outcome.entry,
+                "request.failed" if outcome.error else "request.served",
+                request=number,
+                service=service,
+                via=state.flow.via,
+                name=route.name or None,
+                balancer=route.balancer or None,
+                address=route.address or None,
+                target=route.node or None,
+                error=outcome.error or None,
+                cause=outcome.cause or None,
+                duration=outcome.latency / SECOND,
+                age=outcome.age / SECOND,
             )
 
-    def _look_up(self, traffic: Traffic, counts: FlowCounts) -> Target | None:
-        """Return the service as its clients know it; None before there is one, and while there is
-        no client."""
-        to = self._service(traffic.to, counts.requests) or self._last.get(traffic.to)
-        if to is None:
-            return None
-        self._last[traffic.to] = to
-        ports = () if to.service.endpoint is None else to.service.endpoint.ports
-        published = tuple(port.published for port in ports if port.mode == "ingress")
-        networks = _networks(to)
-        if traffic.source == OUTSIDE:
-            entry = None if traffic.entry is None else self._resolver.nodes(traffic.entry)
-            return Target(to.name, published, networks, entry)
-        client = self._view.committed.services_by_name.get(traffic.source)
-        if client is not None:
-            networks = tuple(one for one in networks if one in _networks(client))
-        where = Named(traffic.source) if client is None else Running(traffic.source)
-        nodes = [one for one in self._resolver.nodes([where]) if self._view.truth.is_up(one)]
-        return Target(to.name, published, networks, nodes) if nodes else None
-
-    def _service(self, to: str, requests: int) -> ServiceFacts | None:
-        """Return a service by its name; of several with a label, each in turn."""
-        services = self._view.committed.services_by_name
-        if "==" not in to:
-            return services.get(to)
-        key, _, value = to.removeprefix("labels.").partition("==")
-        found = [
-            facts
-            for _, facts in sorted(services.items())
-            if label(facts.service.spec.labels, key) == value
-        ]
-        return found[requests % len(found)] if found else None
-
-    def _on_request(self, counts: FlowCounts, service: str, outcome: Outcome) -> None:
-        now = self._view.now = self._world.t
-        counts.requests += 1
-        failing = counts.failing.get(service)
-        self._sent += 1
-        self._view.requests[service].add(now, None if outcome.error else outcome.latency)
-        if not outcome.error:
-            counts.latencies[outcome.latency // 100_000] += 1
-            if failing is not None and now - failing.last >= RECOVERED:
-                self._world.observe(
-                    "",
-                    "traffic.state",
-                    service=service,
-                    state="ok",
-                    failed=failing.count,
-                    duration=(failing.last - failing.since) / SECOND,
-                )
-                del counts.failing[service]
-            return
-        counts.errors[outcome.error] += 1
+    def _on_failure(self, state: FlowState, service: str, error: str) -> None:
+        now = self._world.t
+        state.errors[error] += 1
+        failing = state.failing.get(service)
         if failing is None:
-            failing = counts.failing[service] = Failing(now, now)
+            failing = state.failing[service] = Failing(now, now)
             self._world.observe(
-                "", "traffic.state", service=service, state="failing", message=outcome.error
+                "", "traffic.state", service=service, state="failing", message=error
             )
         failing.last = now
         failing.count += 1
+
+    def _on_success(self, state: FlowState, service: str, latency: Duration) -> None:
+        state.latencies[latency // 100_000] += 1
+        failing = state.failing.get(service)
+        if failing is not None and self._world.t - failing.last >= RECOVERED:
+            del state.failing[service]
+            self._world.observe(
+                "",
+                "traffic.state",
+                service=service,
+                state="ok",
+                failed=failing.count,
+                duration=(failing.last - failing.since) / SECOND,
+            )
+
+    def _on_break(self, state: FlowState, broken: Break) -> None:
+        state.broken += 1
+        self._view.requests[broken.service].add_break(self._world.t)
         self._world.observe(
-            outcome.entry,
-            "request.failed",
-            request=self._sent,
-            service=service,
-            via=counts.via,
-            address=outcome.address or None,
-            target=outcome.target or None,
-            error=outcome.error,
+            broken.entry,
+            "connection.broken",
+            service=broken.service,
+            address=broken.route.address or None,
+            target=broken.route.node or None,
+            cause=broken.cause,
         )
 
 
-def _networks(facts: ServiceFacts) -> tuple[str, ...]:
-    return tuple(network.target for network in facts.service.spec.task.networks)
+def _networks(service: Service) -> tuple[str, ...]:
+    return tuple(network.target for network in service.spec.task.networks)
+
+
+def _port(flow: Flow, service: Service) -> int:
+    """Return the port of a flow's requests; 0 if the service doesn't publish it."""
+    ports = () if service.endpoint is None else service.endpoint.ports
+    if flow.via not in BY_PORT:
+        return flow.port or (ports[0].target if ports else HTTP_PORT)
+    published = [port.published or port.target for port in ports if port.mode == flow.via]
+    if flow.port is None:
+        return next(iter(published), 0)
+    # Only the entry node's tables know if an ingress port is open.
+    return flow.port if flow.via == "ingress" or flow.port in published else 0

@@ -23,8 +23,9 @@ from simswarm.sim.calls import Calls, Machine, OnReply
 from simswarm.sim.digest import Checkpoint, Digest
 from simswarm.sim.distributions import MILLION
 from simswarm.sim.kernel import SimEnvironment
-from simswarm.sim.network.faults import LINK_KINDS, FaultID, LinkFault, NetworkFaults
+from simswarm.sim.network.faults import LINK_KINDS, FaultID, LinkFault, LinkKind, NetworkFaults
 from simswarm.sim.network.kinds import kind_tags
+from simswarm.sim.network.topology import PhysicalNetwork
 from simswarm.sim.recorder import Recorder
 
 AnyMachine = TypeVar("AnyMachine", bound=Machine)
@@ -40,6 +41,7 @@ class BaseWorld(Generic[AnyMachine]):
     _calls: Calls
     _digest: Digest
     hosts: dict[str, AnyMachine] = field(default_factory=dict, init=False)
+    _islands: tuple[str, ...] = field(default=(), init=False)
 
     @property
     def now(self) -> Instant:
@@ -166,8 +168,36 @@ class BaseWorld(Generic[AnyMachine]):
 
     # ── network faults ───────────────────────────────────────────────────────────────────────
 
+    @property
+    def topology(self) -> PhysicalNetwork:
+        """The racks, switches and physical links."""
+        return self._faults.topology
+
+    def use_topology(self, topology: PhysicalNetwork) -> None:
+        """Route messages through this network from now on."""
+        self._faults.use_topology(topology)
+
+    @property
+    def switched_off(self) -> tuple[str, ...]:
+        """The racks and switches without power."""
+        return tuple(self._faults.switched_off)
+
+    def set_power(self, switch: str, *, is_on: bool) -> None:
+        """Switch a switch, or that of a rack, on or off, unless it is already."""
+        if is_on == (switch in self.switched_off):
+            self._faults.set_power(switch, is_on=is_on)
+            self.observe("", "switch.restart" if is_on else "switch.crash", targets=(switch,))
+
+    def observe_routes(self) -> None:
+        """Record the groups of nodes without a physical route between them, if they changed."""
+        islands = self._faults.islands() if self.topology.links else []
+        groups = tuple(map(",".join, islands)) if len(islands) > 1 else ()
+        if groups != self._islands:
+            self._islands = groups
+            self.observe("", "network.routes", groups=groups)
+
     def partition(
-        self, groups: Sequence[Sequence[str]], only: tuple[str, ...] = LINK_KINDS
+        self, groups: Sequence[Sequence[str]], only: tuple[LinkKind, ...] = LINK_KINDS
     ) -> FaultID:
         """Cut every link between nodes of different groups; nodes in no group reach everybody.
 
@@ -191,7 +221,7 @@ class BaseWorld(Generic[AnyMachine]):
         link: LinkFault,
         *,
         oneway: bool = False,
-        only: tuple[str, ...] = LINK_KINDS,
+        only: tuple[LinkKind, ...] = LINK_KINDS,
     ) -> FaultID:
         """Apply a fault to the links from sources to targets, and back unless `oneway`.
 
@@ -255,9 +285,12 @@ class BaseWorld(Generic[AnyMachine]):
         """Return the names in all groups.
 
         Raises:
-            NotFound: there is no such node.
+            NotFound: there is no such node, rack or switch.
         """
-        return tuple(self.host(name).name for group in groups for name in group)
+        names = (name for group in groups for name in group)
+        return tuple(
+            name if self.topology.neighbours(name) else self.host(name).name for name in names
+        )
 
 
 def _names(names: str | Sequence[str]) -> tuple[str, ...]:

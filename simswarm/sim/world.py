@@ -111,6 +111,14 @@ class World(BaseWorld[Host]):
         """Descriptions of the steps in the window `record_steps`."""
         return self._digest.records
 
+    def add_step(self, node: str, step: object) -> None:
+        """Add an immutable value to the digest that is no step of a node, such as a request."""
+        digest = self._digest
+        if not digest.hashes:
+            digest.steps += 1
+        elif digest.add((self.now, step)):
+            digest.records.append(StepRecord(digest.steps, self.now, node, repr(step), ()))
+
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
     def add(
@@ -253,10 +261,10 @@ class World(BaseWorld[Host]):
         self.observe("", "network.reset", targets=targets, half_open=half_open, count=count)
         return count
 
-    def request_link(self, source: str, target: str) -> Link:
+    def overlay_link(self, source: str, target: str) -> Link:
         """Return the link from one node to another for the requests of containers."""
         ports = self.host(source).port, self.host(target).port
-        return self._shared.network.link(*ports, "requests")
+        return self._shared.network.link(*ports, "overlay")
 
     # ── disks and clocks ─────────────────────────────────────────────────────────────────────
 

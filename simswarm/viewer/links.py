@@ -24,9 +24,13 @@ class FaultyLinks:
 
     def __init__(self) -> None:
         self._faults: dict[int, _Fault] = {}
+        self._no_route = _Fault("can't reach", "", {})
 
     def on_record(self, record: TraceRecord) -> None:
-        """Apply a `network.partition`, `network.link` or `network.heal`."""
+        """Apply a `network.partition`, `network.link`, `network.heal` or `network.routes`."""
+        if record.kind == "network.routes":
+            self._no_route = self._no_route._replace(peers=_other_groups(record.get("groups")))
+            return
         if record.kind == "network.heal":
             self._heal(record)
             return
@@ -45,7 +49,7 @@ class FaultyLinks:
     def describe(self, node: str) -> str:
         """Return a text such as `can't reach m2, m3`; empty if the node's links are sound."""
         affected: dict[tuple[str, str], set[str]] = {}
-        for effect, scope, peers in self._faults.values():
+        for effect, scope, peers in (*self._faults.values(), self._no_route):
             if others := peers.get(node, frozenset()) - {node}:
                 affected.setdefault((effect, scope), set()).update(others)
         return "; ".join(

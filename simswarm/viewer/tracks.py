@@ -172,7 +172,7 @@ class Tracks:
             case "disk.fault":
                 words = disk_words(record)
                 self._update_node(node, disk="" if words == "is sound" else f"disk {words}")
-            case "network.partition" | "network.link" | "network.heal":
+            case "network.partition" | "network.link" | "network.heal" | "network.routes":
                 self._links.on_record(record)
                 for name in self.nodes:
                     self._update_node(name, links=self._links.describe(name))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simswarm.report.failed_request import explain_request
+from simswarm.report.request import explain_request
 from simswarm.report.timeline import failed_requests
 
 
@@ -26,14 +26,17 @@ def test_a_failed_request_is_explained_by_the_tables_of_its_node():
         {"t": 5.0, "node": "w2", "kind": "overlay.record", "action": "add", **web},
         {"t": 30.0, "node": "w3", "kind": "process.crash"},
         failure(31.0, "timed out")
-        | {"node": "w2", "request": 7, "via": "vip", "address": "10.0.0.9", "target": "w3"},
+        | {"node": "w2", "request": 7, "via": "vip", "address": "10.0.0.9", "target": "w3"}
+        | {"name": "web", "balancer": "10.0.0.2", "cause": None, "age": 0},
         {"t": 36.0, "node": "w2", "kind": "overlay.record", "action": "remove", **web},
     ]
     assert explain_request(records, 8) is None
     assert explain_request(records, 7) == [
         "request 7 to web failed at 31.0 s: timed out",
-        "it entered at w2, by the service's name and virtual IP",
-        "w2 sent it to 10.0.0.9: web.3 on w3, known since 5.0 s",
+        "it entered at w2, by the service's name",
+        "DNS of w2: web -> 10.0.0.2",
+        "load balancer of w2: 10.0.0.2 -> 10.0.0.9 (web.3, known since 5.0 s)",
+        "overlay peers of w2: 10.0.0.9 -> w3",
         "w3 has been down since 30.0 s",
         "w2 stopped sending requests there at 36.0 s",
     ]

@@ -11,6 +11,7 @@ Not here: `converged` (`converged.py`).
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
 from types import MappingProxyType
 from typing import Any
 
@@ -232,6 +233,58 @@ class Holds(AlwaysChecker):
                 self.decide("pass", now, "held" if self.measured else "never came true")
 
 
+class NeverTrue(Holds):
+    """A condition is false all through a window (`never`).
+
+    Every run begins without tasks. So without a window, a condition on the number of running tasks
+    may be true from the start, if the first deploy makes it false before any event fires.
+    """
+
+    _true_since: Instant | None = None
+    """The time from which it has been true during the first deploy."""
+    _started: Instant | None = None
+    """The time at which the first deploy made it false."""
+    _has_run = False
+    """True once a task of the condition's services has run."""
+
+    def evaluate(self, now: Instant) -> None:
+        """Wait for the first deploy, then fail at the first instant at which it is true."""
+        if self.verdict is None and self._started is None and self._counts_tasks:
+            self._follow_deploy(now)
+        if self._true_since is None:
+            super().evaluate(now)
+
+    @cached_property
+    def _counts_tasks(self) -> bool:
+        names = {path.parts[2:] for path in self.check.condition.paths} - {("desired",)}
+        return self.window is None and bool(names) and names <= {("running",), ("healthy",)}
+
+    def _follow_deploy(self, now: Instant) -> None:
+        view, condition = self.view, self.check.condition
+        self.has_evaluated = True
+        self._has_run |= any(view.truth.healthy.get(path.parts[1]) for path in condition.paths)
+        has_events = view.action_results.has_events
+        if self._true_since is None:
+            if not self._has_run and not has_events and condition.evaluate(snapshot(view)):
+                self._true_since = now
+        elif has_events:
+            self.close(now)
+        elif not condition.evaluate(snapshot(view)):
+            self._true_since, self._started = None, now
+
+    def close(self, now: Instant) -> None:
+        """Fail if the first deploy hasn't made it false."""
+        if self.verdict is None and self._true_since is not None:
+            self.measured = True
+            self.decide("fail", self._true_since, f"true at {seconds(self._true_since)}")
+        elif self.verdict is None and self._started is not None:
+            self.measured = False
+            self.decide(
+                "pass", now, f"never true after the first deploy ({seconds(self._started)})"
+            )
+        super().close(now)
+
+
 class ComesTrue(EventuallyChecker):
     """A condition becomes true in time (`eventually`)."""
 
@@ -341,7 +394,7 @@ class Available(AlwaysChecker):
     """A service stays available in a window, by what the engines know.
 
     Its share is healthy containers / desired tasks, in millionths; a downtime is a span in which no
-    container was healthy.
+    container was healthy, or all requests failed.
     """
 
     _lowest = WHOLE
@@ -362,6 +415,7 @@ class Available(AlwaysChecker):
             self._lowest, self._lowest_at = share, now
         if self._down_since is not None:
             self._longest = max(self._longest, now - self._down_since)
+        self._longest = max(self._longest, self._requests.longest_outage(self.span))
         if healthy:
             self._down_since = None
         elif self._down_since is None:
@@ -381,9 +435,9 @@ class Available(AlwaysChecker):
             last = now if end is None else min(now, end)
             self._longest = max(self._longest, last - self._down_since)
             self._down_since = None
-        self._latencies = {
-            percent: self._requests.latency(self.span, percent) for percent in self._latency_limits
-        }
+        if not self._latencies:  # Every look after the window closes it again.
+            log, limits = self._requests, self._latency_limits
+            self._latencies = {percent: log.latency(self.span, percent) for percent in limits}
 
     @property
     def _requests(self) -> RequestLog:
@@ -393,10 +447,18 @@ class Available(AlwaysChecker):
     def _latency_limits(self) -> dict[int, Duration]:
         return self.check.latency.limits if self.check.latency else {}
 
+    def _counts(self) -> list[tuple[int, int, str]]:
+        """Return each count that has a maximum, with the maximum and its name."""
+        counts = (
+            (self._requests.broken, self.check.broken_connections, "broken connections"),
+            (self._requests.failed, self.check.failed_requests, "failed requests"),
+        )
+        return [(count(self.span), most, name) for count, most, name in counts if most is not None]
+
     def missing(self) -> str:
         """Return a reason if limits for requests have none to judge."""
         check = self.check
-        if (check.failed_requests, check.latency) == (None, None):
+        if not self._counts() and check.latency is None:
             return ""
         if not self._requests.sent(self.span):
             return f"no request was sent to '{check.service}' in the window"
@@ -407,8 +469,7 @@ class Available(AlwaysChecker):
     def is_broken(self) -> bool:
         """True if the share was too low, a downtime too long, or too many requests failed."""
         least, longest = self.check.min, self.check.max_downtime
-        most = self.check.failed_requests
-        if most is not None and self._requests.failed(self.span) > most:
+        if any(count > most for count, most, _ in self._counts()):
             return True
         for percent, limit in self._latency_limits.items():
             if (self._latencies.get(percent) or 0) > limit:
@@ -431,10 +492,9 @@ class Available(AlwaysChecker):
             at = f" at {seconds(self._lowest_at)}" if self._lowest < WHOLE else ""
             limits = f"at least {_percent(least)}, margin {_percent(room)}"
             parts.append(f"{_percent(self._lowest)}{at} ({limits})")
-        if (most := self.check.failed_requests) is not None:
-            failed = self._requests.failed(self.span)
-            self.measured, self.margin = float(failed), float(most - failed)
-            parts.append(f"{failed} failed requests (at most {most})")
+        for count, most, name in self._counts():
+            self.measured, self.margin = float(count), float(most - count)
+            parts.append(f"{count} {name} (at most {most})")
         for percent, measured in self._latencies.items():
             if measured is not None:
                 limit = self._latency_limits[percent]
@@ -454,7 +514,7 @@ CHECKERS: dict[str, type[ExpectationChecker]] = {
     "update": UpdateReaches,
     "raft": RaftStable,
     "always": Holds,
-    "never": Holds,
+    "never": NeverTrue,
     "eventually": ComesTrue,
     "at_end": Holds,
 }

@@ -110,6 +110,7 @@ class _Reader:
     def __init__(self, scenario: Scenario) -> None:
         self._events = scenario.events
         self._managers = scenario.cluster.manager_names
+        self._network = scenario.cluster.physical_network
         self._labels = {machine.name: dict(machine.labels) for machine in scenario.cluster.machines}
 
     def injuries(self, event: Event) -> Iterable[Injury]:
@@ -215,8 +216,11 @@ class _Reader:
     def _one(self, target: Target) -> Meant:
         managers, count = self._managers, len(self._managers)
         match target:
+            case Named(name) if self._network.forwards(name) and self._network.links:
+                return Meant((), count)  # Routes between any managers may depend on it.
             case Named(name):
-                return Meant((name,) if name in managers else ())
+                named = (name, *self._network.racks.get(name, ()))
+                return Meant(tuple(manager for manager in managers if manager in named))
             case Group.MANAGERS | Group.ALL:
                 return Meant(managers)
             case Group.WORKERS:

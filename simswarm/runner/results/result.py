@@ -176,9 +176,9 @@ def state_json(view: ClusterView) -> Json:
     }
 
 
-def traffic_json(traffic: TrafficRunner | None) -> Json:
+def traffic_json(traffic: TrafficRunner) -> Json:
     """Return how many requests failed, and why; nothing without `traffic`."""
-    return {} if traffic is None else {"traffic": [flow.summary() for flow in traffic.flows]}
+    return {"traffic": [flow.summary() for flow in traffic.flows]} if traffic.flows else {}
 
 
 def leader_changes_json(truth: GroundTruth) -> list[Json]:

@@ -28,7 +28,7 @@ from simswarm.runner.results.bundle import bundle_name, write_bundle
 from simswarm.runner.results.result import ENGINE, Json
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.loading.write import lock
-from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.model import Cluster, Event, Scenario
 from simswarm.sim.digest import Checkpoint
 
 if TYPE_CHECKING:
@@ -53,16 +53,20 @@ class Trace(tuple[TraceRecord, ...]):
             and (node is None or record.node == node)
         ]
 
-    def plot(self, kind: str, end: float) -> Drawing:
-        """Return a figure of the records up to `end`, in seconds.
+    def plot(self, kind: str, end: float, cluster: Cluster) -> Drawing:
+        """Return a figure of the records up to `end`, in seconds, or of the cluster's topology.
 
         Raises:
             InvalidSpec: there is no such kind of figure.
         """
         from simswarm.report.plots import PLOTS
 
+        if kind == "topology":
+            from simswarm.report.topology import topology
+
+            return topology(cluster)
         if kind not in PLOTS:
-            raise InvalidSpec(f"there is no plot '{kind}'; there are {', '.join(PLOTS)}")
+            raise InvalidSpec(f"there is no plot '{kind}'; there are {', '.join(PLOTS)}, topology")
         return PLOTS[kind]([json.loads(record.line()) for record in self], end)
 
 
@@ -150,7 +154,7 @@ class Run:
 
     def plot(self, kind: str = "tasks") -> Drawing:
         """Return a figure as `simswarm plot` draws it: `tasks`, `roles`, `requests`, …"""
-        return self.trace.plot(kind, self.result["simulated_seconds"])
+        return self.trace.plot(kind, self.result["simulated_seconds"], self.scenario.cluster)
 
     def recording(self) -> Recording:
         """Return the data that pages are made from."""

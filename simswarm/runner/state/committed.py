@@ -26,6 +26,7 @@ from simswarm.base.values import label, replace
 from simswarm.model.constraints import satisfies
 from simswarm.model.objects import (
     Cluster,
+    Network,
     Node,
     NodeState,
     Service,
@@ -155,6 +156,7 @@ class CommittedState:
     services: dict[str, ServiceFacts] = field(default_factory=dict)
     services_by_name: dict[str, ServiceFacts] = field(default_factory=dict)
     nodes: dict[str, NodeFacts] = field(default_factory=dict)
+    networks: dict[str, Network] = field(default_factory=dict)
     not_ready: dict[str, NodeFacts] = field(default_factory=dict)
     """Those whose status is anything but ready: usually few."""
     removed: dict[str, None] = field(default_factory=dict)
@@ -216,6 +218,10 @@ class CommittedState:
                 self._service(item, gone=isinstance(change, Deleted))
             elif isinstance(item, Node):
                 self._node(item, gone=isinstance(change, Deleted))
+            elif isinstance(item, Network):
+                self.networks[item.id] = item
+                if isinstance(change, Deleted):
+                    del self.networks[item.id]
             elif isinstance(item, Cluster):
                 self.cluster = item
 

@@ -86,6 +86,8 @@ class ActionResults:
     """Those of them whose commands failed."""
     not_deployed: dict[Deployment, str] = field(default_factory=dict)
     """Deployment → docker's error message."""
+    has_events: bool = False
+    """True once any event has fired."""
     _effective: dict[str, None] = field(default_factory=dict)
     _obeyed: dict[str, None] = field(default_factory=dict)
 
@@ -95,6 +97,7 @@ class ActionResults:
 
     def record_event(self, event: str | None, idle: str) -> None:
         """Note that an event has acted; or, if `idle` gives a reason, that it did nothing."""
+        self.has_events = True
         if event is None:
             return
         if not idle:

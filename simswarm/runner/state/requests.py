@@ -6,10 +6,13 @@ from array import array
 from bisect import bisect_left
 from typing import TypeAlias
 
-from simswarm.base.time import Duration, Instant
+from simswarm.base.time import SECOND, Duration, Instant
 
 Span: TypeAlias = tuple[Instant | None, Instant | None]
 """First instant, and the first one after the end; None: not known, so everything counts."""
+WHOLE_RUN: Span = (None, None)
+SHORTEST_OUTAGE: Duration = SECOND
+"""Failures in a row that end sooner are no outage: one bad task among good ones causes them too."""
 
 
 class RequestLog:
@@ -19,14 +22,42 @@ class RequestLog:
         self._failed = array("q")
         self._succeeded = array("q")
         self._latencies = array("q")
+        self._breaks = array("q")
+        self._failing_since: Instant | None = None
+        """The time of the first failure since the last success."""
+        self._outages: dict[Instant, Instant] = {}
+        """The times of the first and the last failure of each outage."""
 
     def add(self, now: Instant, latency: Duration | None) -> None:
         """Add a request that was sent now; without latency if it failed."""
         if latency is None:
             self._failed.append(now)
+            if self._failing_since is None:
+                self._failing_since = now
+            elif now - self._failing_since >= SHORTEST_OUTAGE:
+                self._outages[self._failing_since] = now
         else:
+            self._failing_since = None
             self._succeeded.append(now)
             self._latencies.append(latency)
+
+    def add_break(self, now: Instant) -> None:
+        """Add a kept connection that was found broken now."""
+        self._breaks.append(now)
+
+    def broken(self, span: Span) -> int:
+        """Count the connections that broke."""
+        start, end = _slice(self._breaks, span)
+        return end - start
+
+    def longest_outage(self, span: Span) -> Duration:
+        """Return the longest time in which all requests failed."""
+        start, end = span
+        longest = 0
+        for first, last in self._outages.items():
+            until = last if end is None else min(last, end)
+            longest = max(longest, until - max(first, start or 0))
+        return longest
 
     def failed(self, span: Span) -> int:
         """Count the requests that failed."""

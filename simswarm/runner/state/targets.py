@@ -6,7 +6,7 @@ their names, managers before workers, each once.
 Invariants:
     I1. The same view and the same state of the stream give the same nodes.
     I2. A random target draws from the run's own stream, and nothing else draws from that.
-    I3. Only nodes that there are come out: a name that no node has means nobody.
+    I3. Only nodes that there are come out: a name that no node or rack has means nobody.
 
 Not here: how targets are written (`scenario/grammar/targets.py`).
 """
@@ -40,8 +40,11 @@ class Resolver:
         managers, leader = view.members, view.truth.leader
         led_first = sorted(managers, key=lambda name: name != leader)
         match target:
+            case Named(name) if name in view.nodes:
+                return (name,)
             case Named(name):
-                return (name,) if name in view.nodes else ()
+                rack = view.topology.racks.get(name, ())
+                return [node for node in view.nodes if node in rack]
             case Group.LEADER:
                 return (leader,) if leader else ()
             case Group.FOLLOWERS:
@@ -81,9 +84,9 @@ class Resolver:
 
 
 def absent(view: ClusterView, targets: Iterable[Target]) -> list[str]:
-    """Return the names among the targets that no node has."""
+    """Return the names among the targets that no node, rack or switch has."""
     named = (target.name for target in targets if isinstance(target, Named))
-    return [name for name in named if name not in view.nodes]
+    return [name for name in named if name not in view.nodes and not view.topology.forwards(name)]
 
 
 def is_random(targets: Iterable[Target]) -> bool:

@@ -19,6 +19,7 @@ from typing import Any, TypeAlias
 
 from simswarm.model.objects import TaskState, UpdateState, UpdateStatus
 from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.requests import WHOLE_RUN
 from simswarm.runner.state.view import ClusterView
 
 Compute: TypeAlias = Callable[[ClusterView, Any], Any]
@@ -113,6 +114,8 @@ _SERVICE: dict[str, Compute] = {
     "min_per_zone": _min_per_zone,
     "max_per_node": lambda view, service: max(service.per_node.values(), default=0),
     "min_per_node": _min_per_node,
+    "failed_requests": lambda view, service: view.requests[service.name].failed(WHOLE_RUN),
+    "broken_connections": lambda view, service: view.requests[service.name].broken(WHOLE_RUN),
 }
 
 

@@ -10,6 +10,7 @@ from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.requests import RequestLog
+from simswarm.sim.network.topology import PhysicalNetwork
 from simswarm.sim.world import World
 
 
@@ -41,6 +42,11 @@ class ClusterView:
     def nodes(self) -> tuple[str, ...]:
         """Names of all nodes, managers first."""
         return tuple(self._world.hosts)
+
+    @property
+    def topology(self) -> PhysicalNetwork:
+        """The racks, switches and physical links."""
+        return self._world.topology
 
     @property
     def committed_lost(self) -> int:

@@ -35,6 +35,8 @@ _RATE = re.compile(r"(\d{1,9})\s*/\s*(s|m|h|d)")
 _BANDWIDTH = re.compile(r"(\d{1,16}(?:\.\d{1,6})?)\s*([kmg]?)bit(?:/s)?", re.IGNORECASE)
 _SEEDS = re.compile(r"(\d{1,18})\s*(?:\.\.\s*(\d{1,18}))?")
 _DECIMAL = re.compile(r"\d{1,9}(?:\.\d{1,9})?")
+MAX_RATE = 10_000
+"""Requests per second; each one is simulated."""
 _PER = {"s": SECOND, "m": MINUTE, "h": HOUR, "d": 24 * HOUR}
 _BINARY = {"": 0, "k": 1, "m": 2, "g": 3, "t": 4, "p": 5}
 
@@ -98,6 +100,9 @@ def rate(value: object) -> Rate:
         raise wrong("E112", "a rate is a number per time, such as 50/s or 10/m", hint)
     if int(found[1]) == 0:
         raise wrong("E105", "a rate of 0 sends no requests")
+    if int(found[1]) * SECOND > MAX_RATE * _PER[found[2]]:
+        hint = "requests load nothing, so a lower rate loses the same share of them"
+        raise wrong("E105", f"a rate is at most {MAX_RATE}/s, found {found[0]}", hint)
     return Rate(int(found[1]), _PER[found[2]])
 
 

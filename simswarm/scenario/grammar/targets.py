@@ -1,6 +1,6 @@
 """Reads targets: the nodes of a fault or of an operator's action.
 
-    m1  w3                       a node by name
+    m1  w3                       a node by name; also a rack or a switch
     leader  followers            by role in Raft
     managers  workers  all
     minority  majority           of the managers: fewer than, at least a quorum
@@ -26,9 +26,7 @@ from simswarm.scenario.grammar.forms import JsonSchema, Read, describe, each, wr
 _NAME = r"[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?"
 _WORD = re.compile(_NAME)
 _ZONE = re.compile(rf"zone\s*(?P<op>==|=|!=)\s*(?P<value>{_NAME})")
-_LABEL = re.compile(
-    r"(?:node\.)?labels\.(?P<key>[A-Za-z0-9_./-]+?)\s*(?P<op>==|!=|=)\s*(?P<value>[^\s=!]+)"
-)
+_LABEL = re.compile(r"labels\.(?P<key>[A-Za-z0-9_./-]+?)\s*(?P<op>==|!=|=)\s*(?P<value>[^\s=!]+)")
 _RUNNING = re.compile(rf"running\(\s*({_NAME})\s*\)")
 _RANDOM = re.compile(r"random\((?:\s*(\d{1,6})\s*,)?(.*)\)", re.DOTALL)
 
@@ -89,8 +87,8 @@ def target(value: object) -> Target:
         return Group(text)
     if found := _ZONE.fullmatch(text):
         return Labelled("zone", found["value"], found["op"] != "!=")
-    if found := _LABEL.fullmatch(text):
-        return Labelled(found["key"], found["value"], found["op"] != "!=")
+    if selector := label_selector(text.removeprefix("node.")):
+        return selector
     if found := _RUNNING.fullmatch(text):
         return Running(found[1])
     if found := _RANDOM.fullmatch(text):
@@ -98,6 +96,17 @@ def target(value: object) -> Target:
     if _WORD.fullmatch(text):
         return Named(text)
     raise wrong("E130", f"{describe(value)} is no target", _hint(text))
+
+
+def is_name(text: str) -> bool:
+    """True if a target with this text means the node, rack or switch of that name."""
+    return text not in WORDS and _WORD.fullmatch(text) is not None
+
+
+def label_selector(text: str) -> Labelled | None:
+    """Read `labels.KEY==VALUE` or `labels.KEY!=VALUE`; None for any other text."""
+    found = _LABEL.fullmatch(text)
+    return None if found is None else Labelled(found["key"], found["value"], found["op"] != "!=")
 
 
 def _random(count: str | None, of: str) -> Random:

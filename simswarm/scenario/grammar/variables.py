@@ -36,6 +36,8 @@ SERVICE: dict[str, Variable] = {
     "min_per_zone": Variable(2, "running tasks in the zone that has fewest"),
     "max_per_node": Variable(1, "running tasks on the node that has most"),
     "min_per_node": Variable(0, "running tasks on the node that has fewest, of those that are up"),
+    "failed_requests": Variable(0, "requests of `traffic` that have failed so far"),
+    "broken_connections": Variable(0, "kept connections of `traffic` that have broken so far"),
 }
 """`services.NAME.…`; and `images.IMAGE`: running tasks by image."""
 IMAGES = "images"

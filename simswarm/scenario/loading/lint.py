@@ -35,20 +35,21 @@ from simswarm.model.specs import (
     NodeSpec,
     Replicated,
     ServiceSpec,
-    needs_ingress,
 )
 from simswarm.model.versions import rules_of
 from simswarm.scenario.compose import ReadStack
 from simswarm.scenario.grammar import targets
+from simswarm.scenario.loading.networks import network_lints
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Event, Scenario, actions
-from simswarm.scenario.model.scenario import OUTSIDE
 from simswarm.scenario.model.stack import Stack
+from simswarm.scenario.model.traffic import OUTSIDE
 from simswarm.scenario.text.errors import Problem, did_you_mean
 from simswarm.scenario.text.positions import Path
 
 NO_EFFECT = "networks and ports have no effect without `traffic`: nothing travels on them"
+ON_SWITCHES = ("crash", "restart", "partition", "link", "heal")
 Named = tuple[str, str]
 """A kind of thing, and a name."""
 
@@ -58,7 +59,7 @@ def lint(reading: Reading) -> Iterator[Problem]:
     scenario, problem = reading.scenario, reading.document.problem
     yield from _cluster_and_times(reading)
     yield from _unknown_names(reading)
-    yield from _unreachable(reading)
+    yield from network_lints(reading, names_of(scenario).nodes)
     nodes = _nodes(scenario)
     for stack in reading.stacks:
         yield from service_lints(stack)
@@ -115,13 +116,13 @@ def _cluster_and_times(reading: Reading) -> Iterator[Problem]:
 def _unknown_names(reading: Reading) -> Iterator[Problem]:
     scenario, names = reading.scenario, names_of(reading.scenario)
     known = {"node": names.nodes, "service": names.services, "zone": names.zones}
+    known["node or service"] = (*names.services, *names.nodes)
     used: list[tuple[Path, Iterable[Named]]] = [
         (("cluster", "nodes"), [("node", name) for name in scenario.cluster.nodes]),
-        *((("traffic", index, "to"), [("service", one.to)] if "==" not in one.to else [])
+        *((("traffic", index, "to"), [("service", one.service)] if one.service else [])
           for index, one in enumerate(scenario.traffic)),
-        *((("traffic", index, "from"), [("service", one.source)])
-          for index, one in enumerate(scenario.traffic)
-          if one.source != OUTSIDE and one.source not in names.nodes),
+        *((("traffic", index, "from"), [("node or service", one.source)])
+          for index, one in enumerate(scenario.traffic) if one.source != OUTSIDE),
         *((("traffic", index, "entry"), _names_in(one.entry or ()))
           for index, one in enumerate(scenario.traffic)),
         *((("events", index, event.verb), _names_in(event.action))
@@ -129,28 +130,22 @@ def _unknown_names(reading: Reading) -> Iterator[Problem]:
         *((("expect", index, one.kind), _names_in(getattr(one, one.kind)))
           for index, one in enumerate(scenario.expect)),
     ]  # fmt: skip
+    network = scenario.cluster.physical_network
+    known["node"] += (*network.racks, *network.switches)
     for path, found in used:
         for kind, name in dict.fromkeys(found):
-            if name not in known[kind] and not (kind == "service" and reading.is_incomplete):
-                hint = did_you_mean(name, known[kind]) or names.listed(kind)
+            if kind == "node" and name in network.switches and path[-1] not in ON_SWITCHES:
+                hint, place = (
+                    f"a switch takes {', '.join(ON_SWITCHES)}",
+                    reading.place_of(name, path),
+                )
+                yield reading.document.problem(
+                    "W204", f"the switch '{name}' is no node", place, hint
+                )
+            elif name not in known[kind] and not ("service" in kind and reading.is_incomplete):
+                hint = did_you_mean(name, known[kind]) or names.listed(kind.split()[-1])
                 place = reading.place_of(name, path)
                 yield reading.document.problem("W204", f"there is no {kind} '{name}'", place, hint)
-
-
-def _unreachable(reading: Reading) -> Iterator[Problem]:
-    """Find requests that no way leads to their service."""
-    specs = {spec.name: spec for spec in reading.scenario.services}
-    for index, one in enumerate(reading.scenario.traffic):
-        if (spec := specs.get(one.to)) is None:
-            continue
-        message = hint = ""
-        if one.via == "ingress" and not needs_ingress(spec.endpoint):
-            message = f"'{one.to}' publishes no port on every node"
-            hint = "publish a port, or use via: vip"
-        elif one.via != "ingress" and not spec.task.networks:
-            message, hint = f"'{one.to}' has no network", "give it a network, or use via: ingress"
-        if message:
-            yield reading.document.problem("W216", message, ("traffic", index, "to"), hint)
 
 
 def _names_in(part: Any) -> Iterator[Named]:

@@ -34,6 +34,7 @@ from simswarm.scenario.grammar.moments import (
     Throughout,
     Window,
 )
+from simswarm.scenario.loading.networks import topology_errors
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.expect import KINDS, expectation_names
@@ -107,7 +108,7 @@ def wrong_references(reading: Reading) -> list[Problem]:
     checker.cycles()
     checker.expectations()
     checker.sweep()
-    return checker.problems
+    return checker.problems + topology_errors(reading, names_of(reading.scenario).nodes)
 
 
 class _Checker:

@@ -46,13 +46,17 @@ def _in_scenario(reading: Reading) -> Iterator[tuple[str, Path, str, str]]:
         counts = expectation.availability
         if counts is None:
             continue
-        if any(one.to == counts.service or "==" in one.to for one in scenario.traffic):
-            continue
+        flows = [flow for flow in scenario.traffic if flow.service in (None, counts.service)]
+        path: Path = ("expect", index, "availability")
         for key in ("failed_requests", "latency"):
-            if getattr(counts, key) is not None:
-                path: Path = ("expect", index, "availability", key)
+            if getattr(counts, key) is not None and not flows:
                 hint = f"add: traffic: [{{to: {counts.service}, rate: 10/s}}]"
-                yield "303", path, f"'{key}' needs requests to '{counts.service}'", hint
+                yield "303", (*path, key), f"'{key}' needs requests to '{counts.service}'", hint
+        is_kept = any(flow.connections == "kept" for flow in flows)
+        if counts.broken_connections is not None and not is_kept:
+            message = f"'broken_connections' needs kept connections to '{counts.service}'"
+            hint = f"add: traffic: [{{to: {counts.service}, rate: 10/s, connections: kept}}]"
+            yield "303", (*path, "broken_connections"), message, hint
 
 
 def _in_command(path: Path, line: str) -> Iterator[tuple[str, Path, str, str]]:

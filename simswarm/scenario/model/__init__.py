@@ -8,7 +8,8 @@
                                   .action  -> Crash | Scale | Docker | ...       (actions)
                                   .undo_after, .id, .verb, .line                 (event)
       expect: (Expectation, ...)  .check   -> Converged | Running | Always | ... (expect)
-      nemesis, sweep, traffic, x_trace, x_live                                   (scenario)
+      traffic: (Flow, ...)                                                       (traffic)
+      nemesis, sweep, x_trace, x_live                                            (scenario)
 
 Durations are integer nanoseconds, shares integer millionths, processors billionths, memory bytes.
 Targets, moments, conditions and distributions are values of `scenario.grammar`.
@@ -24,12 +25,14 @@ from simswarm.scenario.model.event import Event
 from simswarm.scenario.model.expect import Expectation
 from simswarm.scenario.model.images import Exit, ImageBehaviour
 from simswarm.scenario.model.scenario import Nemesis, Scenario
+from simswarm.scenario.model.traffic import Flow
 
 __all__ = [
     "Cluster",
     "Event",
     "Exit",
     "Expectation",
+    "Flow",
     "ImageBehaviour",
     "Link",
     "Machine",

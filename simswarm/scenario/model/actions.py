@@ -44,6 +44,7 @@ from simswarm.scenario.model.cluster import Link
 from simswarm.scenario.model.images import ImageChange
 from simswarm.scenario.model.stack import SecretOrConfigDataField, StackField
 from simswarm.scenario.text.errors import did_you_mean
+from simswarm.sim.network.faults import LinkKind
 from simswarm.sim.network.kinds import FORMER_KINDS, KINDS
 
 EVERYWHERE: tuple[Target, ...] = (Group.ALL,)
@@ -327,11 +328,6 @@ class Slow(Frozen):
 # ── network ──────────────────────────────────────────────────────────────────────────────────
 
 
-Traffic = Literal["raft", "gossip", "overlay"]
-"""Messages that a firewall tells apart: port 2377 (all of the control plane), port 7946 (gossip),
-port 4789 (requests between containers)."""
-
-
 class Partition(Short):
     """Cut the network into groups. One group is cut off from all other nodes; nodes in none of
     several groups form one more."""
@@ -346,7 +342,7 @@ class Partition(Short):
     """Cut one node off together with this number of the nodes that follow it by name."""
     direction: Literal["in", "out"] | None = None
     """Drop only the incoming, or only the outgoing, messages of the one node and its neighbours."""
-    only: Many[Traffic] | None = None
+    only: Many[LinkKind] | None = None
 
 
 class LinkFault(Link):
@@ -363,7 +359,7 @@ class LinkFault(Link):
     """Messages of more bytes never get through; small ones, such as heartbeats, do."""
     drop: Many[Text] | None = None
     """Kinds of messages that vanish: AppendEntries, LeaderHeartbeat, Heartbeat, …"""
-    only: Many[Traffic] | None = None
+    only: Many[LinkKind] | None = None
 
     @model_validator(mode="after")
     def _does_something(self) -> LinkFault:

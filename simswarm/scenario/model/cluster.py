@@ -46,6 +46,8 @@ from simswarm.scenario.grammar.quantities import (
     Switch,
     Text,
 )
+from simswarm.scenario.model.topology import Topology
+from simswarm.sim.network.topology import PhysicalNetwork
 
 Profile: TypeAlias = Literal["perfect", "lan", "wan", "flaky"]
 
@@ -256,6 +258,7 @@ class Cluster(Frozen):
     network: Network = Network()
     between_zones: Link | None = None
     """The differences on links between nodes of different zones."""
+    topology: Topology | None = None
     raft: RaftTuning = RaftTuning()
     dispatcher_heartbeat: Annotated[Span, Field(ge=100_000_000)] = defaults.HEARTBEAT_PERIOD
     task_history: Count = defaults.TASK_HISTORY_LIMIT
@@ -331,6 +334,16 @@ class Cluster(Frozen):
             for group in (managers, workers)
             for index, (name, role) in enumerate(group)
         )
+
+    @property
+    def physical_network(self) -> PhysicalNetwork:
+        """The racks, switches and links; without a `topology`, each zone is a rack."""
+        zones: dict[str, list[str]] = {zone: [] for zone in self.zones}
+        for machine in self.machines:
+            if machine.zone is not None:
+                zones.setdefault(machine.zone, []).append(machine.name)
+        racks = {zone: tuple(nodes) for zone, nodes in zones.items()}
+        return PhysicalNetwork(racks) if self.topology is None else self.topology.network(racks)
 
     def machine(self, name: str, role: NodeRole, index: int) -> Machine:
         """Return a node's settings; `index` is its place among the nodes of its role, from 0."""

@@ -97,9 +97,11 @@ class Availability(Short):
     min: Share | None = None
     """Least share of the desired tasks that run."""
     max_downtime: Span | None = None
-    """Longest time without any running task."""
+    """Longest time without any running task, or in which all requests of `traffic` fail."""
     failed_requests: Count | None = None
     """Most requests of `traffic` that may fail."""
+    broken_connections: Count | None = None
+    """Most kept connections of `traffic` that may break."""
     latency: Latency | None = None
     during: WindowField | None = None
 

@@ -6,9 +6,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, Literal
 
-from pydantic import ConfigDict, Field, model_validator
+from pydantic import ConfigDict, Field
 
-from simswarm.base.time import SECOND
 from simswarm.model.specs import ServiceSpec
 from simswarm.scenario.grammar.durations import Span, TimeRangeField
 from simswarm.scenario.grammar.durations import Spread as DurationDistribution
@@ -17,12 +16,10 @@ from simswarm.scenario.grammar.quantities import (
     AnyText,
     Flag,
     Integer,
-    RateField,
     Seeds,
     SeedsField,
     Text,
 )
-from simswarm.scenario.grammar.targets import Targets
 from simswarm.scenario.model.cluster import Cluster
 from simswarm.scenario.model.environment import VariableField
 from simswarm.scenario.model.event import Event
@@ -30,6 +27,7 @@ from simswarm.scenario.model.expect import Expectation
 from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.scenario.model.origin import Located
 from simswarm.scenario.model.stack import StacksField
+from simswarm.scenario.model.traffic import Flow
 
 Fault = Literal["crash", "pause", "slow", "partition", "link", "disk", "clock", "operate"]
 """Kinds of random faults; `operate` stands for many commands of an operator in a short time."""
@@ -43,35 +41,8 @@ def _name(value: object) -> str:
     raise wrong("E110", f"{describe(value)} can't be the name of a scenario", hint)
 
 
-OUTSIDE = "outside"
-"""The source of requests that come from outside the swarm."""
-
 Name = Annotated[str, Read(_name, None, {"type": "string", "pattern": "^[A-Za-z0-9]"})]
 """A name that can be part of a file's name."""
-
-
-class Traffic(Frozen):
-    """Requests that a client makes of a service."""
-
-    to: Text
-    """A service, or `labels.KEY==VALUE`: those with that service label."""
-    rate: RateField
-    via: Literal["ingress", "vip", "dnsrr"] = "ingress"
-    """`ingress`: over a published port of the node where the request enters. The others: from a
-    container on the service's network."""
-    source: Annotated[Text, Field(alias="from")] = OUTSIDE
-    """The service or the node that sends the requests, or `outside`."""
-    entry: Targets | None = None
-    """The nodes that get requests from outside, as those behind a load balancer do; default: all
-    live ones."""
-    timeout: Annotated[Span, Field(gt=0)] = 5 * SECOND
-
-    @model_validator(mode="after")
-    def _enters_somewhere(self) -> Traffic:
-        if self.entry is not None and (self.source, self.via) != (OUTSIDE, "ingress"):
-            message = "'entry' is for requests from outside"
-            raise wrong("E102", message, "leave it out, or leave out 'from' and 'via'")
-        return self
 
 
 class Nemesis(Frozen):
@@ -128,7 +99,7 @@ class Scenario(Located):
     """Files with more of them; `env` counts where both have one."""
     cluster: Cluster = Cluster()
     images: Mapping[str, ImageBehaviour] = Field(default_factory=dict)
-    traffic: tuple[Traffic, ...] = ()
+    traffic: tuple[Flow, ...] = ()
     events: tuple[Event, ...] = ()
     nemesis: Nemesis | None = None
     expect: tuple[Expectation, ...] = ()

@@ -45,6 +45,8 @@ EXPLANATIONS: dict[str, str] = {
     "E130": "A target is a node's name, leader, followers, managers, workers, all, minority, "
     "majority, zone=a, labels.KEY==VALUE, running(SERVICE), random(TARGET) or "
     "random(N, TARGET); a container is SERVICE.SLOT.",
+    "E131": "The topology is wrong. Names are unique, every node is in one rack or linked to "
+    "a switch, and links connect all nodes.",
     "E140": "The condition is not a CEL expression: services.web.running >= 3 && time > 30.",
     "E141": "The condition names something that can never exist in this scenario. A name with "
     "dashes is written services['my-web'].",
@@ -86,6 +88,8 @@ EXPLANATIONS: dict[str, str] = {
     "W215": "The command will fail: a file that it names can't be read.",
     "W216": "All requests will fail: from outside they need a port that the service publishes on "
     "every node, from a container a network of the service.",
+    "W218": "The failure of one rack, zone, switch or link leaves no majority of the managers "
+    "connected: nothing can be scheduled until it is repaired.",
     "W220": "Networks get their subnets, services their ports and addresses, but nothing travels "
     "on them without `traffic`; volumes have no effect.",
 }

@@ -25,7 +25,7 @@ plugins (`plugins.py`).
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 from hashlib import blake2b
 from typing import Literal
 
@@ -150,15 +150,12 @@ class Engine:
 
     # ── commands ─────────────────────────────────────────────────────────────────────────────
 
-    def listens(self, task: str) -> bool:
-        """True if a task's container runs and answers requests."""
-        return any(
-            container.running
-            and container.healthy is not False
-            and container.listens_at <= self._env.now
-            for container in self.containers.values()
-            if container.config.task == task
-        )
+    def listening(self) -> Iterator[Container]:
+        """Yield the containers that answer requests."""
+        for container in self.containers.values():
+            is_ready = container.running and container.healthy is not False
+            if is_ready and container.listens_at <= self._env.now:
+                yield container
 
     def run(self, id: int, command: EngineCommand) -> None:
         """Start a command, or queue it behind the others of its task."""

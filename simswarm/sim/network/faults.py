@@ -8,6 +8,10 @@ combined as independent events, the smallest bandwidth and message size and the 
 apply, and all kinds of messages that any fault drops are dropped. So the order of faults doesn't
 matter.
 
+With a topology, a fault can also name the two ends of a physical link. It then affects all nodes
+whose route has this link. Routes avoid switches that are off and links that are cut altogether, but
+not links that are bad, or cut only in one direction or for one kind of message.
+
 Invariants:
     I1. A partition doesn't affect nodes that are in none of its groups: they reach everybody.
     I2. A fault never affects a node's messages to itself.
@@ -19,13 +23,15 @@ Not here: the effect of a faulty link on a message (`links.py`, `streams.py`), t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import NamedTuple, TypeAlias
+from collections.abc import Callable, Mapping, Sequence
+from itertools import pairwise
+from typing import Literal, NamedTuple, TypeAlias, get_args
 
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import Duration
 from simswarm.base.values import Value
 from simswarm.sim.distributions import MILLION
+from simswarm.sim.network.topology import PhysicalNetwork
 
 FaultID: TypeAlias = int
 """Identifies an injected fault in its world; the first one is 1."""
@@ -70,9 +76,10 @@ Applies = Callable[[str, str], bool]
 """Tells if something applies from a source to a target."""
 
 
-LINK_KINDS = ("network", "gossip", "requests")
-"""The kinds of links between two nodes: the control plane's, and those of gossip and of
-containers' requests."""
+LinkKind: TypeAlias = Literal["raft", "gossip", "overlay"]
+"""The kinds of messages that a firewall tells apart: port 2377 (the whole control plane), port 7946
+(gossip), port 4789 (requests between containers)."""
+LINK_KINDS: tuple[LinkKind, ...] = get_args(LinkKind)
 
 
 class _Fault(NamedTuple):
@@ -83,10 +90,10 @@ class _Fault(NamedTuple):
     concerns: Applies
     healed: list[Applies]
     """The directions in which it has ended."""
-    only: tuple[str, ...]
+    only: tuple[LinkKind, ...]
     """The kinds of links that it affects."""
 
-    def applies(self, source: str, target: str, kind: str) -> bool:
+    def applies(self, source: str, target: str, kind: LinkKind) -> bool:
         """True if the fault is in force in this direction."""
         return (
             kind in self.only
@@ -100,12 +107,35 @@ class NetworkFaults:
 
     def __init__(self, changed: Callable[[], None] = lambda: None) -> None:
         """`changed` is called after every change, to apply the faults in force."""
-        self._changed = changed
+        self._on_change = changed
         self._faults: dict[FaultID, _Fault] = {}
         self._last = 0
+        self.topology = PhysicalNetwork()
+        self.switched_off: dict[str, None] = {}
+        """Racks and switches without power."""
+        self._routes: dict[str, Mapping[str, list[str]]] = {}
+        """By start and end; computed when needed."""
+
+    def use_topology(self, topology: PhysicalNetwork) -> None:
+        """Route messages through this network from now on."""
+        self.topology = topology
+        if topology.links:
+            self._changed()
+
+    def set_power(self, switch: str, *, is_on: bool) -> None:
+        """Switch a rack or a switch on or off."""
+        if is_on:
+            del self.switched_off[switch]
+        else:
+            self.switched_off[switch] = None
+        self._changed()
+
+    def _changed(self) -> None:
+        self._routes.clear()
+        self._on_change()
 
     def partition(
-        self, groups: Sequence[Sequence[str]], only: tuple[str, ...] = LINK_KINDS
+        self, groups: Sequence[Sequence[str]], only: tuple[LinkKind, ...] = LINK_KINDS
     ) -> FaultID:
         """Cut every link between two groups, in both directions; with `only`, of these kinds.
 
@@ -121,7 +151,7 @@ class NetworkFaults:
         fault: LinkFault,
         *,
         oneway: bool,
-        only: tuple[str, ...] = LINK_KINDS,
+        only: tuple[LinkKind, ...] = LINK_KINDS,
     ) -> FaultID:
         """Apply a fault to the links from `sources` to `targets`, and back unless `oneway`."""
         from_, to = dict.fromkeys(sources), dict.fromkeys(targets)
@@ -156,8 +186,45 @@ class NetworkFaults:
             fault.healed.append(applies)
         self._changed()
 
-    def condition(self, source: str, target: str, kind: str = "network") -> Condition:
+    def condition(self, source: str, target: str, kind: LinkKind = "raft") -> Condition:
         """Return the combined effect of all faults on this direction, for one kind of link."""
+        condition = self._direct(source, target, kind)
+        if not self.topology.links:
+            return condition
+        start, end = map(self.topology.places.get, (source, target))
+        if start is None or end is None or start == end:
+            return condition
+        route = self._routes_from(start).get(end, [])
+        cut, total = condition.cut or not route, condition.fault
+        for ends in pairwise(route):
+            hop, cable = self._direct(*ends, kind), self.topology.graph.edges[ends]["cable"]
+            plain = LinkFault(latency=cable.latency, bandwidth=cable.bandwidth)
+            cut, total = cut or hop.cut, _combined(total, _combined(plain, hop.fault))
+        return Condition(cut, total)
+
+    def islands(self) -> list[list[str]]:
+        """Return the groups of nodes between which no physical route is left."""
+        places, groups = self.topology.places, list[set[str]]()
+        for start in dict.fromkeys(places.values()):
+            reached = set(self._routes_from(start))
+            joined = reached.union(*(group for group in groups if group & reached))
+            groups = [*(group for group in groups if not group & reached), joined]
+        return sorted([node for node in places if places[node] in group] for group in groups)
+
+    def _routes_from(self, start: str) -> Mapping[str, list[str]]:
+        if start not in self._routes:
+            self._routes[start] = self.topology.routes(start, self._works)
+        return self._routes[start]
+
+    def _works(self, one: str, other: str) -> bool:
+        """True if routes can use a physical link."""
+        if one in self.switched_off or other in self.switched_off:
+            return False
+        ways = ((one, other), (other, one))
+        return not all(self._direct(*way, kind).cut for way in ways for kind in LINK_KINDS)
+
+    def _direct(self, source: str, target: str, kind: LinkKind) -> Condition:
+        """Combine the faults that name these two nodes, or these ends of a physical link."""
         if source == target or not self._faults:
             return HEALTHY
         cut, sum_of = False, HEALTHY.fault
@@ -170,7 +237,9 @@ class NetworkFaults:
                 sum_of = _combined(sum_of, fault.fault)
         return Condition(cut, sum_of)
 
-    def _add(self, fault: LinkFault | None, concerns: Applies, only: tuple[str, ...]) -> FaultID:
+    def _add(
+        self, fault: LinkFault | None, concerns: Applies, only: tuple[LinkKind, ...]
+    ) -> FaultID:
         self._last += 1
         self._faults[self._last] = _Fault(fault, concerns, [], only)
         self._changed()

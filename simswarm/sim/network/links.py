@@ -27,7 +27,7 @@ from typing import Protocol
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import MICROSECOND, SECOND, Duration, Instant
 from simswarm.sim.distributions import MILLION, Draws, Fixed, Sampler, sampler, span_around
-from simswarm.sim.network.faults import Condition, either
+from simswarm.sim.network.faults import Condition, LinkKind, either
 from simswarm.sim.network.kinds import kind_tags
 from simswarm.sim.network.profiles import LinkProfile
 from simswarm.wire.codec import tag_of
@@ -47,7 +47,7 @@ class Flow(Protocol):
 class Link:
     """One direction between two nodes."""
 
-    def __init__(self, source: str, target: str, entropy: Entropy, kind: str = "network") -> None:
+    def __init__(self, source: str, target: str, entropy: Entropy, kind: LinkKind = "raft") -> None:
         self.source = source
         self.target = target
         self._entropy = entropy
@@ -69,7 +69,8 @@ class Link:
         self.selective = False
         """Some messages never arrive: check them with `drops` and `is_too_large`."""
         self._held: deque[tuple[Flow, bytes]] = deque()
-        self._mtu = 0
+        self.mtu = 0
+        """The size of the largest packet that passes; 0: no limit."""
         self._kinds = b""
         self._burst = 0
         self._enter = 0
@@ -90,8 +91,8 @@ class Link:
         self.bandwidth = min(limits, default=0)
         self.holds = fault.hold
         self.selective = bool(fault.mtu or fault.drop)
+        self.mtu = fault.mtu
         if self.selective:
-            self._mtu = fault.mtu
             self._kinds = kind_tags(fault.drop)
         self._burst = fault.burst if self.loss < MILLION else 0
         if self._burst:
@@ -113,7 +114,8 @@ class Link:
     def draws(self) -> Draws:
         """The random stream of this link."""
         if self._draws is None:
-            self._draws = Draws(self._entropy.fork(f"{self.kind}/{self.source}>{self.target}"))
+            stream = "network" if self.kind == "raft" else self.kind
+            self._draws = Draws(self._entropy.fork(f"{stream}/{self.source}>{self.target}"))
         return self._draws
 
     def delay(self) -> Duration:
@@ -144,7 +146,7 @@ class Link:
 
     def is_too_large(self, frame: bytes) -> bool:
         """True if a frame is too large for this link."""
-        return 0 < self._mtu < len(frame)
+        return 0 < self.mtu < len(frame)
 
     def out_of_order(self) -> Duration:
         """Return the extra delay of the next message if it is reordered, usually 0."""

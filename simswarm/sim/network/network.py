@@ -22,7 +22,7 @@ from simswarm.base.time import Instant
 from simswarm.base.values import Value
 from simswarm.sim.distributions import sampler
 from simswarm.sim.kernel import SimEnvironment
-from simswarm.sim.network.faults import HEALTHY, NetworkFaults
+from simswarm.sim.network.faults import HEALTHY, LinkKind, NetworkFaults
 from simswarm.sim.network.links import LOOPBACK, Link
 from simswarm.sim.network.profiles import Profile
 from simswarm.sim.network.streams import Datagrams, Port, Receiver, Stream, Tap
@@ -39,8 +39,8 @@ class _Lost(Value, frozen=True):
     """The incarnation of `name` that followed the break; 0 if there is no such node."""
 
 
-def _kind(channel: Channel) -> str:
-    return "gossip" if channel >= Channel.GOSSIP else "network"
+def _kind(channel: Channel) -> LinkKind:
+    return "gossip" if channel >= Channel.GOSSIP else "raft"
 
 
 class Network:
@@ -93,11 +93,11 @@ class Network:
         source.outgoing[channel][name] = flow
         return flow
 
-    def link(self, source: Port, target: Port, kind: str = "network") -> Link:
+    def link(self, source: Port, target: Port, kind: LinkKind = "raft") -> Link:
         """Return the link from one node to another.
 
-        Each `kind` (`network`, `gossip`, `requests`) has its own random stream, so that one never
-        changes what happens to the messages of another.
+        Each kind has its own random stream, so that one never changes what happens to the
+        messages of another.
         """
         key = (source.name, target.name, kind)
         link = self._links.get(key)

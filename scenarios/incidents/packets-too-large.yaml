@@ -1,0 +1,26 @@
+# moby/libnetwork#2661: "Overlay network broken when outside network mtu is smaller than default"
+# An overlay assumes that links carry packets of 1,500 bytes. A VPN such as WireGuard carries 1,420. Health checks and small
+# answers pass; every answer that fills a packet hangs.
+# Way out: create the network with the link's MTU, as `narrow` is.
+simswarm: 1
+name: packets-too-large
+title: Over a VPN small answers arrive and large ones hang
+cluster: {managers: 1, workers: 1}
+stack:
+  services:
+    status: {image: "shop/web:1", networks: [wide], deploy: &remote {placement: {constraints: [node.role == worker]}}}
+    pages: {image: "shop/web:1", networks: [wide], deploy: *remote}
+    fixed: {image: "shop/web:1", networks: [narrow], deploy: *remote}
+  networks:
+    wide: {}
+    narrow: {driver_opts: {com.docker.network.driver.mtu: "1420"}}
+traffic:
+  - {to: status, from: m1, via: vip, rate: 5/s, size: 200b}
+  - {to: pages, from: m1, via: vip, rate: 5/s, size: 20k}
+  - {to: fixed, from: m1, via: vip, rate: 5/s, size: 20k}
+events:
+  - {id: vpn, at: 20s, link: {from: m1, to: w1, mtu: 1420b, only: overlay}, for: 30s}
+expect:
+  - {name: small answers arrive, availability: {service: status, failed_requests: 0, during: vpn}}
+  - {name: large answers hang, eventually: services.pages.failed_requests >= 150, after: vpn, within: 30s}
+  - {name: a smaller MTU cures it, availability: {service: fixed, failed_requests: 0, during: vpn}}

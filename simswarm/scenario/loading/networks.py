@@ -1,0 +1,144 @@
+"""Checks the topology (E131, W218), and that requests can reach their service (W216)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import product
+
+from simswarm.model.specs import ServiceSpec
+from simswarm.scenario.grammar.forms import shorten
+from simswarm.scenario.grammar.targets import is_name, write_target
+from simswarm.scenario.loading.reading import Reading
+from simswarm.scenario.model import Flow, actions
+from simswarm.scenario.model.topology import Topology
+from simswarm.scenario.text.errors import Problem, did_you_mean
+from simswarm.scenario.text.positions import Path
+from simswarm.sim.network.topology import PhysicalNetwork
+
+TOPOLOGY: Path = ("cluster", "topology")
+Mistake = tuple[str, Path, str]
+"""Message, place and hint."""
+
+
+def topology_errors(reading: Reading, nodes: Sequence[str]) -> list[Problem]:
+    """Return the errors of `cluster.topology`; `nodes` includes those that join later."""
+    cluster = reading.scenario.cluster
+    if cluster.topology is None:
+        return []
+    network = cluster.physical_network
+    found = [*_wrong_names(network, nodes), *_wrong_links(cluster.topology, network, nodes)]
+    return [
+        reading.document.problem("E131", message, (*TOPOLOGY, *path), hint)
+        for message, path, hint in found or _unconnected(network, nodes)
+    ]
+
+
+def _wrong_names(network: PhysicalNetwork, nodes: Sequence[str]) -> Iterator[Mistake]:
+    paths: list[tuple[str, Path]] = [(rack, ("racks", rack)) for rack in network.racks]
+    paths += [(switch, ("switches", index)) for index, switch in enumerate(network.switches)]
+    taken = set(nodes)
+    for name, path in paths:
+        if name in taken:
+            yield f"the name '{name}' is taken", path, "nodes, racks and switches share names"
+        elif not is_name(name):
+            yield f"'{name}' can't name a rack or switch", path, "use a name such as r1 or core"
+        taken.add(name)
+    for rack, members in network.racks.items():
+        for index, node in enumerate(members):
+            path = ("racks", rack, index)
+            if node not in nodes:
+                yield f"there is no node '{node}'", path, did_you_mean(node, nodes)
+            elif network.places[node] != rack:
+                yield f"{node} is also in the rack {network.places[node]}", path, ""
+
+
+def _wrong_links(
+    topology: Topology, network: PhysicalNetwork, nodes: Sequence[str]
+) -> Iterator[Mistake]:
+    known = (*network.racks, *network.switches, *nodes)
+    seen: set[frozenset[str]] = set()
+    for index, link in enumerate(topology.links):
+        path: Path = ("links", index)
+        for key, names in (("from", link.source), ("to", link.target)):
+            for name in names:
+                if name not in known:
+                    hint = did_you_mean(name, known) or "list it under 'switches'"
+                    yield f"there is no rack, switch or node '{name}'", (*path, key), hint
+                elif (rack := network.places.get(name, name)) != name:
+                    yield f"{name} is in the rack {rack}", (*path, key), "link the rack"
+        for a, b in product(link.source, link.target):
+            if a == b or (a in nodes and b in nodes):
+                yield f"{a} can't be linked to {b}", path, "link it to a switch"
+            elif frozenset((a, b)) in seen:
+                yield f"{a} and {b} are linked already", path, ""
+            seen.add(frozenset((a, b)))
+
+
+def _unconnected(network: PhysicalNetwork, nodes: Sequence[str]) -> Iterator[Mistake]:
+    if missing := [node for node in nodes if node not in network.places]:
+        hint = "put each node in a rack, or link it to a switch"
+        yield f"the topology leaves out {shorten(', '.join(missing))}", (), hint
+        return
+    for index, switch in enumerate(network.switches):
+        if not network.neighbours(switch):
+            yield f"the switch {switch} has no link", ("switches", index), ""
+    reached = set(network.reached(nodes[0], nodes))
+    if apart := [node for node in nodes if node not in reached]:
+        yield f"no links lead from {nodes[0]} to {shorten(', '.join(apart))}", ("links",), ""
+
+
+def network_lints(reading: Reading, nodes: Sequence[str]) -> Iterator[Problem]:
+    """Yield the warnings about a scenario's networks."""
+    yield from _single_points_of_failure(reading, nodes)
+    yield from _unreachable(reading)
+
+
+def _single_points_of_failure(reading: Reading, nodes: Sequence[str]) -> Iterator[Problem]:
+    cluster = reading.scenario.cluster
+    network, managers = cluster.physical_network, cluster.manager_names
+    if cluster.topology is None and min(len(network.racks), len(managers)) < 2:
+        return
+    if topology_errors(reading, nodes):
+        return
+    path: Path = ("cluster", "zones") if cluster.topology is None else TOPOLOGY
+    rack = "rack" if cluster.topology and cluster.topology.racks else "zone"
+    for broken in network.single_points_of_failure(managers):
+        part, hint = f"the link between {' and '.join(broken)}", "add a second route"
+        if len(broken) == 1:
+            part = f"the {rack if broken[0] in network.racks else 'switch'} {broken[0]}"
+            if 2 * sum(network.places[name] == broken[0] for name in managers) >= len(managers):
+                hint = f"spread the managers over three {rack}s"
+        message = f"if {part} fails, the managers lose their majority"
+        yield reading.document.problem("W218", message, path, hint, key=True)
+
+
+def _unreachable(reading: Reading) -> Iterator[Problem]:
+    scenario, problem = reading.scenario, reading.document.problem
+    changes = (actions.Deploy, actions.Update, actions.Docker)
+    may_change = any(isinstance(event.action, changes) for event in scenario.events)
+    for index, flow in enumerate(scenario.traffic):
+        path = ("traffic", index, "to")
+        specs = list(filter(flow.selects, scenario.services))
+        if not specs and flow.service is None and not may_change and not reading.is_incomplete:
+            message = f"no service matches '{write_target(flow.to)}'"
+            yield problem("W216", message, path, "a selector reads the labels under 'deploy'")
+        for spec in specs:
+            if found := _obstacle(flow, spec, may_change=may_change):
+                yield problem("W216", f"'{spec.name}' {found[0]}", path, found[1])
+
+
+def _obstacle(flow: Flow, spec: ServiceSpec, *, may_change: bool) -> tuple[str, str] | None:
+    """Return what a service lacks for a flow's requests, and a hint."""
+    ports = () if spec.endpoint is None else spec.endpoint.ports
+    published = [port.published for port in ports if port.mode == flow.via]
+    match flow.via:
+        case "vip" | "dnsrr" if not spec.task.networks:
+            return "has no network", "give it a network, or use via: ingress"
+        case "ingress" if not published:
+            hint = "use via: host" if ports else "publish a port, or use via: vip"
+            return "publishes no port on every node", hint
+        case "host" if not published:
+            return "publishes no port in host mode", "give a port mode: host, or use via: ingress"
+    if published and all(published) and flow.port not in (None, *published) and not may_change:
+        return f"doesn't publish port {flow.port}", f"did you mean {published[0]}?"
+    return None
