@@ -18,14 +18,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from functools import partial
 
 from simswarm.base.effects import Outbox
 from simswarm.base.engine import ContainerConfig, ContainerFile
-from simswarm.base.errors import InvalidSpec, NotFound
+from simswarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.base.time import Duration
 from simswarm.base.values import labels
 from simswarm.model.defaults import STOP_GRACE
-from simswarm.model.expansion import expanded
+from simswarm.model.expansion import expanded, expanded_payload
 from simswarm.model.objects import (
     Config,
     NodeDescription,
@@ -84,28 +85,47 @@ class NodeDependencies:
                 kind, id = key
                 self._put(key, item, services.get((kind, id.partition(".")[0]), ""))
 
-    def files(self, task: Task) -> tuple[ContainerFile, ...]:
+    def files(self, task: Task, node: NodeDescription) -> tuple[ContainerFile, ...]:
         """Return the files for a task's container.
 
         Raises:
-            NotFound: a secret or config isn't on this node.
+            NotFound: a secret or config isn't on this node, or its template can't be expanded.
         """
         container = task.spec.container
         return (
-            *(self._file("secret", reference, task.id) for reference in container.secrets),
-            *(self._file("config", reference, task.id) for reference in container.configs),
+            *(self._file("secret", reference, task, node) for reference in container.secrets),
+            *(self._file("config", reference, task, node) for reference in container.configs),
         )
 
-    def _file(self, kind: SecretOrConfigKind, wanted: Reference, task_id: str) -> ContainerFile:
+    def _file(
+        self, kind: SecretOrConfigKind, wanted: Reference, task: Task, node: NodeDescription
+    ) -> ContainerFile:
+        spec = self._find(kind, wanted, task.id).spec
+        path = wanted.file or wanted.name
+        if not path.startswith("/"):
+            path = (SECRETS_FOLDER if kind == "secret" else "/") + path
+        data = spec.data
+        if spec.templating:
+            try:
+                data = expanded_payload(spec, task, node, partial(self._read, task))
+            except SimswarmError as error:
+                reason = f"failed to expand templated {kind} {wanted.id}: {error.message}"
+                raise NotFound(f"unable to get {kind} from {kind} store: {reason}") from None
+        return ContainerFile(path, data, wanted.uid, wanted.gid, wanted.mode)
+
+    def _find(self, kind: SecretOrConfigKind, wanted: Reference, task_id: str) -> SecretOrConfig:
         task_payload = self.secrets_and_configs.get((kind, f"{wanted.id}.{task_id}"))
         item = task_payload or self.secrets_and_configs.get((kind, wanted.id))
         if item is None:
             raise NotFound(f"unable to get {kind} from {kind} store: {kind} {wanted.id} not found")
-        path = wanted.file or wanted.name
-        if not path.startswith("/"):
-            path = (SECRETS_FOLDER if kind == "secret" else "/") + path
-        data = item.spec.data
-        return ContainerFile(path, data, wanted.uid, wanted.gid, wanted.mode)
+        return item
+
+    def _read(self, task: Task, kind: SecretOrConfigKind, file: str) -> bytes:
+        container = task.spec.container
+        for reference in container.secrets if kind == "secret" else container.configs:
+            if reference.file == file:
+                return self._find(kind, reference, task.id).spec.data
+        raise NotFound(f"{kind} target {file} not found")
 
     def _put(self, key: SecretOrConfigKey, item: SecretOrConfig, service: str) -> None:
         if key not in self.secrets_and_configs:

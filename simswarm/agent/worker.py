@@ -214,7 +214,7 @@ class Worker:
         self._out.cancel_engine(command)
 
     def files(self, task: Task) -> tuple[ContainerFile, ...]:
-        return self.dependencies.files(task)
+        return self.dependencies.files(task, self.node)
 
     def has_volumes(self, task: Task) -> bool:
         return self.volumes.has(task)

@@ -99,6 +99,8 @@ class Block(NamedTuple):
     otherwise: Part
 
 
+Functions: TypeAlias = Mapping[str, Callable[..., Any]]
+_NO_FUNCTIONS: Functions = {}
 Part: TypeAlias = "tuple[str | Action | Block, ...]"
 
 
@@ -107,10 +109,11 @@ class Scope(NamedTuple):
 
     dot: Any
     variables: ChainMap[str, Any]
+    functions: Functions
 
     def inside(self, dot: Any) -> Scope:
         """Return the scope of a block: variables declared there end with it."""
-        return Scope(dot, self.variables.new_child())
+        return Scope(dot, self.variables.new_child(), self.functions)
 
 
 class _Wrong(Exception):
@@ -128,16 +131,18 @@ class _Missing(Exception):
         self.path, self.offset = path, offset
 
 
-def render(template: str, value: Any, name: str = "") -> str:
+def render(template: str, value: Any, name: str = "", functions: Functions = _NO_FUNCTIONS) -> str:
     """Render a template with a value. `name` is the template's name in errors.
+
+    `functions` are added to Docker's; they report errors by raising `SimswarmError`.
 
     Raises:
         BadTemplate: the template is invalid, or uses a missing field.
         Unsupported: the template is valid in Go, but uses an unsupported part of the language.
     """
-    parts = compiled(template, name)
+    parts = compiled(template, name, functions)
     try:
-        return _run(parts, Scope(value, ChainMap({"$": value})))
+        return _run(parts, Scope(value, ChainMap({"$": value}), {**FUNCTIONS, **functions}))
     except RecursionError:
         raise BadTemplate(f"template: {name}:1: nested too deeply") from None
     except _Missing as missing:
@@ -147,7 +152,7 @@ def render(template: str, value: Any, name: str = "") -> str:
         raise BadTemplate(f"{where}: {missing}") from None
 
 
-def compiled(template: str, name: str = "") -> Part:
+def compiled(template: str, name: str = "", functions: Functions = _NO_FUNCTIONS) -> Part:
     """Parse a template.
 
     Raises:
@@ -155,12 +160,12 @@ def compiled(template: str, name: str = "") -> Part:
         Unsupported: the template is valid in Go, but uses an unsupported part of the language.
     """
     try:
-        return _read(template)
+        return _read(template, functions)
     except _Wrong as wrong:
         raise BadTemplate(f"template: {name}:1: {wrong}") from None
 
 
-def _read(template: str) -> Part:
+def _read(template: str, functions: Functions) -> Part:
     pieces: list[str | Action] = []
     at, trims = 0, False
     for found in _ACTION.finditer(template):
@@ -168,7 +173,7 @@ def _read(template: str) -> Part:
         text = text.lstrip() if trims else text
         pieces.append(text.rstrip() if found[1] else text)
         if not found[2].strip().startswith("/*"):
-            pieces.append(Action(_tokens(found[2])))
+            pieces.append(Action(_tokens(found[2], functions)))
         at, trims = found.end(), bool(found[3])
     rest = template[at:]
     if "{{" in rest:
@@ -181,7 +186,7 @@ def _read(template: str) -> Part:
     return parts
 
 
-def _tokens(action: str) -> tuple[Token, ...]:
+def _tokens(action: str, functions: Functions) -> tuple[Token, ...]:
     found: list[Token] = []
     at, action = 0, action.strip()
     while at < len(action):
@@ -202,7 +207,7 @@ def _tokens(action: str) -> tuple[Token, ...]:
     if word in _REFUSED:
         raise Unsupported(f"'{word}' in a template is not supported yet")
     for token in found:
-        known = (*_KEYWORDS, *_CONSTANTS, *FUNCTIONS)
+        known = (*_KEYWORDS, *_CONSTANTS, *FUNCTIONS, *functions)
         if token.kind == "word" and token.text not in known:
             raise _Wrong(f'function "{token.text}" not defined')
     return tuple(found)
@@ -345,10 +350,13 @@ def _command(tokens: list[Token], scope: Scope, last: tuple[Any, ...]) -> Any:
         raise _Missing("missing value for command")
     name = tokens[0]
     if name.kind == "word" and name.text not in _CONSTANTS:
-        function = FUNCTIONS[name.text]
+        function = scope.functions[name.text]
         arguments = (*_operands(tokens[1:], scope), *last)
         try:
             return function(*arguments)
+        except SimswarmError as error:
+            call = " ".join(token.text for token in tokens)
+            raise _Missing(f"error calling {name.text}: {error.message}", call) from None
         except (TypeError, ValueError, LookupError, AttributeError):
             raise _Missing(f"error calling {name.text}: wrong arguments") from None
     values = _operands(tokens, scope)

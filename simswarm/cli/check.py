@@ -8,7 +8,7 @@ import typer
 
 from simswarm.cli.exits import USAGE, Refused, guarded
 from simswarm.cli.state import put, put_result, state
-from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, variables
+from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings, variables
 
 if TYPE_CHECKING:
     from simswarm.scenario.text.errors import Problem
@@ -20,6 +20,7 @@ def check(
     explain: Annotated[str | None, typer.Option(help="What a code means, such as E110.")] = None,
     env: ENV = None,
     env_file: ENV_FILE = None,
+    client: CLIENT = None,
 ) -> None:
     """Validate scenario and stack files: errors, and what is probably not meant."""
     if explain is not None:
@@ -28,6 +29,8 @@ def check(
     if not files:
         raise Refused("which file? simswarm check FILE…")
     given = variable_settings(variables(env, env_file))
+    if client is not None:
+        given["cluster.client"] = client
     found = {file: _problems(file, given) for file in files}
     errors = sum(problem.is_error for problems in found.values() for problem in problems)
     put_result(_report(found, errors), lambda: _print(found))

@@ -10,7 +10,7 @@ import typer
 
 from simswarm.cli.exits import FAILED, OK, guarded
 from simswarm.cli.state import put, put_result
-from simswarm.cli.variables import ENV, ENV_FILE, variables
+from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variables
 
 if TYPE_CHECKING:
     from simswarm.runner.stack_plan import ServicePlan, StackPlan
@@ -38,9 +38,11 @@ def plan(
         list[str] | None,
         typer.Option("--old-env", help="NAME=VALUE: a variable that OLD was deployed with."),
     ] = None,
+    client: CLIENT = None,
 ) -> None:
     """Say which tasks restart, in what order, how long it takes and how few are left meanwhile.
 
+    OLD and NEW may each be several files, which are merged: base.yml,production.yml.
     External networks, secrets and configs are taken to be there.
     """
     from simswarm.runner.stack_plan import plan_change
@@ -49,9 +51,23 @@ def plan(
 
     where = None if on is None else load_scenario(find_scenario(on), runnable=True)
     given, before = variables(env, env_file), variables(old_env, None)
-    found = plan_change(old, new, prune=prune, on=where, seed=seed, env=given, old_env=before)
+    found = plan_change(
+        _files(old),
+        _files(new),
+        prune=prune,
+        on=where,
+        seed=seed,
+        env=given,
+        old_env=before,
+        client=client,
+    )
     put_result(asdict(found), lambda: _show(found))
     raise typer.Exit(FAILED if found.failed or found.unsettled else OK)
+
+
+def _files(argument: Path) -> list[Path]:
+    """Split an argument at commas, as docker splits the value of `-c`."""
+    return [argument] if argument.exists() else list(map(Path, str(argument).split(",")))
 
 
 def _show(found: StackPlan) -> None:

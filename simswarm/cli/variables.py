@@ -78,3 +78,15 @@ def without_secrets(
         name, _, value = word.partition("=")
         shown.append(name if is_secret(name, value) else word)
     return harmless, shown
+
+
+def _version(text: str | None) -> str | None:
+    if text is not None and not re.fullmatch(r"\d{1,4}(\.\d{1,4}){0,2}", text):
+        raise typer.BadParameter(f"'{text}' is no version of docker, such as 20.10 or 28")
+    return text
+
+
+CLIENT = Annotated[
+    str | None,
+    typer.Option(callback=_version, help="The docker client that reads stack files: 20.10 or 28."),
+]

@@ -24,6 +24,7 @@ from simswarm.conformance.objects import Json
 from simswarm.dockercli import Command, Done, UsageError, parse
 from simswarm.dockercli.api_json import filled, mapping, node_json, secret_or_config_json
 from simswarm.dockercli.api_service_json import spec_json
+from simswarm.dockercli.local_networks import LocalNetworks
 from simswarm.manager.ca.bootstrap import (
     NewSwarm,
     create_cluster_ca,
@@ -48,7 +49,16 @@ from simswarm.model.objects import (
 from simswarm.model.secrets_configs import SecretOrConfigSpec
 from simswarm.model.specs import ClusterSpec, NodeRole, NodeSpec
 from simswarm.store import Put, Tx
-from simswarm.wire.control import CallFailed, GetInfo, Info, LocalRequest, Request, Result
+from simswarm.wire.control import (
+    CallFailed,
+    CreateService,
+    GetInfo,
+    Info,
+    LocalRequest,
+    Request,
+    Result,
+    ServiceResult,
+)
 
 MANAGERS = ("m1", "m2", "m3")
 _WORKERS = ("w1", "w2")
@@ -63,8 +73,11 @@ _KEY = re.compile(r"SWMKEY-1-\S+(?:\n+\S+)?")
 class Context:
     """The environment of docker's client: a folder of files, and variables."""
 
-    def __init__(self, files: Mapping[str, str], variables: Mapping[str, str]) -> None:
-        self._files, self._variables = files, variables
+    def __init__(
+        self, files: Mapping[str, str], variables: Mapping[str, str], client: str = "20.10"
+    ) -> None:
+        self._files, self._variables, self.client = files, variables, client
+        self.local_networks: LocalNetworks = {}
 
     @property
     def now(self) -> Instant:
@@ -93,8 +106,10 @@ class Context:
 class Swarm:
     """A swarm with some networks, secrets and configs, and without services; m1 is asked."""
 
-    def __init__(self, context: Context) -> None:
-        self._context = context
+    def __init__(self, context: Context, *, as_sent: bool = False) -> None:
+        """`as_sent`: show new services as the client sent them, not as the swarm stores them."""
+        self._context, self._as_sent = context, as_sent
+        self._sent: dict[str, Json] = {}
         self._manager = Manager(MANAGERS)
         bench = self._manager.bench
         bench.change(partial(_found, bench.entropy))
@@ -104,9 +119,12 @@ class Swarm:
     def run(self, line: str) -> Json:
         """Run a command line; return its exit code, output and the objects that it has changed."""
         proposals = self._manager.bench.proposer.committed
-        before = len(proposals)
+        before, local = len(proposals), dict(self._context.local_networks)
+        self._sent.clear()
         try:
             done = self._converse(parse(line).command)
+        except UsageError as error:
+            done = Done("", error.message_of(self._context.client))
         except SimswarmError as error:
             done = Done("", error.message)
         changed = {
@@ -115,8 +133,11 @@ class Swarm:
             for change in changes
             if isinstance(change, Put)
         }
+        for name, network in self._context.local_networks.items():
+            if name not in local:
+                changed[network.id] = network
         self._names |= {one.id: _name(one) for one in changed.values()}
-        shown = {_title(one): _shown(one) for one in changed.values()}
+        shown = {_title(one): _shown(one) for one in changed.values()} | self._sent
         printed = "\n".join(filter(None, (done.warnings, done.error)))
         outcome = {
             "exit": 1 if done.error else 0,
@@ -139,7 +160,14 @@ class Swarm:
             case _ if isinstance(request, LocalRequest):
                 name = type(request).__name__
                 return CallFailed("unimplemented", f"{name} needs a whole node")
-        return self._manager.ask(request)
+        result = self._manager.ask(request)
+        if (
+            self._as_sent
+            and isinstance(request, CreateService)
+            and isinstance(result, ServiceResult)
+        ):
+            self._sent[_title(result.service)] = spec_json(request.spec)
+        return result
 
     def _stored(self) -> list[StoredObject]:
         store = self._manager.bench.store
@@ -261,7 +289,8 @@ def _network(spec: NetworkSpec) -> Json:
         "Ingress": spec.ingress,
         "EnableIPv6": spec.ipv6,
         "Options": mapping(spec.driver.options) if spec.driver is not None else {},
-        "Labels": mapping(spec.labels),
+        "Labels": {} if spec.config_from else mapping(spec.labels),
+        **filled(ConfigFrom=filled(Network=spec.config_from)),
     }
 
 

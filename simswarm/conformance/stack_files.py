@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from simswarm.conformance.client import Context, Swarm
 from simswarm.conformance.objects import Json
 from simswarm.model.compose import Config, Refusal
-from simswarm.scenario.compose.loader import ComposeFile, load
+from simswarm.scenario.compose.loader import ComposeFile, load, reason
 
 _HOME, _ABOVE = "/<home>", "/<above>"
 _FOLDER = f"{_ABOVE}/<folder>"
@@ -23,20 +23,23 @@ class StackFolder(Context):
     """A docker client of a given version in a folder with stack files."""
 
     def __init__(self, files: Mapping[str, str], variables: Mapping[str, str], client: str) -> None:
-        super().__init__(files, {"HOME": _HOME, **variables})
-        self._client = client
+        super().__init__(files, {"HOME": _HOME, **variables}, client)
 
     def stack(self, paths: Sequence[str]) -> Config:
-        for path in paths:
-            if posixpath.normpath(path) not in self._files:
-                raise Refusal(f"open {path}: no such file or directory")
-        files = [ComposeFile(path, self._files[posixpath.normpath(path)]) for path in paths]
+        files = [ComposeFile(path, self._text(path)) for path in paths]
         folder = posixpath.normpath(posixpath.join(_FOLDER, posixpath.dirname(paths[0])))
 
         def read(_: str, path: str) -> bytes:
             return self._content(posixpath.join(folder, path))
 
-        return load(files, self._variables, self._client, read, folder)
+        return load(files, self._variables, self.client, read, folder)
+
+    def _text(self, path: str) -> str:
+        """Read a stack file. Standard input is empty."""
+        try:
+            return "" if path == "-" else self._content(posixpath.join(_FOLDER, path)).decode()
+        except OSError as error:
+            raise Refusal(reason(error, path)) from None
 
     def _content(self, path: str) -> bytes:
         """Read a file by its absolute path."""
@@ -56,7 +59,9 @@ def stack_files(given: Json) -> Json:
     client, arguments = given["client"], given["arguments"]
     context = StackFolder(given["files"], given.get("environment") or {}, client)
     detached = [] if client.startswith("20.") else ["--detach"]
-    outcome = Swarm(context).run(shlex.join(["stack", "deploy", *detached, *arguments]))
+    outcome = Swarm(context, as_sent=True).run(
+        shlex.join(["stack", "deploy", *detached, *arguments])
+    )
     text = json.dumps(outcome)
     for path, shown in _SHOWN:
         text = text.replace(path, shown)

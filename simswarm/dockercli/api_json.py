@@ -98,11 +98,11 @@ def network_json(network: Network) -> Json:
         "Internal": spec.internal,
         "Attachable": spec.attachable,
         "Ingress": spec.ingress,
-        "ConfigFrom": {"Network": ""},
+        "ConfigFrom": {"Network": spec.config_from},
         "ConfigOnly": False,
         "Containers": None,
         "Options": None if state is None else _options(state.options),
-        "Labels": _options(spec.labels),
+        "Labels": None if spec.config_from else _options(spec.labels),
     }
 
 

@@ -186,8 +186,7 @@ def _container(container: ContainerSpec) -> Json:
             used = {"ConfigID": place, "ConfigName": isolation.config, "Runtime": {}}
             shown.setdefault("Configs", []).append(used)
         isolation = isolation.isolation
-    known = isolation.lower() in ("hyperv", "process")
-    shown["Isolation"] = isolation.lower() if known else "default"
+    shown["Isolation"] = isolation or "default"
     shown |= filled(
         Sysctls=mapping(options.sysctls),
         CapabilityAdd=list(options.capabilities_add),
@@ -215,13 +214,16 @@ def _mount(mount: Mount) -> Json:
         return {key.removeprefix(prefix): one for key, one in given if key.startswith(prefix)}
 
     shown = {"Type": mount.kind, **filled(Source=mount.source, Target=mount.target)}
-    shown |= filled(ReadOnly=mount.read_only)
+    shown |= filled(ReadOnly=mount.read_only, Consistency=options.get("consistency"))
     spread, nested = options.get("bind.propagation"), options.get("bind.nonrecursive")
     driver = filled(Name=mount.driver or options.get("driver", ""), Options=below("driver_opts."))
     if spread or nested:
         shown["BindOptions"] = filled(Propagation=spread or "rprivate", NonRecursive=bool(nested))
     volume = filled(
-        NoCopy=bool(options.get("volume.nocopy")), Labels=below("labels."), DriverConfig=driver
+        NoCopy=bool(options.get("volume.nocopy")),
+        Labels=below("labels."),
+        Subpath=options.get("volume.subpath"),
+        DriverConfig=driver,
     )
     tmpfs = filled(
         SizeBytes=size(options.get("tmpfs.size", "0")), Mode=int(options.get("tmpfs.mode", "0"))

@@ -18,6 +18,7 @@ from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 from simswarm.base.errors import Unsupported
 from simswarm.base.time import Instant
 from simswarm.dockercli.flags import FlagSet, Parsed, UsageError
+from simswarm.dockercli.local_networks import LocalNetworks
 from simswarm.dockercli.script import Conversation, Script, conversation
 from simswarm.model.compose import Config
 
@@ -33,6 +34,11 @@ class CommandContext(Protocol):
     @property
     def has_swarm(self) -> bool:
         """True once any machine of the world has founded a swarm."""
+        ...
+
+    @property
+    def local_networks(self) -> LocalNetworks:
+        """The networks that only the node that is asked has. Commands change them."""
         ...
 
     def token(self, role: str) -> str:
@@ -143,12 +149,18 @@ class Syntax(NamedTuple):
         if least <= count and (most is None or count <= most):
             return
         if most == 0:
-            raise UsageError(f'"docker {name}" accepts no arguments.')
+            raise UsageError(
+                f'"docker {name}" accepts no arguments.',
+                since_28=f"docker: 'docker {name}' accepts no arguments",
+            )
         how = "exactly" if least == most else "at least"
         number = f"{least} argument{'' if least == 1 else 's'}"
         if most is not None and most != least:
             number = f"{least} and at most {most} arguments"
-        raise UsageError(f'"docker {name}" requires {how} {number}.')
+        raise UsageError(
+            f'"docker {name}" requires {how} {number}.',
+            since_28=f"docker: 'docker {name}' requires {how} {number}".replace(" exactly", ""),
+        )
 
 
 class Group(NamedTuple):

@@ -17,6 +17,13 @@ from typing import Literal
 
 from simswarm.base.values import label, replace
 from simswarm.dockercli.errors import FROM_DAEMON, NotNamed, Refusal
+from simswarm.dockercli.local_networks import (
+    LOCAL_DRIVERS,
+    LocalNetworks,
+    create_local_network,
+    refuse_local_networks,
+    refuse_second_instance,
+)
 from simswarm.dockercli.new_networks import create_network
 from simswarm.dockercli.operations import (
     networks,
@@ -65,6 +72,10 @@ _EXTERNAL_MISSING = (
     'network "{}" is declared as external, but could not be found. '
     "You need to create a swarm-scoped network before the stack is deployed"
 )
+_EXTERNAL_LOCAL = (
+    'network "{}" is declared as external, but it is not in the right scope: '
+    '"local" instead of "swarm"'
+)
 
 
 @conversation
@@ -74,6 +85,7 @@ def deploy(
     *,
     prune: bool = False,
     resolve_image: ResolveImage = "always",
+    local: LocalNetworks | None = None,
 ) -> Script[str]:
     """Deploy a stack.
 
@@ -82,16 +94,18 @@ def deploy(
         stack: Its name; None: deploy the services under their own names and without labels.
         prune: Remove services of the stack that the file lacks.
         resolve_image: `always` replaces an image that was changed by hand, the others don't.
+        local: The networks that only the node that is asked has.
     """
+    local = {} if local is None else local
     for remark in config.remarks:
         yield Warn(remark.text)
     removal = [_prune(stack, config)] if prune and stack is not None else []
     return (
         yield from run_all(
             *removal,
-            _create_networks(config, stack),
+            _create_networks(config, stack, local),
             *(_deploy_secrets_and_configs(config, kind, stack) for kind in KINDS),
-            _deploy_services(config, stack, resolve_image),
+            _deploy_services(config, stack, resolve_image, local),
         )
     )
 
@@ -123,13 +137,15 @@ def _prune(stack: StackName, config: Config) -> Script[str]:
 # ── networks, secrets and configs ────────────────────────────────────────────────────────────
 
 
-def _create_networks(config: Config, stack: StackName) -> Script[str]:
+def _create_networks(config: Config, stack: StackName, local: LocalNetworks) -> Script[str]:
     """Create the networks that services use and that aren't there yet."""
     used = used_networks(config, stack)
     if not used:
         return ""
     known = yield from networks()
     for one in used.values():
+        if one.external and one.name in local:
+            raise Refusal(_EXTERNAL_LOCAL.format(one.name))
         if one.external and is_user_defined(one.name):
             try:
                 pick("network", known, one.name)
@@ -137,17 +153,24 @@ def _create_networks(config: Config, stack: StackName) -> Script[str]:
                 if error.ambiguous:
                     raise
                 raise Refusal(_EXTERNAL_MISSING.format(one.name)) from None
-    there = _of_stack(known, stack)
+    there = _of_stack((*known, *local.values()), stack)
     wanted = [network_spec(key, one, stack) for key, one in used.items() if not one.external]
     missing = {one.name: one for one in wanted if one.name not in there}
-    return (
-        yield from run_all(*(_create_network(missing[name], known) for name in sorted(missing)))
+    scripts = (
+        _announced(f"Creating network {name}", "network", name, _create_network(spec, known, local))
+        for name, spec in sorted(missing.items())
     )
+    return (yield from run_all(*scripts))
 
 
-def _create_network(spec: NetworkSpec, known: Sequence[Network]) -> Script[str]:
-    create = create_network(spec, known)
-    return (yield from _announced(f"Creating network {spec.name}", "network", spec.name, create))
+def _create_network(
+    spec: NetworkSpec, known: Sequence[Network], local: LocalNetworks
+) -> Script[str]:
+    """Create a network. A stack file can't name a scope, so the driver decides it."""
+    if spec.driver_name in LOCAL_DRIVERS:
+        refuse_second_instance(spec.driver_name)
+        return create_local_network(spec, local, known)
+    return (yield from create_network(spec, (*known, *local.values())))
 
 
 def _announced(text: str, kind: str, name: str, script: Script[object]) -> Script[str]:
@@ -194,7 +217,9 @@ def _deploy_secret_or_config(kind: SecretOrConfigKind, spec: SecretOrConfigSpec)
 # ── services ─────────────────────────────────────────────────────────────────────────────────
 
 
-def _deploy_services(config: Config, stack: StackName, resolve: ResolveImage) -> Script[str]:
+def _deploy_services(
+    config: Config, stack: StackName, resolve: ResolveImage, local: LocalNetworks
+) -> Script[str]:
     """Convert all services, then create or update them."""
     converted: dict[str, ServiceSpec | UnknownWord] = {}
     for one in config.services:
@@ -207,7 +232,10 @@ def _deploy_services(config: Config, stack: StackName, resolve: ResolveImage) ->
         converted[scoped(stack, one.name)] = spec
     return (
         yield from run_all(
-            *(_deploy_service(name, spec, stack, resolve) for name, spec in converted.items())
+            *(
+                _deploy_service(name, spec, stack, resolve, local)
+                for name, spec in converted.items()
+            )
         )
     )
 
@@ -227,7 +255,11 @@ def _convert(config: Config, service: ServiceConfig, stack: StackName) -> Script
 
 
 def _deploy_service(
-    name: str, spec: ServiceSpec | UnknownWord, stack: StackName, resolve: ResolveImage
+    name: str,
+    spec: ServiceSpec | UnknownWord,
+    stack: StackName,
+    resolve: ResolveImage,
+    local: LocalNetworks,
 ) -> Script[str]:
     """Create a service, or bring the one there up to date."""
     is_attached = isinstance(spec, ServiceSpec) and spec.task.networks
@@ -237,7 +269,8 @@ def _deploy_service(
     doing = f"Creating service {name}"
     if there is not None:
         doing = f"Updating service {name} (id: {there.id})"
-    return (yield from _announced(doing, "service", name, _send(spec, there, resolve, known)))
+    send = _send(spec, there, resolve, known, local)
+    return (yield from _announced(doing, "service", name, send))
 
 
 def _send(
@@ -245,10 +278,12 @@ def _send(
     there: Service | None,
     resolve: ResolveImage,
     known: Sequence[Network],
+    local: LocalNetworks,
 ) -> Script[None]:
     """Create or update a service; `known`: the swarm's networks."""
     if isinstance(spec, UnknownWord):
         raise Refusal(FROM_DAEMON + spec.message)
+    refuse_local_networks((network.target for network in spec.task.networks), local)
     container = spec.task.container
     image = tagged(container.image)
     if there is not None and resolve != "always":

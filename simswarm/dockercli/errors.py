@@ -15,6 +15,7 @@ _WITHOUT_CODE = (
     "Swarm is encrypted",
     "swarm could not be unlocked",
     "invalid key string",
+    "invalid MountType",
     "invalid join token",
     "remote CA does not match",
 )

@@ -9,6 +9,7 @@ import ipaddress
 from collections.abc import Sequence
 
 from simswarm.dockercli.errors import FROM_DAEMON, Refusal, rpc_error
+from simswarm.dockercli.local_networks import LOCAL_DRIVERS
 from simswarm.dockercli.script import Script, ask
 from simswarm.model.networks import NODE_LOCAL_DRIVERS, NetworkSpec
 from simswarm.model.objects import Network
@@ -28,7 +29,7 @@ def check_network(spec: NetworkSpec) -> None:
     driver, addresses = spec.driver_name, spec.addresses
     if not spec.name.strip():
         raise Refusal(f"{FROM_DAEMON}invalid name: {spec.name}")
-    if driver not in ("overlay", *NODE_LOCAL_DRIVERS):
+    if driver not in ("overlay", *LOCAL_DRIVERS):
         raise Refusal(f'{FROM_DAEMON}plugin "{driver}" not found')
     if spec.ingress and driver in NODE_LOCAL_DRIVERS:
         raise Refusal(f"{FROM_DAEMON}Ingress network can only be global scope network")

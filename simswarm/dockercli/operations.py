@@ -40,6 +40,7 @@ from simswarm.model.networks import NetworkReference
 from simswarm.model.objects import Network, Node, SecretOrConfig, Service, Task, Volume
 from simswarm.model.secrets_configs import KINDS, Reference, SecretOrConfigKind
 from simswarm.model.specs import (
+    Availability,
     NodeRole,
     Replicated,
     ReplicatedJob,
@@ -370,9 +371,11 @@ _ADVICE = (
 
 
 @conversation
-def join(managers: Sequence[str], token: str) -> Script[str]:
+def join(
+    managers: Sequence[str], token: str, availability: Availability = Availability.ACTIVE
+) -> Script[str]:
     """Make the machine that is asked join the swarm of these managers."""
-    joined = yield from ask(JoinSwarm(tuple(managers), token), Info)
+    joined = yield from ask(JoinSwarm(tuple(managers), token, availability), Info)
     return f"This node joined a swarm as a {'manager' if joined.controls else 'worker'}."
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from simswarm.dockercli.command import Command
-from simswarm.dockercli.commands.network import CreateNetworkCommand
+from simswarm.dockercli.commands.network import CreateNetworkCommand, RemoveNetworksCommand
 from simswarm.dockercli.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.dockercli.commands.service import CreateCommand
 from simswarm.dockercli.commands.swarm import JoinCommand
@@ -32,6 +32,7 @@ _TOOK_EFFECT: Mapping[type, tuple[str, ...]] = {
         ("already exists", "name conflicts with an existing object"),
     ),
     RemoveCommand: (NO_SUCH,),
+    RemoveNetworksCommand: (NO_SUCH,),
     JoinCommand: ("This node is already part of a swarm",),
 }
 """Messages that show that an earlier attempt took effect."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from enum import IntEnum
-from typing import TypeVar, cast
+from typing import TypeVar
 
 from simswarm.base.engine import (
     CONFIG_SOURCE,
@@ -33,9 +33,10 @@ from simswarm.dockercli.stacks import (
 from simswarm.dockercli.values import nano_cpus
 from simswarm.model import compose, specs
 from simswarm.model.compose import Config, NetworkConfig, ServiceConfig
+from simswarm.model.conversion import stored_spec
 from simswarm.model.networks import NetworkReference
 from simswarm.model.secrets_configs import KINDS, Reference
-from simswarm.model.versions import version
+from simswarm.model.versions import NEWEST, version
 from simswarm.model.volumes import CLUSTER, GROUP
 
 _NODE_NETWORKS = ("default", "bridge", "host", "none")
@@ -71,7 +72,7 @@ def service_specs(config: Config) -> tuple[specs.ServiceSpec, ...]:
             )
             for kind in KINDS
         )
-        converted.append(service_spec(config, one, None, secrets, configs))
+        converted.append(stored_spec(service_spec(config, one, None, secrets, configs), NEWEST))
     return tuple(converted)
 
 
@@ -219,7 +220,7 @@ class _Service:
             case "always" | "unless-stopped":
                 return compose.RestartPolicy("any")
             case "on-failure":
-                return compose.RestartPolicy(word, max_attempts=int(attempts or 0))
+                return compose.RestartPolicy(word, max_attempts=int(attempts or 0) % 2**64)
         raise self._refusal(f"unknown restart policy: {service.restart}", "restart")
 
     def _health(self) -> HealthCheck | None:
@@ -302,17 +303,9 @@ class _Service:
         )
 
     def _endpoint(self) -> specs.EndpointSpec:
-        """Convert ports. The engine takes unknown protocols and modes for the usual ones."""
         ports = [
-            specs.Port(
-                one.target,
-                one.published,
-                cast("specs.PortProtocol", one.protocol.lower())
-                if one.protocol.lower() in ("udp", "sctp")
-                else "tcp",
-                "host" if one.mode.lower() == "host" else "ingress",
-            )
-            for one in self._service.ports
+            specs.Port(port.target, port.published, port.protocol or "tcp", port.mode or "ingress")
+            for port in self._service.ports
         ]
         is_dnsrr = self._service.deploy.endpoint_mode.lower() == "dnsrr"
         mode = specs.EndpointMode.DNSRR if is_dnsrr else specs.EndpointMode.VIP
@@ -323,9 +316,9 @@ class _Service:
     def _mount(self, number: int, given: compose.ServiceVolumeConfig) -> specs.Mount:
         kind, source = given.type or "volume", given.source
         self._check_mount(number, given, kind)
-        options: dict[str, str] = {}
+        options = {"consistency": given.consistency}
         if given.bind is not None:
-            options["bind.propagation"] = given.bind.propagation.lower()
+            options["bind.propagation"] = given.bind.propagation
         if given.tmpfs is not None and given.tmpfs.size:
             options["tmpfs.size"] = str(given.tmpfs.size)
         if kind in ("volume", CLUSTER) and source and not source.startswith(GROUP):
@@ -336,6 +329,8 @@ class _Service:
             source = volume.name or scoped(self._stack, source)
             if given.volume is not None and given.volume.nocopy:
                 options["volume.nocopy"] = "true"
+            if given.volume is not None:
+                options["volume.subpath"] = given.volume.subpath
             if kind == "volume" and not volume.external:
                 options |= _volume_options(volume, self._stack)
         told = {
@@ -347,7 +342,7 @@ class _Service:
 
     def _check_mount(self, number: int, given: compose.ServiceVolumeConfig, kind: str) -> None:
         """Refuse a mount whose source or options don't fit its type."""
-        if kind not in _FOREIGN_OPTIONS or (kind == CLUSTER and self._is_old):
+        if kind not in _FOREIGN_OPTIONS or (kind in (CLUSTER, "image") and self._is_old):
             known = "tmpfs or npipe" if self._is_old else "tmpfs, npipe, or cluster"
             message = f"volume type must be volume, bind, {known}"
             raise self._refusal(message, "volumes", number, "type")
@@ -370,6 +365,8 @@ class _Service:
         """Refuse the first word that the engine doesn't know."""
         deploy = self._service.deploy
         for number, one in enumerate(self._service.volumes):
+            if one.type == "image":
+                self._unknown("invalid MountType: {}", one.type, "volumes", number)
             word = "" if one.bind is None else one.bind.propagation
             if word and word.lower() not in _PROPAGATIONS:
                 self._unknown("invalid MountPropagation: {}", word, "volumes", number)
@@ -397,8 +394,6 @@ class _Service:
         raise UnknownWord(message.format(quoted(word)), ("services", self._service.name, *below))
 
 
-_FREE = ("labels.", "driver_opts.")
-"""Options of volumes with these names may be empty."""
 _FOREIGN_OPTIONS: Mapping[str, tuple[str, ...]] = {
     "volume": ("image", "tmpfs", "bind", "cluster"),
     "image": ("volume", "bind", "tmpfs", "cluster"),

@@ -147,7 +147,8 @@ class Manager:
         self._calls = ApiProxy(out, self.replica)
         self._rules = rules_of(config.description.engine_version)
         chance = entropy.fork("controlapi")
-        self._calls.api = ControlApi(self.store, chance, self._calls, self, self._rules)
+        plugins = config.description.plugins
+        self._calls.api = ControlApi(self.store, chance, self._calls, self, self._rules, plugins)
         self._forwarder = Forwarder(out, self.replica)
         self._revoked = RevokedNodes(self.store)
         self.store.watch(self)

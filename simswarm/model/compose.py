@@ -4,17 +4,23 @@ Fields are named like the keys of the file. Durations are in nanoseconds, sizes 
 that the file doesn't say; where docker makes no difference, a field has Go's zero value. Mappings
 are pairs sorted by key.
 
-Source: docker/cli cli/compose/types. Keys that the conversion never reads are left out.
+Source: docker/cli cli/compose/types.
 Not here: reading a stack file (`scenario/compose/`), converting it (`dockercli/`).
 """
 
 from __future__ import annotations
+
+from typing import Any, Literal
 
 from simswarm.base.errors import SimswarmError
 from simswarm.base.values import Labels, Value
 
 Path = tuple[str | int, ...]
 """A place in a stack file: `("services", "web", "ports", 0)`."""
+Purpose = Literal["deploy", "config", "config without variables"]
+"""The command for which files are read: `stack deploy`, or `stack config`."""
+Unused = tuple[tuple[str, Any], ...]
+"""Keys with their values that only `docker stack config` shows."""
 Environment = tuple[tuple[str, str | None], ...]
 """Variables, sorted by name. None: the name alone, without a value."""
 
@@ -257,6 +263,7 @@ class ServiceConfig(Value, frozen=True):
     user: str = ""
     volumes: tuple[ServiceVolumeConfig, ...] = ()
     working_dir: str = ""
+    unused: Unused = ()
 
 
 class Ipam(Value, frozen=True):
@@ -319,3 +326,5 @@ class Config(Value, frozen=True):
     configs: tuple[tuple[str, FileObjectConfig], ...] = ()
     remarks: tuple[Remark, ...] = ()
     """Lines that the client prints before it deploys the stack."""
+    version: str = ""
+    extensions: Unused = ()

@@ -1,4 +1,4 @@
-"""Expand the templates in a service's environment, mounts and host name for one task.
+"""Expand the templates in a task's environment, mounts, host name, secrets and configs.
 
     --hostname "{{.Service.Name}}-{{.Task.Slot}}"   --env "NODE={{.Node.Hostname}}"
 
@@ -7,18 +7,19 @@ expands them for the real task when it creates the container.
 
 Source: swarmkit template/context.go (NewContext), template/expand.go (ExpandContainerSpec);
 manager/controlapi/service.go (validateContainerSpec).
-Not here: the template language (`base/gotemplate.py`); templates in secrets and configs, which are
-refused.
+Not here: the template language (`base/gotemplate.py`).
 """
 
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 
 from simswarm.base.errors import InvalidSpec, Unsupported
 from simswarm.base.gotemplate import BadTemplate, Struct, render
 from simswarm.base.values import replace
 from simswarm.model.objects import NodeDescription, Task
+from simswarm.model.secrets_configs import SecretOrConfigKind, SecretOrConfigSpec
 from simswarm.model.specs import ContainerSpec, Mount
 
 
@@ -38,6 +39,32 @@ def expanded(task: Task, node: NodeDescription) -> ContainerSpec:
         mounts=tuple(_mount(mount, context) for mount in spec.mounts),
         hostname=_filled(spec.hostname, context, "expanding hostname failed"),
     )
+
+
+def expanded_payload(
+    spec: SecretOrConfigSpec,
+    task: Task,
+    node: NodeDescription,
+    read: Callable[[SecretOrConfigKind, str], bytes],
+) -> bytes:
+    """Return the content of a secret or config that has a template driver.
+
+    `read` returns another secret or config of the task, by the name of its file.
+
+    Raises:
+        SimswarmError: the driver is unknown, or the template is wrong.
+    """
+    if spec.templating != "golang":
+        raise InvalidSpec("unrecognized template type")
+    variables = dict(text.partition("=")[::2] for text in reversed(task.spec.container.env))
+    functions = {
+        "secret": lambda file: read("secret", file).decode(errors="surrogateescape"),
+        "config": lambda file: read("config", file).decode(errors="surrogateescape"),
+        "env": lambda name: variables.get(name, ""),
+    }
+    template = spec.data.decode(errors="surrogateescape")
+    text = render(template, _context(task, node), "expansion", functions)
+    return text.encode(errors="surrogateescape")
 
 
 def _has_template(spec: ContainerSpec) -> bool:

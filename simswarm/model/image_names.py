@@ -34,6 +34,19 @@ def is_image_name(text: str) -> bool:
     return _parsed(text) is not None
 
 
+def reference_error(text: str) -> str:
+    """Return the reason why docker's client refuses an image's name or id; empty if it doesn't."""
+    domain, slash, rest = text.partition("/")
+    if slash and domain != domain.lower():  # newer clients take it for a registry
+        text = f"localhost/{rest}"
+    if _BARE_ID.fullmatch(text) or is_image_name(text):
+        return ""
+    repository = _normalized(text).partition("/")[2].partition(":")[0]
+    if repository != repository.lower():
+        return f"invalid reference format: repository name ({repository}) must be lowercase"
+    return "invalid reference format"
+
+
 def tagged(text: str) -> str:
     """Return an image's name as docker sends it: with the tag `latest` if it has neither tag nor
     digest, and without the default registry. A name that isn't valid stays as it is."""

@@ -15,6 +15,8 @@ from simswarm.base.values import Labels, Value, label
 
 PREDEFINED_LABEL = "com.docker.swarm.predefined"
 """Marks networks that exist on every node. Source: swarmkit networkallocator.go."""
+CONFIG_FROM_LABEL = "com.docker.network.config-from"
+"""Holds `NetworkSpec.config_from`. Docker allows no labels on such a network."""
 VXLAN_IDS = "com.docker.network.driver.overlay.vxlanid_list"
 """The driver option with an overlay's VXLAN ids. Source: libnetwork netlabel."""
 MTU_OPTION = "com.docker.network.driver.mtu"
@@ -68,6 +70,11 @@ class NetworkSpec(Value, frozen=True):
         """The size of the largest packet between nodes, in bytes with the headers of VXLAN."""
         option = "" if self.driver is None else label(self.driver.options, MTU_OPTION) or ""
         return (int(option[:9]) if option.isdecimal() else 0) or DEFAULT_MTU
+
+    @property
+    def config_from(self) -> str:
+        """The name of the network on each node that has this one's settings, if any."""
+        return label(self.labels, CONFIG_FROM_LABEL) or ""
 
     @property
     def is_predefined(self) -> bool:

@@ -16,6 +16,8 @@ from simswarm.base.values import Labels, Value
 
 SecretOrConfigKind = Literal["secret", "config"]
 KINDS: tuple[SecretOrConfigKind, ...] = ("secret", "config")
+SECRET_PROVIDER = "secretprovider"
+"""The kind of the plugins that are drivers of secrets."""
 FINGERPRINT_LENGTH = 6
 SECRET_SIZE_LIMIT = 500 * 1024
 """Secrets must be smaller than this many bytes. Source: swarmkit api/validation/secrets.go."""

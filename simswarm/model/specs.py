@@ -118,8 +118,9 @@ class Port(Value, frozen=True):
 
     target: int
     published: int = 0
-    protocol: PortProtocol = "tcp"
-    mode: PortMode = "ingress"
+    protocol: str = "tcp"
+    """A `PortProtocol` once stored; clients may send any word. Likewise `mode`."""
+    mode: str = "ingress"
     name: str = ""
 
 
@@ -293,7 +294,7 @@ class ClusterSpec(Value, frozen=True):
     log_driver: str = ""
     """For tasks whose service specifies none."""
     address_pool: str = ADDRESS_POOL
-    """The range for the networks' subnets. This and `subnet_size` can't be changed later."""
+    """Ranges for the networks' subnets, separated by commas. This and `subnet_size` are final."""
     subnet_size: int = SUBNET_SIZE
     """The prefix length of a subnet. Source: swarm init --default-addr-pool-mask-length."""
     certificate_lifetime: Duration = 2160 * 3_600_000_000_000

@@ -31,6 +31,7 @@ class Rules(Value, frozen=True):
     start_interval: bool = False
     start_is_checked_every_5s: bool = False
     check_ends_start_period: bool = False
+    volume_subpaths: bool = False
 
 
 AS_IN_20_10 = Rules()
@@ -42,6 +43,7 @@ SINCE: Mapping[str, Version] = {
     "enforcer_accepts_assigned_resources": (23, 0, 2),  # moby/swarmkit 770a4d305
     "start_interval": (25, 0, 1),  # moby/moby#47162
     "accept_larger_counts": (25, 0, 4),  # moby/swarmkit d67eec88a
+    "volume_subpaths": (26, 1),  # moby/moby#47711
     "start_is_checked_every_5s": (27, 0),  # moby/moby#47799
     "enforcer_skips_finished": (29, 6),  # moby/swarmkit 4e661c892
     "check_ends_start_period": (29, 8),  # moby/moby#52317
@@ -60,3 +62,6 @@ def rules_of(engine: str) -> Rules:
     known = version(engine) or OLDEST
     newest = (*known, *(9999,) * (3 - len(known)))
     return Rules(**{rule: newest >= since for rule, since in SINCE.items()})
+
+
+NEWEST = Rules(**dict.fromkeys(SINCE, True))

@@ -32,6 +32,7 @@ from simswarm.base.time import HOUR, MILLISECOND, MINUTE, SECOND, Duration
 from simswarm.base.values import Value, replace
 from simswarm.model.config import NodeConfig
 from simswarm.model.defaults import SESSION_BACKOFF_INITIAL, SESSION_BACKOFF_MAX
+from simswarm.model.specs import Availability
 from simswarm.node.credentials import (
     IDENTITY_FILE,
     Credentials,
@@ -107,14 +108,16 @@ class Enrolment:
     """The id under which the managers have stored the request; empty: they haven't."""
     _writes: int = 0
     _wrong_roots: int = 0
+    _availability: Availability = Availability.ACTIVE
     _newest: Credentials | None = None
     """The newest credentials, which may not be durable yet."""
     _saving: deque[tuple[Token, Credentials]] = field(default_factory=deque)
 
     # ── requests ─────────────────────────────────────────────────────────────────────────────
 
-    def join(self) -> None:
+    def join(self, availability: Availability = Availability.ACTIVE) -> None:
         """Request the first certificate with the configured join token."""
+        self._availability = availability
         try:
             parse_token(self._config.join_token)
         except InvalidSpec as error:
@@ -256,7 +259,9 @@ class Enrolment:
             self._key = new_private_key(self._entropy)
         own = self.credentials
         token = self._config.join_token if own is None else ""
-        request = ca.IssueCertificate(new_request(self._key), token, self._config.name)
+        request = ca.IssueCertificate(
+            new_request(self._key), token, self._config.name, self._availability
+        )
         self._send(Phase.REQUEST, request)
 
     def _on_issued(self, message: ca.CertificateIssued) -> None:

@@ -415,9 +415,9 @@ class SwarmLifecycle:
                     spec = spec or self.config.cluster
                     self._begin_joining(call.id, replace(config, cluster=spec, campaign=True))
                     self._create_swarm()
-                case JoinSwarm(managers, token):
+                case JoinSwarm(managers, token, availability):
                     self._begin_joining(call.id, with_managers(self.config, managers, token))
-                    self.enrolment.join()
+                    self.enrolment.join(availability)
                 case LeaveSwarm(force):
                     self._leave(call.id, force=force)
                 case ForceNewCluster():

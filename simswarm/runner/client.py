@@ -25,6 +25,7 @@ from simswarm.dockercli import Command, Conversation, Done, Followable, parse
 from simswarm.dockercli.commands.service import CreateCommand
 from simswarm.dockercli.commands.stack import DeployCommand
 from simswarm.dockercli.flags import UsageError
+from simswarm.dockercli.local_networks import LocalNetworks
 from simswarm.dockercli.repeats import is_undecided, took_effect
 from simswarm.model.compose import Config
 from simswarm.model.specs import NodeRole
@@ -199,6 +200,12 @@ class ScenarioContext:
     def has_swarm(self) -> bool:
         """True if the scenario's swarm has been initialised."""
         return self._view.committed.cluster is not None
+
+    @property
+    def local_networks(self) -> LocalNetworks:
+        """The networks of the node that `--host` names, or else of the first node."""
+        host = parse(self._action.command).host or next(iter(self._view.nodes))
+        return self._view.local_networks.setdefault(host, {})
 
     def token(self, role: str) -> str:
         """Return the present join token of a role."""

@@ -183,14 +183,14 @@ class Cluster:
         Args:
             line: With or without the word `docker`; `--host NODE` names the node to ask. Files that
                 it names are relative to the current folder.
-            stdin: What `-` stands for in `secret create NAME -`.
+            stdin: The content of `-` in `secret create NAME -` or `stack deploy -c -`.
 
         Raises:
             CommandFailed: it was refused; the message is what docker prints.
             Unsupported: it can't be run, or never ends (`follow` is for that).
             ScenarioErrors: a stack file that it names is wrong.
         """
-        return self._carry_out(command_of(line, stdin))
+        return self._carry_out(command_of(line, stdin, self._runner.scenario))
 
     def follow(self, line: str) -> Following:
         """Carry out `service logs --follow …` or `events`, which don't end: their `lines` grow as

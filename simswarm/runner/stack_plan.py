@@ -21,6 +21,7 @@ from simswarm.base.trace import TraceRecord
 from simswarm.base.values import replace
 from simswarm.dockercli.stacks import declared_secrets_and_configs
 from simswarm.manager.ca.bootstrap import INGRESS, PREDEFINED
+from simswarm.model.compose import NetworkConfig
 from simswarm.model.constraints import Constraint, Subject, node_matches, parse
 from simswarm.model.objects import Node, NodeDescription
 from simswarm.model.secrets_configs import KINDS
@@ -30,6 +31,7 @@ from simswarm.runner.results.result import Json
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.stack import Stack
 from simswarm.userfiles import open_file
 
@@ -86,38 +88,41 @@ class StackPlan:
 
 
 def plan_change(
-    old: Path,
-    new: Path,
+    old: Path | Sequence[Path],
+    new: Path | Sequence[Path],
     *,
     prune: bool = False,
     on: Scenario | None = None,
     seed: int = 1,
     env: Mapping[str, str] = NO_VARIABLES,
     old_env: Mapping[str, str] = NO_VARIABLES,
+    client: str | None = None,
 ) -> StackPlan:
     """Play a change of a stack.
 
     Args:
-        old: The stack file that is deployed.
+        old: The stack file that is deployed, or several that are merged.
         new: The one that will be.
         prune: Remove services that the new one lacks.
         on: Whose cluster and images to use.
         seed: Where chance comes from.
         env: The variables of both files, beside those of `on`.
         old_env: Variables that had other values when the old file was deployed.
+        client: The version of docker's client, if not that of `on`.
 
     Raises:
         ScenarioError: a file is wrong, or the old stack itself is refused or doesn't settle.
     """
-    _check_files(old, new)
-    given: Json = {"env": {**({} if on is None else on.env), **env}}
-    before: Json = {"env": given["env"] | old_env}
+    old, new = ([files] if isinstance(files, Path) else files for files in (old, new))
+    _check_files(*old, *new)
+    given = _settings(on, env, client)
+    before = given | {"env": given["env"] | old_env}
     first = _scenario(old, on, before)
     runner = ScenarioRunner(first, seed=seed)
     runner.form()
     if lacks := runner.settle(SETTLING):
         raise ScenarioError(
-            f"{old}: the old stack itself doesn't settle: {lacks}"
+            f"{old[0]}: the old stack itself doesn't settle: {lacks}"
             " (--on SCENARIO says what the cluster is like)"
         )
     start, wanted = runner.end, _deployed(new, given)
@@ -154,6 +159,16 @@ def plan_change(
     )
 
 
+def _settings(on: Scenario | None, env: Mapping[str, str], client: str | None) -> Json:
+    """Return the settings with which stack files are read."""
+    choice = client_choice(None if on is None else on.cluster)
+    versions = {"client": client or choice.client, "engine": choice.engine}
+    return {
+        "env": {**({} if on is None else on.env), **env},
+        "cluster": {key: version for key, version in versions.items() if version},
+    }
+
+
 def _check_files(*files: Path) -> None:
     for file in files:
         try:
@@ -162,14 +177,20 @@ def _check_files(*files: Path) -> None:
             raise ScenarioError(f"{file}: {error.strerror}") from None
 
 
-def _scenario(stack: Path, on: Scenario | None, given: Json) -> Scenario:
+def _scenario(files: Sequence[Path], on: Scenario | None, given: Json) -> Scenario:
     """Return a scenario that deploys a stack at 0. `given`: more of its settings."""
-    settings: Json = {"stack": str(stack.resolve()), **given}
+    settings: Json = {"stack": [str(file.resolve()) for file in files], **given}
     text = "simswarm: 1\nname: plan\n"
     scenario = load_scenario(text, settings, runnable=True)
     if on is None:
         labels = _wanted_labels([*scenario.services, *deployed_later(scenario)])
-        scenario = load_scenario(text, settings | {"cluster": {"nodes": labels}}, runnable=True)
+        later = [event.deploy.stack for event in scenario.events if event.deploy is not None]
+        secrets = [
+            secret for stack in (*scenario.stack, *later) for _, secret in stack.config.secrets
+        ]
+        drivers: Json = {secret.driver: {} for secret in secrets if secret.driver}
+        cluster = given["cluster"] | {"nodes": labels, "secret_drivers": drivers}
+        scenario = load_scenario(text, settings | {"cluster": cluster}, runnable=True)
     else:
         scenario = scenario.model_copy(update={"cluster": on.cluster, "images": on.images})
     there = {thing for stack in scenario.stack for thing in _things(stack)}
@@ -199,17 +220,20 @@ def _self_sufficient(stack: Stack, there: Container[Thing]) -> Stack:
     }
     config = replace(
         config,
-        networks=tuple((key, replace(one, external=False)) for key, one in config.networks),
+        networks=tuple(
+            (key, NetworkConfig(one.name) if one.external else one) for key, one in config.networks
+        ),
         secrets=secrets_and_configs["secret"],
         configs=secrets_and_configs["config"],
     )
     return stack._replace(config=config)
 
 
-def _deployed(file: Path, given: Json) -> Sequence[Stack]:
+def _deployed(files: Sequence[Path], given: Json) -> Sequence[Stack]:
     """Return the stack of a file as it is written."""
     text = "simswarm: 1\nname: plan\n"
-    return load_scenario(text, {"stack": str(file.resolve()), **given}, runnable=True).stack
+    paths = [str(file.resolve()) for file in files]
+    return load_scenario(text, {"stack": paths, **given}, runnable=True).stack
 
 
 def _things(stack: Stack, *, external: bool = False) -> list[Thing]:

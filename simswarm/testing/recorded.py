@@ -80,7 +80,7 @@ class RecordedCluster(Cluster):
 
     def docker(self, line: str, stdin: str | bytes = b"") -> str:
         """Run a docker command line and return its output; see `simswarm.Cluster`."""
-        action = command_of(line.strip(), stdin)
+        action = command_of(line.strip(), stdin, self._runner.scenario)
         self._acts += 1
         self._step_aside()
         written = action.model_dump(exclude_none=True)

@@ -27,7 +27,14 @@ from simswarm.model.objects import (
     Volume,
 )
 from simswarm.model.secrets_configs import SecretOrConfigKind, SecretOrConfigSpec
-from simswarm.model.specs import ClusterSpec, ExtensionSpec, NodeSpec, ResourceSpec, ServiceSpec
+from simswarm.model.specs import (
+    Availability,
+    ClusterSpec,
+    ExtensionSpec,
+    NodeSpec,
+    ResourceSpec,
+    ServiceSpec,
+)
 from simswarm.model.volumes import VolumeSpec
 from simswarm.wire.logs import LogLines, LogsEnded, SubscribeLogs
 from simswarm.wire.watch import EventBatch, FollowEvents, Watch, WatchMessage
@@ -167,6 +174,7 @@ class JoinSwarm(Value, frozen=True, tag=76):
     managers: tuple[str, ...]
     """Addresses of managers."""
     token: str
+    availability: Availability = Availability.ACTIVE
 
 
 class ForceNewCluster(Value, frozen=True, tag=78):

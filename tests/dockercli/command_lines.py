@@ -33,8 +33,7 @@ LEFT_OUT = {
 FLAGS_LEFT_OUT = {
     "swarm ca": ("rotate", "detach"),  # a rotation takes seconds
     "network prune": ("force",),  # is always given
-    "config create": ("template-driver",),  # not simulated
-    "secret create": ("driver", "template-driver"),  # drivers aren't looked up
+    "secret create": ("driver",),  # docker looks for a plugin for 15 s
     "network create": ("config-from", "config-only"),
 }
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from simswarm.base.errors import NotFound
 from simswarm.base.time import SECOND
+from simswarm.dockercli.local_networks import LocalNetworks
 
 
 class FixedContext:
@@ -18,6 +19,7 @@ class FixedContext:
     ) -> None:
         self.variables = dict(variables or {})
         self.now = 1_767_225_600 * SECOND
+        self.local_networks: LocalNetworks = {}
         self.files = dict(files or {})
 
     has_swarm = False

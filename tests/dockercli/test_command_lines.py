@@ -225,7 +225,6 @@ def test_docker_refuses_in_its_own_words(line, words):
 @pytest.mark.parametrize(
     ("line", "named"),
     [
-        ("stack config -c x.yml", "docker stack config"),
         ("ps", "docker ps"),
         ("image ls", "docker image"),
         ("build .", "docker build"),

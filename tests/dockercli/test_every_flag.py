@@ -7,8 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.base.errors import Unsupported
-from simswarm.dockercli import parse
 from simswarm.dockercli.commands import GROUPS
 from tests.dockercli.command_lines import CASES
 from tests.dockercli.real_client import RealCommand, commands
@@ -50,11 +48,6 @@ def test_all_flags_are_known_and_documented(real: RealCommand) -> None:
     assert not refused & (alike | different)
     group, name = GROUPS[real.name.split()[0]], real.name.split()[1]
     assert {alias for alias, meant in group.aliases.items() if meant == name} == set(real.aliases)
-    if name in group.not_yet:
-        assert refused == {flag.name for flag in real.flags}
-        with pytest.raises(Unsupported, match=f"docker {real.name} is not supported"):
-            parse(f"docker {real.name} --help")
-        return
     known = group.commands[name].flags.by_name
     for flag in real.flags:
         ours = known[flag.name]

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from simswarm.base.errors import Unsupported
+from simswarm.base.errors import SimswarmError
 from simswarm.dockercli import UsageError, parse
 from simswarm.dockercli.commands.network import CreateNetworkCommand
 from simswarm.model.networks import AddressPlan, Driver, Subnet
@@ -42,9 +42,17 @@ def test_what_the_client_refuses(line, text):
         parse(f"network create {line}")
 
 
-def test_networks_of_one_node_are_not_modelled():
-    with pytest.raises(Unsupported, match="--driver overlay"):
-        parse("network create n")
+def test_a_network_of_one_node_is_unknown_to_others_and_of_no_use_to_services():
+    swarm = Cluster(1, 1)
+    swarm.docker("--host w1 network create theirs")
+    swarm.docker("network create mine")
+    assert (
+        swarm.docker("network ls -f scope=local --format '{{.Name}} {{.Driver}}'") == "mine bridge"
+    )
+    with pytest.raises(SimswarmError, match="The network mine cannot be used with services"):
+        swarm.docker("service create --network mine nginx")
+    assert swarm.docker("--host w1 network rm theirs") == "theirs"
+    assert swarm.docker("--host w1 network ls -q") == ""
 
 
 @pytest.fixture(scope="module")

@@ -30,10 +30,14 @@ FIVE = [
 
 def plain(text: str) -> str:
     """Without ids, keys and moments, which no two swarms share."""
-    text = re.sub(r"\b[a-z0-9]{25}\b|(?m:^[a-z0-9]{12}\b)", "ID", text)
+    text = re.sub(r"\b[a-z0-9]{25}\b|\b[a-f0-9]{64}\b|(?m:^[a-z0-9]{12}\b)", "ID", text)
     text = re.sub(r"SWMKEY-1-\S+", "KEY", text)
     text = re.sub(r"\d{4}-\d\d-\d\d.\d\d:\d\d:\d\d\.\d+", "MOMENT", text)
     text = re.sub(r"(?i)(\d+|less than a) (second)s? ago", "MOMENT", text)
+    # networks are removed in the order of their ids
+    text = re.sub(
+        r"(\nRemoving network .*)+", lambda lines: "\n".join(sorted(lines[0].split("\n"))), text
+    )
     return text.strip()
 
 

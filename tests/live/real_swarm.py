@@ -23,7 +23,7 @@ import docker
 import requests
 
 import simswarm
-from simswarm.base.errors import SimswarmError, Unsupported
+from simswarm.base.errors import SimswarmError
 from tests.dockercli.real_client import VERSION
 
 INSIDE = """
@@ -47,7 +47,6 @@ class Outcome(NamedTuple):
     failed: bool
     output: str
     error: str
-    is_unsupported: bool = False
 
 
 class Answer(NamedTuple):
@@ -241,8 +240,7 @@ class SimulatedSwarm:
         try:
             return Outcome(False, self._swarm.docker(f"--host m1 {line}"), "")
         except SimswarmError as error:
-            unsupported = isinstance(error, Unsupported)
-            return Outcome(True, getattr(error, "output", ""), str(error), unsupported)
+            return Outcome(True, getattr(error, "output", ""), str(error))
 
     def objects(self) -> dict[str, Any]:
         """Return what `inspect` shows of all objects, by kind and name."""
@@ -321,7 +319,7 @@ def plain(text: str) -> str:
     text = re.sub(r'("NanoCPUs": |"MemoryBytes": |CPUs:\s+|Memory:\s+)[\w.]+', r"\1N", text)
     text = re.sub(r'("Index": )\d+', r"\1N", text.replace("+dfsg1", ""))
     text = re.sub(r"SWMTKN-1-[\w-]+|SWMKEY-1-\S+|MFkw[\w+/=]+", "KEY", text)
-    text = re.sub(r"\b[a-z0-9]{25}\b|(?m:^[a-z0-9]{12}\b)", "ID", text)
+    text = re.sub(r"\b[a-z0-9]{25}\b|\b[a-f0-9]{64}\b|(?m:^[a-z0-9]{12}\b)", "ID", text)
     text = re.sub(r"\d{4}-\d\d-\d\d.\d\d:\d\d:\d\d(\.\d+)?", "MOMENT", text)
     text = re.sub(
         r"(?i)(about a minute|less than a second|\d+ seconds?|\d+ minutes?) ago", "AGO", text

@@ -1,7 +1,7 @@
 """Command lines on a real swarm of docker 20.10.24 and on the simulated one.
 
 Both get the same lines. What they print, whether they fail and the objects in the end must agree.
-A line that simswarm refuses as unsupported ends its case; docs/docker-cli.md lists those flags.
+A line that creates a bridge on one machine ends its case: its addresses aren't simulated.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator, Sequence
+from typing import NoReturn
 
 import pytest
 
@@ -36,6 +37,18 @@ FOUND = (
     ("swarm update --autolock", "swarm unlock-key --rotate"),
     ("swarm leave --force", "node inspect self", "swarm unlock", "network rm n1"),
     ("swarm ca --external-ca=url=x --cert-expiry=soon", "swarm update --cert-expiry=soon x"),
+    ("config create --template-driver=golang c1 data", "secret create --template-driver=x s1 data"),
+    (
+        "network create --config-only --subnet=10.15.0.0/24 -o parent=lo n1",
+        "network create --config-only --attachable n2",
+        "network create -d macvlan --scope=swarm --config-from=n1 --label=a=1 n2",
+        "network create -d macvlan --scope=swarm --config-from=n1 n2",
+    ),
+    (
+        "network connect --alias=a n1 web",
+        "network disconnect n1 web",
+        "network disconnect -f n1 web",
+    ),
 )
 """Cases that differed once."""
 AT_ONCE = re.compile(
@@ -47,27 +60,31 @@ AT_ONCE = re.compile(
 wrong in several ways may be refused for another reason; docs/docker-cli.md says so."""
 
 
+def _unavailable(reason: str) -> NoReturn:
+    if os.environ.get("SIMSWARM_REQUIRE_ENGINE") == "1":
+        pytest.fail(reason)
+    pytest.skip(reason)
+
+
 @pytest.fixture(scope="module")
 def client() -> str:
     path = real_client.client()
     if path is None:
-        pytest.skip(f"no docker client {real_client.VERSION}")
+        _unavailable(f"no docker client {real_client.VERSION}")
     return path
 
 
 @pytest.fixture(scope="module")
 def swarms(client: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealSwarms]:
     if os.geteuid() != 0:
-        pytest.skip("another Docker engine needs root")
+        _unavailable("another Docker engine needs root")
     folder = tmp_path_factory.mktemp("docker")
     for name, content in {**FILES, **STACKS}.items():
         (folder / name).write_bytes(content)
     try:
         swarms = RealSwarms(client, folder, count=2)
     except RuntimeError as error:
-        if os.environ.get("SIMSWARM_REQUIRE_ENGINE") == "1":
-            raise
-        pytest.skip(str(error))
+        _unavailable(str(error))
     yield swarms
     swarms.close()
 
@@ -111,7 +128,7 @@ def _differences(lines: tuple[str, ...], answer: Answer) -> Iterator[str]:
     simulated = SimulatedSwarm(with_objects=are_for_services(lines))
     for line, wanted in zip(lines, answer.outcomes, strict=True):
         ours = simulated.run(line)
-        if ours.is_unsupported:
+        if re.fullmatch("[0-9a-f]{64}", ours.output) and "--config-only" not in line:
             return
         if "update out of sequence" in wanted.error:  # the manager changed the object meanwhile
             return

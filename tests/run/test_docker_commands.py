@@ -234,7 +234,7 @@ def test_the_start_interval_of_a_stack_is_ignored_by_old_engines(
     monkeypatch.chdir(tmp_path)
     check = "{test: ok, interval: 60s, start_period: 40s, start_interval: 2s}"
     (tmp_path / "a.yml").write_text(f"services: {{web: {{image: a, healthcheck: {check}}}}}")
-    swarm = Cluster(1, 0, engine=engine)
+    swarm = Cluster(1, 0, engine=engine, client="28")
     swarm.docker("stack deploy -c a.yml a")
     (shown,) = json.loads(swarm.docker("service inspect a_web"))
     health = shown["Spec"]["TaskTemplate"]["ContainerSpec"]["Healthcheck"]
@@ -249,3 +249,41 @@ def test_a_service_can_be_given_a_start_interval():
     assert swarm.docker("service ls --format '{{.Replicas}}'") == "1/1"
     with pytest.raises(UsageError, match="needs Docker Engine 25"):
         Cluster(1, 0).docker("service create --health-start-interval 2s nginx")
+
+
+def test_a_node_can_join_drained():
+    swarm = Cluster(1, 1)
+    swarm.docker("--host w1 swarm leave")
+    token = swarm.docker("swarm join-token -q worker")
+    swarm.docker(f"--host w1 swarm join --availability drain --token {token} m1:2377")
+    assert "w1 Ready Drain" in swarm.docker(
+        "node ls --format '{{.Hostname}} {{.Status}} {{.Availability}}'"
+    )
+
+
+def test_subnets_come_from_the_next_pool_when_one_is_used_up():
+    swarm = Cluster(1, 0, formed=False)
+    swarm.docker("--host m1 swarm init --default-addr-pool 10.7.0.0/24,10.9.0.0/16")
+    swarm.docker("network create -d overlay a")
+    swarm.advance(1)
+    subnets = swarm.docker(
+        "network inspect -f '{{range .IPAM.Config}}{{.Subnet}}{{end}}' ingress a"
+    )
+    assert subnets.split() == ["10.7.0.0/24", "10.9.0.0/24"]
+
+
+def test_stack_config_prints_a_stack_with_or_without_its_variables():
+    swarm, text = Cluster(1, 0), "services: {web: {image: 'web:${TAG:-1}'}}"
+    assert swarm.docker("stack config -c -", text).endswith("image: web:1")
+    assert swarm.docker("stack config --skip-interpolation -c -", text).endswith("${TAG:-1}")
+
+
+def test_words_that_the_engine_does_not_know_restart_nothing():
+    swarm = Cluster(1, 0)
+    plain = "ports: [{target: 80}], volumes: [{type: tmpfs, target: /a}]"
+    odd = plain.replace("80", "80, protocol: x").replace("/a", "/a, consistency: cached")
+    for keys in (plain, f"{odd}, isolation: vm"):
+        swarm.docker("stack deploy -c - a", f"services: {{web: {{image: a, {keys}}}}}")
+        swarm.advance(10)
+    (task,) = swarm.tasks("a_web")
+    assert task.status.state.name == "RUNNING"

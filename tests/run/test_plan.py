@@ -38,3 +38,11 @@ def test_one_file_with_another_variable_is_a_change(tmp_path):
     assert [one.what for one in same.services] == ["unchanged", "unchanged"]
     found = plan_change(stack, stack, env={"TAG": "2"}, old_env={"TAG": "1"})
     assert [one.what for one in found.services] == ["update", "unchanged"]
+
+
+def test_the_files_of_each_side_are_merged(tmp_path):
+    base, more = tmp_path / "base.yml", tmp_path / "more.yml"
+    base.write_text('version: "3.13"\nservices: {web: {image: "web:1"}}')
+    more.write_text('version: "3.13"\nservices: {web: {deploy: {replicas: 3}}}')
+    (web,) = plan_change(base, [base, more], client="28").services
+    assert (web.before, web.after, web.replaced) == (1, 3, 0)

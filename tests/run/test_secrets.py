@@ -7,9 +7,10 @@ import zipfile
 import pytest
 
 import simswarm
-from simswarm.base.errors import ScenarioError
-from simswarm.model.objects import TaskState
-from simswarm.model.secrets_configs import fingerprint
+from simswarm.base.errors import ScenarioError, SimswarmError
+from simswarm.model.expansion import expanded_payload
+from simswarm.model.objects import NodeDescription, TaskState
+from simswarm.model.secrets_configs import SecretOrConfigSpec, fingerprint
 from simswarm.report.story import Story
 from simswarm.runner.cluster import Cluster
 from simswarm.runner.determinism import check_again
@@ -155,3 +156,25 @@ def test_a_service_that_went_back_to_removed_secret_or_config_fails_when_it_star
     ended = {(one.status.state, one.status.error) for one in swarm.tasks("web") if one.status.error}
     why = f"unable to get {kind} from {kind} store: {kind} {id} not found"
     assert ended == {(TaskState.FAILED, f"starting container failed: {why}")}
+
+
+def test_a_secret_needs_its_driver_on_the_manager():
+    with pytest.raises(SimswarmError, match='code = Unknown desc = plugin "vault" not found'):
+        Cluster(1, 0).docker("secret create --driver vault pw")
+
+
+def test_a_template_is_expanded_for_each_task_and_a_wrong_one_fails_it():
+    swarm = Cluster(1, 0)
+    template = '{{.Service.Name}}.{{.Task.Slot}} {{env "A"}} {{config "part"}}'
+    swarm.docker("config create --template-driver golang page -", template)
+    swarm.docker("config create part -", "x")
+    swarm.docker("service create --name web -e A=b --config page --config part nginx")
+    swarm.docker("service create --name bad --config page nginx")
+    swarm.advance(10)
+    (task,) = swarm.tasks("web")
+    assert task.status.state is TaskState.RUNNING
+    spec = SecretOrConfigSpec("page", template.encode(), templating="golang")
+    assert expanded_payload(spec, task, NodeDescription(), lambda kind, file: b"x") == b"web.1 b x"
+    (error,) = {task.status.error for task in swarm.tasks("bad")} - {""}
+    assert error.startswith("starting container failed: unable to get config from config store")
+    assert error.endswith("error calling config: config target part not found")

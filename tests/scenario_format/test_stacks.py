@@ -214,7 +214,7 @@ def test_a_stack_file_is_checked_by_itself_but_is_no_scenario():
         load_scenario(EXAMPLES / "docker-stack.yml")
     assert [problem.code for problem in raised.value.problems] == ["E004"]
     text = "services:\n  a: {image: x, build: ., links: [b]}\n  b: {image: 'x:1', build: .}\n"
-    assert sorted(problem.code for problem in check(text)) == ["W209", "W211"]
+    assert sorted(problem.code for problem in check(text)) == ["W209", "W211", "W221"]
 
 
 @pytest.mark.parametrize(("engine", "codes"), [("20.10", ["E150", "W209"]), ("28", [])])
@@ -423,7 +423,7 @@ stack:
 
 def test_an_image_with_an_empty_tag_is_refused_and_not_said_to_be_the_latest():
     text = 'simswarm: 1\nstack: {services: {web: {image: "web:${TAG}"}}}\n'
-    assert sorted(one.code for one in check(text)) == ["E161", "W212"]
+    assert sorted(one.code for one in check(text)) == ["E160", "W212"]
 
 
 @pytest.mark.parametrize(
@@ -432,3 +432,50 @@ def test_an_image_with_an_empty_tag_is_refused_and_not_said_to_be_the_latest():
 def test_a_damaged_lock_of_files_is_an_error(locked):
     stack = f"{{services: {{}}, configs: {{c: {{file: c}}}}, x-simswarm: {locked}}}"
     assert any(one.is_error for one in check(f"simswarm: 1\nstack: {stack}\n"))
+
+
+@pytest.mark.parametrize(
+    ("cluster", "version", "codes"),
+    [
+        ("{}", "version: '3.9'", []),
+        ("{}", "version: '3.13'", ["E160"]),
+        ("{engine: '28'}", "version: '3.13'", []),
+        ("{client: 28}", "version: '3.13'", []),
+        ("{engine: '28', client: 20.10}", "version: '3.13'", ["E160"]),
+        ("{}", "", ["W221"]),
+        ("{engine: 20.10}", "", ["E160"]),
+        ("{engine: '28'}", "", []),
+    ],
+)
+def test_the_client_is_the_engines_unless_it_is_named(tmp_path, cluster, version, codes):
+    (tmp_path / "a.yml").write_text(f"{version}\nservices: {{web: {{image: 'web:1'}}}}")
+    (tmp_path / "s.yaml").write_text(f"simswarm: 1\ncluster: {cluster}\nstack: a.yml\n")
+    problems = check(tmp_path / "s.yaml")
+    assert [problem.code for problem in problems] == codes
+    assert all("cluster.client: 28" in problem.hint for problem in problems)
+
+
+def test_a_stack_file_may_have_yaml_that_a_scenario_may_not():
+    assert check("version: '3.8'\nservices:\n  a:\n    image:\ta:1\n    image: a:2\n---\n[") == []
+
+
+@pytest.mark.parametrize("network", ["{driver: bridge}", "{driver: weave}", "{name: a b}"])
+def test_a_network_that_services_cannot_use_is_an_error(network):
+    services = "services: {a: {image: 'a:1', networks: [net]}}"
+    (problem,) = check(f"version: '3.8'\n{services}\nnetworks: {{net: {network}}}")
+    assert (problem.code, problem.line) == ("E160", 3)
+
+
+@pytest.mark.parametrize(
+    ("line", "codes"),
+    [
+        ("service create --secret pw a:1", []),
+        ("service create --limit-memory 1m a:1", ["W215"]),
+        ("service create --name a.b a:1", ["W215"]),
+        ("service create --constraint node.labels.a==b a:1", ["W205"]),
+        ("secret create --driver vault pw", ["W215"]),
+    ],
+)
+def test_command_lines_are_checked_as_the_swarm_would(line, codes):
+    problems = check(f"simswarm: 1\nevents: [{{at: 1s, docker: '{line}'}}]")
+    assert [problem.code for problem in problems] == codes

@@ -116,8 +116,8 @@ class UnknownMessage(Value, frozen=True, tag=9999):
         b"\x01\x01\xdd\xff\xff\xff\xff",
         b"\x01\x01\x93\x52\xdb\xff\xff\xff\xff",
         b"\x01\x01\x82\x00\x52\x01\xa1a",
-        codec.encode(a_service_on(Port(80, 80, protocol="icmp"))),  # type: ignore[arg-type]
-        codec.encode(a_service_on(Port(80, 80, mode="nowhere"))),  # type: ignore[arg-type]
+        codec.encode(a_service_on(Port(80, 80, protocol=1))),  # type: ignore[arg-type]
+        codec.encode(a_service_on(Port(80, 80, mode=None))),  # type: ignore[arg-type]
     ],
 )
 def test_what_is_no_message_is_refused(frame):

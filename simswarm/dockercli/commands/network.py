@@ -1,7 +1,7 @@
-"""The commands `docker network …`, for networks of the swarm.
+"""The commands `docker network …`.
 
-Networks of a single node (`bridge`, `host`, `none`, any made without `--driver overlay`) are not
-modelled. The ingress network is removed without the question that docker asks.
+The networks that every node has (`bridge`, `host`, `none`) are not listed. The ingress network is
+removed without the question that docker asks.
 
 Source: docker/cli cli/command/network; moby daemon/network.go for refusals, as recorded.
 """
@@ -13,29 +13,44 @@ import itertools
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simswarm.base.errors import Unsupported
 from simswarm.base.time import Instant
 from simswarm.base.values import Value, labels, replace
 from simswarm.dockercli import values
 from simswarm.dockercli.api_json import network_json
-from simswarm.dockercli.command import Command, CommandContext, Group, Scripted, Syntax
+from simswarm.dockercli.command import Command, CommandContext, Group, Scripted, Syntax, scripted
 from simswarm.dockercli.dates import moment_of
-from simswarm.dockercli.errors import FROM_DAEMON, Refusal
+from simswarm.dockercli.errors import FROM_DAEMON, NotNamed, Refusal
 from simswarm.dockercli.filters import NETWORKS, Test, select
 from simswarm.dockercli.flags import FORCE, BadValue, Flag, FlagSet, Parsed, UsageError
 from simswarm.dockercli.formatters.table import LABELS, Columns, Look, listed
 from simswarm.dockercli.formatters.units import SHORT_ID, instant_of, natural
+from simswarm.dockercli.local_networks import (
+    LOCAL_DRIVERS,
+    NULL_DRIVER,
+    LocalNetworks,
+    create_local_network,
+    local_network_json,
+    refuse_second_instance,
+)
 from simswarm.dockercli.new_networks import check_network, create_network, parse_subnet
-from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
+from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax
 from simswarm.dockercli.operations import networks, pick
-from simswarm.dockercli.script import Script, answer, conversation
-from simswarm.model.networks import NODE_LOCAL_DRIVERS, AddressPlan, Driver, NetworkSpec, Subnet
+from simswarm.dockercli.script import Script, answer, ask, conversation, run_all
+from simswarm.model.networks import (
+    CONFIG_FROM_LABEL,
+    AddressPlan,
+    Driver,
+    NetworkSpec,
+    Subnet,
+)
 from simswarm.wire.control import (
     CallFailed,
     ListNetworks,
+    ListTasks,
     NetworkList,
     Removed,
     RemoveNetwork,
+    TaskList,
 )
 
 
@@ -43,27 +58,84 @@ class CreateNetworkCommand(Value, frozen=True):
     """`docker network create`."""
 
     spec: NetworkSpec
+    is_local: bool = False
 
     @conversation
     def converse(self, context: CommandContext) -> Script[str]:
         """Create it, unless its name is taken."""
         check_network(self.spec)
+        local = context.local_networks
+        if self.is_local:
+            return create_local_network(self.spec, local, (yield from networks()), context.now)
         result = yield ListNetworks(names=(self.spec.name,))
         if isinstance(result, CallFailed) and "Worker nodes can't be used" in result.message:
             raise Refusal(FROM_DAEMON + ON_A_WORKER)
-        return (yield from create_network(self.spec, answer(result, NetworkList).networks))
+        known = (*answer(result, NetworkList).networks, *local.values())
+        return (yield from create_network(self.spec, known))
+
+
+class RemoveNetworksCommand(Value, frozen=True):
+    """`docker network rm`. With `force`, an unknown name is no error."""
+
+    names: tuple[str, ...]
+    force: bool = False
+
+    @conversation
+    def converse(self, context: CommandContext) -> Script[str]:
+        """Remove networks of the node or of the swarm; go on after one that fails."""
+        scripts = (self._remove(name, context.local_networks) for name in self.names)
+        return run_all(*scripts, keep_going=True)
+
+    def _remove(self, name: str, local: LocalNetworks) -> Script[str]:
+        try:
+            network = pick("network", (*(yield from networks()), *local.values()), name)
+        except NotNamed as error:
+            if self.force and not error.ambiguous:
+                return ""
+            raise
+        if network in local.values():
+            del local[network.spec.name]
+        else:
+            yield from ask(RemoveNetwork(network.id), Removed)
+        return name
 
 
 def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
     found = yield from networks()
     shown = [network_json(one) for one in found if not one.spec.is_predefined]
+    shown += map(local_network_json, context.local_networks.values())
     kept = select(shown, parsed.filters, NETWORKS)
     return network_list(kept, parsed.look, whole_ids=parsed.is_set("no-trunc"))
 
 
 def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
-    known = yield from networks()
-    return inspected("network", parsed, lambda name: network_json(pick("network", known, name)))
+    local = context.local_networks.values()
+    known = (*(yield from networks()), *local)
+
+    def find(name: str) -> Mapping[str, Any]:
+        network = pick("network", known, name)
+        return local_network_json(network) if network in local else network_json(network)
+
+    return inspected("network", parsed, find)
+
+
+def _change_container(parsed: Parsed, context: CommandContext) -> Script[str]:
+    """Answer `connect` and `disconnect`. Simulated nodes have no containers but those of tasks."""
+    network, container = parsed.rest
+    if any("=" not in option for text in parsed.all("driver-opt") for option in text.split(",")):
+        raise Refusal("invalid key/value pair format in driver options")
+    result = yield ListTasks()
+    for task in result.tasks if isinstance(result, TaskList) else ():
+        status = task.status.container
+        if status is not None and container in (task.name, status.id, status.id[:SHORT_ID]):
+            raise Refusal(
+                "changing the networks of a task's container is not simulated: use docker service "
+                f"update --network-add or --network-rm {network} {task.service_name}"
+            )
+    if not parsed.is_set("force"):
+        raise Refusal(f"{FROM_DAEMON}No such container: {container}")
+    missing = f"endpoint {container}" if network in context.local_networks else f"network {network}"
+    raise Refusal(f"{FROM_DAEMON}{missing} not found")
 
 
 def _prune(parsed: Parsed, context: CommandContext) -> Script[str]:
@@ -73,6 +145,11 @@ def _prune(parsed: Parsed, context: CommandContext) -> Script[str]:
     """
     known = _prune_filters(parsed, context.now)
     said = ["Deleted Networks:"]
+    for name, network in sorted(context.local_networks.items()):
+        shown = local_network_json(network)
+        if not shown["ConfigOnly"] and select([shown], parsed.filters, known):
+            del context.local_networks[name]
+            said.append(name)
     found = yield ListNetworks()
     for network in found.networks if isinstance(found, NetworkList) else ():
         if network.spec.ingress or network.spec.is_predefined:
@@ -139,7 +216,7 @@ _CREATE = FlagSet(
     *map(Flag, ("subnet", "ip-range", "gateway", "aux-address", "scope")),
     *(Flag("ipam-driver"), Flag("ipam-opt"), Flag("label", check=values.label)),
     *(Flag(name, "switch") for name in _SWITCHES),
-    *(Flag("config-from", supported=False), Flag("config-only", "switch", supported=False)),
+    *(Flag("config-from"), Flag("config-only", "switch")),
 )
 
 
@@ -148,11 +225,6 @@ def _create(parsed: Parsed) -> Command:
     if driver == "overlay" and scope == "local":
         raise UsageError(
             "Error response from daemon: cannot downgrade network scope for overlay networks"
-        )
-    if driver in NODE_LOCAL_DRIVERS and scope != "swarm":
-        raise Unsupported(
-            f"docker network create makes a network of one node with driver '{driver}', which is "
-            "not modelled: say --driver overlay"
         )
     subnets = _subnets(parsed.all("subnet"), parsed.all("ip-range"), parsed.all("gateway"))
     for _, address in parsed.each("aux-address", values.key_value):
@@ -167,7 +239,39 @@ def _create(parsed: Parsed) -> Command:
         AddressPlan(source, subnets) if subnets or source != Driver("default") else None,
         **{name: parsed.is_set(name) for name in _SWITCHES},
     )
-    return CreateNetworkCommand(spec)
+    try:
+        if parsed.is_set("config-only"):
+            return CreateNetworkCommand(_config_only(spec, parsed), is_local=True)
+        if config := parsed.last("config-from"):
+            spec = _config_from(spec, config)
+        is_local = driver in LOCAL_DRIVERS and scope != "swarm"
+        if is_local:
+            refuse_second_instance(driver)
+    except Refusal as refusal:
+        raise UsageError(refusal.error) from None
+    return CreateNetworkCommand(spec, is_local)
+
+
+def _config_only(spec: NetworkSpec, parsed: Parsed) -> NetworkSpec:
+    if spec.ingress or spec.internal or spec.attachable or parsed.last("scope"):
+        raise Refusal(
+            f"{FROM_DAEMON}configuration network can only contain network specific fields. Network "
+            "operator fields like [ ingress | internal | attachable | scope ] are not supported."
+        )
+    if parsed.last("config-from"):
+        raise Refusal(
+            f"{FROM_DAEMON}a configuration network cannot depend on another configuration network"
+        )
+    return replace(spec, driver=replace(spec.driver or Driver(), name=NULL_DRIVER))
+
+
+def _config_from(spec: NetworkSpec, config: str) -> NetworkSpec:
+    reason = "are not supported if the network depends on a configuration network"
+    if spec.addresses or spec.labels or spec.ipv6:
+        raise Refusal(f"{FROM_DAEMON}user specified configurations {reason}")
+    if spec.driver is not None and spec.driver.options:
+        raise Refusal(f"{FROM_DAEMON}network driver options {reason}")
+    return replace(spec, labels=((CONFIG_FROM_LABEL, config),))
 
 
 def _subnets(
@@ -222,15 +326,31 @@ def _checked_prune(parsed: Parsed) -> Command:
     return Scripted(_prune, parsed)
 
 
+def _link(text: str) -> None:
+    if not text:
+        raise BadValue("empty string specified for links")
+    if text.count(":") > 1:
+        raise BadValue(f"bad format for links: {text}")
+
+
+def _remove(parsed: Parsed) -> Command:
+    return RemoveNetworksCommand(parsed.rest, parsed.is_set("force"))
+
+
+_CONNECT = FlagSet(
+    *map(Flag, ("alias", "driver-opt", "ip", "ip6", "link-local-ip")),
+    Flag("link", check=_link),
+)
 GROUP = Group(
     "network",
     {
+        "connect": Syntax(scripted(_change_container), _CONNECT, 2, 2),
         "create": Syntax(_create, _CREATE, 1, 1),
+        "disconnect": Syntax(scripted(_change_container), FlagSet(FORCE), 2, 2),
         "inspect": inspect_syntax("network", _inspect, Flag("verbose", "switch", "v")),
         "ls": list_syntax(_list, Flag("no-trunc", "switch")),
         "prune": Syntax(_checked_prune, FlagSet(Flag("filter", "filter"), FORCE)),
-        "rm": remove_syntax("network"),
+        "rm": Syntax(_remove, FlagSet(FORCE), 1, None),
     },
     aliases={"list": "ls", "remove": "rm"},
-    not_yet=("connect", "disconnect"),
 )

@@ -38,6 +38,7 @@ class CreateSecretOrConfigCommand(Value, frozen=True):
     labels: tuple[tuple[str, str], ...] = ()
     driver: str = ""
     """The secret driver that provides the payload, in place of a file."""
+    templating: str = ""
 
     @conversation
     def converse(self, context: CommandContext) -> Script[str]:
@@ -47,7 +48,7 @@ class CreateSecretOrConfigCommand(Value, frozen=True):
         except NotFound as error:
             before = f'Error reading content from "{self.file}": ' if self.kind == "secret" else ""
             raise Refusal(before + error.message) from None
-        spec = SecretOrConfigSpec(self.name, data, self.labels, self.driver)
+        spec = SecretOrConfigSpec(self.name, data, self.labels, self.driver, self.templating)
         created = yield from ask(CreateSecretOrConfig(self.kind, spec), SecretOrConfigResult)
         return created.item.id
 
@@ -130,7 +131,8 @@ def group(kind: SecretOrConfigKind) -> Group:
         name, file = (*parsed.rest, "")[:2]  # a secret without a file is for the swarm to refuse
         if driver and file:
             raise UsageError("When using secret driver secret data must be empty", file)
-        return CreateSecretOrConfigCommand(kind, name, file, given, driver)
+        templating = parsed.last("template-driver") or ""
+        return CreateSecretOrConfigCommand(kind, name, file, given, driver, templating)
 
     def ls(parsed: Parsed, context: CommandContext) -> Script[str]:
         shown = [secret_or_config_json(one) for one in (yield from secrets_and_configs(kind))]
@@ -144,10 +146,7 @@ def group(kind: SecretOrConfigKind) -> Group:
             kind, parsed, lambda name: secret_or_config_json(pick(kind, known, name)), describe
         )
 
-    flags = [
-        Flag("label", letter="l", check=values.label),
-        Flag("template-driver", supported=False),
-    ]
+    flags = [Flag("label", letter="l", check=values.label), Flag("template-driver")]
     flags += [Flag("driver", letter="d")] if kind == "secret" else []
     commands = {
         "create": Syntax(create, FlagSet(*flags), 1 if kind == "secret" else 2, 2),

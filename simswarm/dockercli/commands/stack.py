@@ -19,11 +19,12 @@ from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.filters import SERVICES, select
 from simswarm.dockercli.flags import DETACH, FORMAT, QUIET, Flag, FlagSet, Parsed, UsageError
 from simswarm.dockercli.formatters.services import service_list, stack_list
+from simswarm.dockercli.formatters.stack_config import stack_config
 from simswarm.dockercli.objects import list_syntax
 from simswarm.dockercli.script import Script, Warn, ask, conversation, finish, run_all
 from simswarm.dockercli.stacks import NAMESPACE_LABEL
+from simswarm.model.compose import Config, Purpose, Remark
 from simswarm.model.compose import Refusal as StackRefusal
-from simswarm.model.compose import Remark
 from simswarm.model.objects import Network, SecretOrConfig, Service
 from simswarm.model.versions import version
 from simswarm.wire.control import Removed, Request
@@ -45,19 +46,39 @@ class DeployCommand(Value, frozen=True):
     @conversation
     def converse(self, context: CommandContext) -> Script[str]:
         """Read the files, then create or update what they declare."""
-        try:
-            config = context.stack(self.files)
-        except StackRefusal as refusal:
-            for remark in refusal.remarks:
-                yield Warn(remark.text)
-            raise Refusal(refusal.message) from None
+        config = yield from _read(self.files, context)
         if not self.is_detached and (version(config.client) or _DETACHES) >= _DETACHES:
             config = replace(config, remarks=(*config.remarks, Remark(_DETACHED)))
         return (
             yield from deploy(
-                config, self.stack, prune=self.prune, resolve_image=self.resolve_image
+                config,
+                self.stack,
+                prune=self.prune,
+                resolve_image=self.resolve_image,
+                local=context.local_networks,
             )
         )
+
+
+class ConfigCommand(Value, frozen=True):
+    """`docker stack config`."""
+
+    files: tuple[str, ...]
+    purpose: Purpose
+
+    @conversation
+    def converse(self, context: CommandContext) -> Script[str]:
+        """Read the files and print the result; no node is asked."""
+        return stack_config((yield from _read(self.files, context)))
+
+
+def _read(files: Sequence[str], context: CommandContext) -> Script[Config]:
+    try:
+        return context.stack(files)
+    except StackRefusal as refusal:
+        for remark in refusal.remarks:
+            yield Warn(remark.text)
+        raise Refusal(refusal.message) from None
 
 
 _DETACHES = (26,)
@@ -127,10 +148,21 @@ def _of_stack(items: Sequence[T], stack: str) -> list[T]:
     return [one for one in items if label(one.spec.labels, NAMESPACE_LABEL) == stack]
 
 
-def _deploy(parsed: Parsed) -> Command:
-    files = tuple(one for text in parsed.all("compose-file") for one in text.split(","))
+def _files(parsed: Parsed) -> tuple[str, ...]:
+    files = tuple(file for text in parsed.all("compose-file") if text for file in text.split(","))
     if not files:
-        raise UsageError("Please specify a Compose file (with --compose-file)")
+        wanted = "a Compose file (with --compose-file)"
+        raise UsageError(f"Please specify {wanted}", since_28=f"Specify {wanted}")
+    return files
+
+
+def _config(parsed: Parsed) -> Command:
+    is_raw = parsed.is_set("skip-interpolation")
+    return ConfigCommand(_files(parsed), "config without variables" if is_raw else "config")
+
+
+def _deploy(parsed: Parsed) -> Command:
+    files = _files(parsed)
     resolve = parsed.last("resolve-image")
     if resolve is None:
         resolve = "always"
@@ -156,15 +188,16 @@ def _checked(syntax: Syntax) -> Syntax:
             known = "please use either kubernetes, swarm or all"
             raise UsageError(f'specified orchestrator "{orchestrator}" is invalid, {known}')
         for name in parsed.rest:
-            if not name.strip("'\""):
+            if not name.strip("'\" \t\n"):
                 raise UsageError(f'invalid stack name: "{name}"', name)
         return syntax.make(parsed)
 
     return syntax._replace(make=make, flags=syntax.flags.with_flags(Flag("orchestrator")))
 
 
+_FILE = Flag("compose-file", letter="c")
 _DEPLOY = FlagSet(
-    Flag("compose-file", letter="c"),
+    _FILE,
     Flag("prune", "switch"),
     Flag("resolve-image"),
     Flag("with-registry-auth", "switch"),
@@ -174,6 +207,7 @@ _DEPLOY = FlagSet(
 GROUP = Group(
     "stack",
     {
+        "config": Syntax(_config, FlagSet(_FILE, Flag("skip-interpolation", "switch"))),
         "deploy": _checked(Syntax(_deploy, _DEPLOY, 1, 1)),
         "ls": _checked(list_syntax(_list, usual=(FORMAT,))),
         "services": _checked(list_syntax(_services, least=1, most=1)),
@@ -181,5 +215,4 @@ GROUP = Group(
         "rm": _checked(Syntax(scripted(_remove), FlagSet(DETACH), 1, None)),
     },
     aliases={"up": "deploy", "list": "ls", "remove": "rm", "down": "rm"},
-    not_yet=("config",),
 )

@@ -14,7 +14,7 @@ from ipaddress import IPv4Network
 from itertools import chain
 from typing import Any
 
-from simswarm.base.errors import NotFound, Unsupported
+from simswarm.base.errors import NotFound
 from simswarm.base.values import Value, replace
 from simswarm.dockercli import operations, values
 from simswarm.dockercli.api_json import with_port
@@ -266,26 +266,24 @@ class JoinCommand(Value, frozen=True):
 
     token: str
     manager: str
+    availability: Availability = Availability.ACTIVE
 
     def converse(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         asked = self.token.startswith("@")
         token = context.token(self.token[1:]) if asked else self.token
-        return operations.join((self.manager,), token)
+        return operations.join((self.manager,), token, self.availability)
 
 
 # ── parsing ──────────────────────────────────────────────────────────────────────────────────
 
 _ROTATE = FlagSet(Flag("rotate", "switch"), QUIET)
-_ADDRESSES = (
-    *(Flag("advertise-addr"), Flag("listen-addr")),
-    Flag("data-path-addr", supported=False),
-)
+_ADDRESSES = (Flag("advertise-addr"), Flag("listen-addr"), Flag("data-path-addr"))
 _AVAILABILITY = {state.name.lower(): state for state in Availability}
 
 
 def _availability(text: str) -> Availability:
-    """Parse `--availability` of `init`, which the client checks by itself."""
+    """Parse `--availability` of `init` and `join`, which the client checks by itself."""
     if text.lower() not in _AVAILABILITY:
         known = "only active, pause and drain are supported"
         raise BadRequest(f'invalid availability "{text}", {known}')
@@ -309,7 +307,7 @@ _INIT = (
     *(Flag("availability"), Flag("force-new-cluster", "switch")),
     Flag("default-addr-pool", check=_pools),
     Flag("default-addr-pool-mask-length", check=values.unsigned),
-    Flag("data-path-port", supported=False),
+    Flag("data-path-port", check=values.unsigned),
 )
 _NUMBERS: Mapping[str, tuple[str, Callable[[str], int]]] = {
     "cert-expiry": ("certificate_lifetime", values.span),
@@ -397,9 +395,7 @@ def _address_pool(parsed: Parsed) -> Settings:
         if pool.prefixlen > size:
             why = f"Subnet size is too small for pool: {size}"
             raise UsageError(f'{FROM_DAEMON}invalid CIDR: "{pool}". {why}', str(pool))
-    if len(pools) > 1:
-        raise Unsupported("more than one --default-addr-pool is not supported yet")
-    return {"address_pool": str(pools[0]), "subnet_size": size}
+    return {"address_pool": ",".join(map(str, pools)), "subnet_size": size}
 
 
 MOST_SUBNET_SIZE = 29
@@ -413,12 +409,22 @@ def _checked_update(parsed: Parsed) -> Command:
 def _checked_init(parsed: Parsed) -> Command:
     settings = {**_settings(parsed), **_address_pool(parsed)}
     availability = parsed.one("availability", _availability) or Availability.ACTIVE
+    port = parsed.one("data-path-port", values.unsigned)
+    if port and not 1024 <= port <= 49151:
+        reason = f"Datapath port number is not in valid range (1024-49151) : {port}"
+        raise UsageError(FROM_DAEMON + reason, str(port))
     anew = parsed.is_set("force-new-cluster")
 
     def play(parsed: Parsed, context: CommandContext) -> Script[str]:
         return _init(settings, availability, context, anew=anew)
 
     return Scripted(play, parsed)
+
+
+def _join(parsed: Parsed) -> Command:
+    availability = parsed.one("availability", _availability) or Availability.ACTIVE
+    manager = parsed.rest[0].partition(":")[0]  # addresses are names here, without ports
+    return JoinCommand(parsed.last("token") or "", manager, availability)
 
 
 GROUP = Group(
@@ -433,15 +439,7 @@ GROUP = Group(
             ),
         ),
         "init": Syntax(_checked_init, FlagSet(*_SPEC, *_INIT, *_ADDRESSES)),
-        # an address here is a name; the port says nothing
-        "join": Syntax(
-            lambda parsed: JoinCommand(
-                parsed.last("token") or "", parsed.rest[0].partition(":")[0]
-            ),
-            FlagSet(Flag("token"), Flag("availability", supported=False), *_ADDRESSES),
-            1,
-            1,
-        ),
+        "join": Syntax(_join, FlagSet(Flag("token"), Flag("availability"), *_ADDRESSES), 1, 1),
         "join-token": Syntax(_checked_join_token, _ROTATE, 1, 1),
         "leave": Syntax(
             scripted(lambda parsed, context: operations.leave(force=parsed.is_set("force"))),

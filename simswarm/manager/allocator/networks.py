@@ -163,8 +163,13 @@ class Pools:
     """
 
     def __init__(self, pool: str = ADDRESS_POOL, size: int = SUBNET_SIZE) -> None:
-        """`pool` is divided into subnets with the prefix length `size`."""
-        self._pool = ipaddress.IPv4Network(pool)
+        """`pool`, ranges separated by commas, is divided into subnets of prefix length `size`."""
+        step = 1 << (32 - size)
+        self._starts = [
+            range(int(part.network_address), int(part.broadcast_address) + 1, step)
+            for part in map(ipaddress.IPv4Network, pool.split(","))
+        ]
+        """The first addresses of the subnets in each range."""
         self._size = size
         self._next = 0
         """Index of the subnet in the pool that is tried next."""
@@ -217,15 +222,21 @@ class Pools:
 
         As with numbers, released subnets are reused last.
         """
-        total = 1 << (self._size - self._pool.prefixlen)
+        total = sum(map(len, self._starts))
         for turn in range(total):
             place = (self._next + turn) % total
-            first = int(self._pool.network_address) + (place << (32 - self._size))
-            subnet = ipaddress.IPv4Network((first, self._size))
+            subnet = self._default_subnet(place)
             if subnet not in self._subnets and not self._overlaps_used(subnet):
                 self._next = (place + 1) % total
                 return subnet
         return None
+
+    def _default_subnet(self, index: int) -> Net:
+        for starts in self._starts:
+            if index < len(starts):
+                break
+            index -= len(starts)
+        return ipaddress.IPv4Network((starts[index], self._size))
 
 
 def _overlap(one: Net, other: Net) -> bool:

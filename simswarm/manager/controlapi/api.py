@@ -44,7 +44,9 @@ from simswarm.manager.controlapi.listing import Operation, list_nodes, list_task
 from simswarm.manager.controlapi.validation import INVALID_ARGUMENT, validate_service_spec
 from simswarm.manager.dispatcher.logbroker import LogBroker
 from simswarm.manager.routing import Answers, CallerRef
+from simswarm.model.conversion import stored_spec
 from simswarm.model.objects import Network, RootCA, Service
+from simswarm.model.secrets_configs import SECRET_PROVIDER
 from simswarm.model.specs import ServiceSpec
 from simswarm.model.versions import AS_IN_20_10, Rules
 from simswarm.model.volumes import CLUSTER
@@ -101,6 +103,8 @@ class ControlApi:
     _answers: Answers
     _manager: ManagerServices
     _rules: Rules = AS_IN_20_10
+    _plugins: tuple[tuple[str, str], ...] = ()
+    """The kinds and names of this manager's plugins."""
     _pending: int = 0
 
     def handle(self, caller: CallerRef, identity: Identity, request: control.Request) -> None:
@@ -189,7 +193,7 @@ class ControlApi:
         match request:
             case control.CreateService(spec):
                 self._check_mounts(spec)
-                spec = self._drop_unknown_fields(spec)
+                spec = stored_spec(spec, self._rules)
                 if request.name_it and not spec.name:
                     spec = replace(spec, name=services.draw_name(self._entropy))
                 id = new_id(self._entropy)
@@ -199,7 +203,7 @@ class ControlApi:
                 if request.check_networks:
                     networks.check_networks_exist(self._store, spec)
                 self._check_mounts(spec)
-                request = replace(request, spec=self._drop_unknown_fields(spec))
+                request = replace(request, spec=stored_spec(spec, self._rules))
                 _require(id, version)
                 validate_service_spec(request.spec)
                 if request.rollback:
@@ -226,6 +230,8 @@ class ControlApi:
             case control.CreateSecretOrConfig(kind, item):
                 id = new_id(self._entropy)
                 secrets_configs.validate_secret_or_config(kind, item)
+                if item.driver and (SECRET_PROVIDER, item.driver) not in self._plugins:
+                    raise secrets_configs.UnknownPlugin(f'plugin "{item.driver}" not found')
                 return partial(secrets_configs.create_secret_or_config, kind, item, id)
             case control.UpdateSecretOrConfig(_, id, version):
                 _require(id, version)
@@ -242,14 +248,6 @@ class ControlApi:
         """Raises: Unsupported, if this engine version has no cluster volumes."""
         if not self._rules.cluster_volumes:
             raise Unsupported(NO_VOLUMES_TEXT)
-
-    def _drop_unknown_fields(self, spec: ServiceSpec) -> ServiceSpec:
-        """Remove fields that the API of this version ignores."""
-        health = spec.task.container.health
-        if self._rules.start_interval or health is None or not health.start_interval:
-            return spec
-        container = replace(spec.task.container, health=replace(health, start_interval=0))
-        return replace(spec, task=replace(spec.task, container=container))
 
     def _check_mounts(self, spec: ServiceSpec) -> None:
         if not self._rules.cluster_volumes:

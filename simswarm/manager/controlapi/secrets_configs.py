@@ -43,6 +43,12 @@ _NAME = re.compile(r"[a-zA-Z0-9]+(?:[a-zA-Z0-9\-_.]*[a-zA-Z0-9])?")
 _KINDS: tuple[SecretOrConfigKind, ...] = ("secret", "config")
 
 
+class UnknownPlugin(NotFound):
+    """A secret's driver isn't installed. swarmkit passes this error on without a code."""
+
+    code = "unknown"
+
+
 class _Rules(NamedTuple):
     """The differences between secrets and configs."""
 

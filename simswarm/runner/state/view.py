@@ -6,6 +6,7 @@ from collections import defaultdict
 
 from simswarm.base.time import Instant
 from simswarm.check.monitor import Monitor
+from simswarm.dockercli.local_networks import LocalNetworks
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
@@ -29,6 +30,8 @@ class ClusterView:
         self.event_times = EventTimes()
         self.action_results = ActionResults()
         """Events and deployments without effect."""
+        self.local_networks: dict[str, LocalNetworks] = {}
+        """The networks that commands have created on single nodes, by node."""
         self.now: Instant = 0
         self.requests: defaultdict[str, RequestLog] = defaultdict(RequestLog)
         """The requests of `traffic` by service."""

@@ -10,8 +10,32 @@ from typing import NamedTuple
 from simswarm.model.versions import version
 
 _NEWEST_SCHEMA = (((27,), 13), ((25,), 12), ((24,), 11), ((23,), 10), ((0,), 9))
-DEFAULT = "28.2.2"
-"""Stack files are read as by this client unless the scenario names another."""
+NEWEST_CLIENT = "28.2.2"
+DEFAULT_ENGINE = "20.10"
+
+
+class ClientChoice(NamedTuple):
+    """The versions that a scenario names as `cluster.client` and `cluster.engine`, if any."""
+
+    client: str | None = None
+    engine: str | None = None
+
+    @property
+    def name(self) -> str:
+        """The version of the client: by default the engine's."""
+        return self.client or self.engine or DEFAULT_ENGINE
+
+    def for_unversioned(self, *, is_file: bool) -> str:
+        """Return the client that reads a stack without `version`, which those before 23 refuse.
+
+        A stack within a scenario needs no `version` unless the client is named. A file needs none
+        as long as the scenario names no version of Docker at all.
+        """
+        is_named = self.client or (is_file and self.engine)
+        return self.name if is_named or not client(self.name).before_23 else NEWEST_CLIENT
+
+
+DEFAULT_CLIENT = ClientChoice()
 
 
 class Client(NamedTuple):

@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-from simswarm.base.values import Value
+from simswarm.base.values import Value, replace
 from simswarm.dockercli import values
 from simswarm.dockercli.flags import BadValue
 from simswarm.dockercli.shell_words import shell_words
@@ -342,7 +342,24 @@ def decode_service(name: str, content: Mapping[str, Any], client: Client) -> com
         _TEXT(content["shm_size"], place.at("shm_size"))
     _refuse(place)
     assert isinstance(service, compose.ServiceConfig)
-    return service
+    unused = ((key, _long_form(key, content[key])) for key in content if key not in _SERVICE)
+    return replace(service, unused=tuple(unused))
+
+
+def _long_form(key: str, value: Any) -> Any:
+    """Return the value of a key that Swarm doesn't use as `docker stack config` shows it."""
+    match key, value:
+        case "build", str():
+            return {"context": value}
+        case "build", Mapping():
+            return {name: _long_form(name, part) for name, part in value.items()}
+        case "args" | "labels", _:
+            return dict(_pairs(value))
+        case "env_file" | "tmpfs", str():
+            return [value]
+        case "expose", _:
+            return [text_of(port) for port in value]
+    return value
 
 
 def decode_section(

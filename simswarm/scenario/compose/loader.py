@@ -20,7 +20,8 @@ from simswarm.base.values import replace
 from simswarm.dockercli.flags import BadValue, quoted
 from simswarm.dockercli.values import variables
 from simswarm.model import compose
-from simswarm.model.compose import Config, Path, Refusal, Remark
+from simswarm.model.compose import Config, Path, Purpose, Refusal, Remark
+from simswarm.model.image_names import reference_error
 from simswarm.model.secrets_configs import SecretOrConfigKind
 from simswarm.scenario.compose.client import Client
 from simswarm.scenario.compose.client import client as client_of
@@ -35,9 +36,9 @@ from simswarm.scenario.compose.decode import (
 from simswarm.scenario.compose.merge import merge
 from simswarm.scenario.compose.ports import ignored_addresses
 from simswarm.scenario.compose.schema import validate
+from simswarm.scenario.compose.syntax import InvalidYaml
 from simswarm.scenario.compose.variables import interpolate
 from simswarm.scenario.compose.yaml import StackDocument, text_of
-from simswarm.scenario.text.errors import ScenarioErrors
 
 DeclaredT = TypeVar(
     "DeclaredT", compose.NetworkConfig, compose.VolumeConfig, compose.FileObjectConfig
@@ -89,13 +90,10 @@ class ComposeFile(NamedTuple):
             case str(text):
                 try:
                     return StackDocument(text, self.name, client).content()
-                except ScenarioErrors as errors:
-                    first = errors.problems[0]
-                    if first.code != "E001":
-                        raise
-                    raise Refusal(f"yaml: line {first.line}: {first.message}") from None
+                except InvalidYaml as error:
+                    raise Refusal(error.docker_message) from None
             case StackDocument() as document:
-                return document.content()
+                return document.read_by(client).content()
             case data:
                 return data
 
@@ -106,6 +104,7 @@ def load(
     client: str,
     read: Read,
     folder: str = "/",
+    purpose: Purpose = "deploy",
 ) -> Config:
     """Read stack files like `docker stack deploy`.
 
@@ -115,6 +114,7 @@ def load(
         client: The version of docker's client: it changes what is allowed, and some meanings.
         read: Reads another file, by its path in the stack file; raises OSError.
         folder: The absolute path that relative ones begin at: the folder of the first file.
+        purpose: The command that reads them.
 
     Raises:
         Refusal: docker refuses the files.
@@ -134,8 +134,10 @@ def load(
                 words = f"version mismatched between two composefiles : {version} and {other}"
                 raise Refusal(words, ("version",))
             loader = _Loader(rules, version, environment, read, folder, index, remarks)
-            configs.append(loader.load(content))
+            configs.append(loader.load(content, purpose))
     config = merge(configs, rules)
+    if purpose != "deploy":
+        return replace(config, remarks=tuple(remarks))
     remarks += _ignored(contents)
     with _in_file(0, remarks):
         if rules.checks_images:
@@ -211,9 +213,9 @@ def _limit_ports(content: Mapping[str, Any]) -> None:
 
 def _check_images(services: Sequence[compose.ServiceConfig]) -> None:
     for service in services:
-        if not service.image:
-            words = f"invalid image reference for service {service.name}: no image specified"
-            raise Refusal(words, ("services", service.name))
+        if reason := reference_error(service.image) if service.image else "no image specified":
+            words = f"invalid image reference for service {service.name}: {reason}"
+            raise Refusal(words, ("services", service.name, "image"))
 
 
 class _Loader(NamedTuple):
@@ -227,10 +229,11 @@ class _Loader(NamedTuple):
     file: int
     remarks: list[Remark]
 
-    def load(self, content: Mapping[str, Any]) -> Config:
+    def load(self, content: Mapping[str, Any], purpose: Purpose) -> Config:
         """Return the file, without the remarks on it."""
         self._refuse_forbidden(content)
-        content = interpolate(content, self.environment).content
+        if purpose != "config without variables":
+            content = interpolate(content, self.environment).content
         _limit_ports(content)
         refusals = list(validate(content, self.version, self.client))
         if refusals:
@@ -244,6 +247,8 @@ class _Loader(NamedTuple):
             self._declared(content, "volumes", VOLUME),
             self._with_contents("secret", self._declared(content, "secrets", FILE_OBJECT)),
             self._with_contents("config", self._declared(content, "configs", FILE_OBJECT)),
+            version=self.version,
+            extensions=tuple(item for item in content.items() if item[0].startswith("x-")),
         )
 
     def _refuse_forbidden(self, content: Mapping[str, Any]) -> None:
@@ -267,7 +272,8 @@ class _Loader(NamedTuple):
         service = decode_service(name, content, self.client)
         for index, one in enumerate(content.get("ports") or ()):
             for port in ignored_addresses(one):
-                words = f"ignoring IP-address ({port}) service will listen on '0.0.0.0'"
+                shown = re.sub(r"[][]", "", port) if self.client.before_23 else port
+                words = f"ignoring IP-address ({shown}) service will listen on '0.0.0.0'"
                 self._warn(words, (*path, "ports", index))
         files = content.get("env_file", ())
         files = [files] if isinstance(files, str) else files

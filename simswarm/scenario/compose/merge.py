@@ -66,6 +66,8 @@ def _field(name: str, mine: Any, other: Any, client: Client) -> Any:
         known = dict(mine)
         changed = {key: one for key, one in other if one or not known.get(key)}
         return _updated(mine, changed)
+    if name == "unused":
+        return tuple(_merged_data(dict(mine), dict(other)).items())
     if name == "networks":
         return _networks(dict(mine), dict(other))
     if name in _MAPPINGS:
@@ -79,6 +81,12 @@ def _field(name: str, mine: Any, other: Any, client: Client) -> Any:
     if name in _NUMBERS and not client.before_23:
         return other
     return other or mine
+
+
+def _merged_data(mine: Any, other: Any) -> Any:
+    if isinstance(mine, dict) and isinstance(other, dict):
+        return mine | {key: _merged_data(mine.get(key), value) for key, value in other.items()}
+    return mine + other if isinstance(mine, list) and isinstance(other, list) else other or mine
 
 
 def _logging(mine: Logging, other: Logging) -> Logging:

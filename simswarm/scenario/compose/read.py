@@ -16,20 +16,25 @@ from typing import Any, NamedTuple
 
 from pydantic import ValidationError
 
-from simswarm.base.errors import InvalidSpec
+from simswarm.base.errors import InvalidSpec, SimswarmError
+from simswarm.dockercli.errors import Refusal as CommandRefusal
+from simswarm.dockercli.local_networks import LOCAL_DRIVERS, NOT_FOR_SERVICES
+from simswarm.dockercli.new_networks import check_network
 from simswarm.dockercli.stack_services import UnknownWord, service_specs
+from simswarm.dockercli.stacks import network_spec, used_networks
 from simswarm.dockercli.values import MOST_REPLICAS
+from simswarm.manager.controlapi.networks import validate_network
 from simswarm.manager.controlapi.secrets_configs import validate_secret_or_config
 from simswarm.manager.controlapi.validation import (
     MEMORY_BYTES_MIN,
     NANO_CPUS_MIN,
     validate_service_spec,
 )
-from simswarm.model.compose import Config, Refusal
+from simswarm.model.compose import Config, Purpose, Refusal
 from simswarm.model.constraints import parse
 from simswarm.model.secrets_configs import KINDS, SecretOrConfigSpec
 from simswarm.model.specs import Replicated, ServiceSpec
-from simswarm.scenario.compose.client import client
+from simswarm.scenario.compose.client import NEWEST_CLIENT, client
 from simswarm.scenario.compose.loader import ComposeFile, first_uses, load
 from simswarm.scenario.compose.secrets_configs import Files, LockedFiles, StackFiles
 from simswarm.scenario.compose.variables import interpolate
@@ -46,6 +51,7 @@ _SILENT = {
     "tmpfs": "use volumes: {type: tmpfs, target: /tmp}",
 }
 """Keys that docker ignores without a word."""
+_CHOOSE = "set cluster.client: 28 in the scenario, or --client 28 for check and plan"
 _RESTART = "docker does use 'restart' where there is no deploy.restart_policy"
 _LOGGED = re.compile(r'time="<time>" level=warning msg="(.*)"', re.DOTALL)
 _UNDEFINED = re.compile(r'undefined (network|volume|secret|config) "(.*)"', re.DOTALL)
@@ -84,30 +90,58 @@ class ReadStack(NamedTuple):
         return (*self.base, "services", service, *below)
 
 
-def read_stack(sources: Sequence[Source], files: Files) -> ReadStack:
+def read_stack(sources: Sequence[Source], files: Files, purpose: Purpose = "deploy") -> ReadStack:
     """Read a stack of one or several files, and convert its services.
 
     Args:
         sources: The files; later ones change what the first says.
         files: The files that it names, and the variables.
+        purpose: The command that reads it.
     """
+    first = sources[0].content
+    is_file = isinstance(first, StackDocument)
+    data = first.data if isinstance(first, StackDocument) else first
+    version = files.client.name
+    if isinstance(data, Mapping) and "version" not in data:
+        version = files.client.for_unversioned(is_file=is_file)
+    if purpose != "deploy" and client(version).before_23:  # it has no `stack config`
+        return _read_as(NEWEST_CLIENT, sources, files, purpose)
+    stack = _read_as(version, sources, files, purpose)
+    problems = list(stack.problems)
+    if stack.has_errors and version != NEWEST_CLIENT:
+        if not _read_as(NEWEST_CLIENT, sources, files, purpose).has_errors:
+            hint = f"the client {version} refuses this, 28 doesn't: {_CHOOSE}"
+            problems = [one._replace(hint=hint) if one.is_error else one for one in problems]
+    elif not stack.has_errors and is_file and version != files.client.name:
+        message = f"the client {files.client.name} refuses a file without 'version': read as by 28"
+        hint = f"add version: '3.8', or {_CHOOSE}"
+        problems.append(stack.document.problem("W221", message, (), hint))
+    return stack._replace(problems=tuple(problems))
+
+
+def _read_as(version: str, sources: Sequence[Source], files: Files, purpose: Purpose) -> ReadStack:
     folder = FOLDER
     if files.in_clear and files.folder is not None:
         folder = str(files.folder.resolve())
     report = _Report(sources, folder)
-    config, services = Config(files.client), tuple[ServiceSpec, ...]()
+    config, services = Config(version), tuple[ServiceSpec, ...]()
     content: Mapping[str, Any] = {}
     try:
         given, locked = _compose_files(sources)
         named = StackFiles(files, locked)
-        config = load(given, files.variables, files.client, named.read, folder)
-        contents = [one.data(client(files.client)) for one in given]
+        if purpose == "deploy":
+            report.warn_of_variables(given, version, files.variables)
+        config = load(given, files.variables, version, named.read, folder, purpose)
+        contents = [one.data(client(version)) for one in given]
         content = _lockable(contents, named)
-        report.warn(config, contents, files)
+        if purpose != "deploy":
+            return ReadStack(sources[0].document, sources[0].base, content, config, (), ())
+        report.warn(config, contents)
         services = service_specs(config)
     except Refusal as refusal:
         report.refuse(refusal, config)
     report.check_files(config)
+    report.check_networks(config)
     for spec in services:
         report.check_service(spec)
     problems = tuple(report.problems)
@@ -179,8 +213,8 @@ class _Report:
                 hint = near or f"declare it under '{section}' of the stack"
             self._add(code, one.message, one.path, hint, file=refusal.file, key=one.is_key)
 
-    def warn(self, config: Config, contents: Sequence[Mapping[str, Any]], files: Files) -> None:
-        """Report keys without effect and variables without a value, each once."""
+    def warn(self, config: Config, contents: Sequence[Mapping[str, Any]]) -> None:
+        """Report keys without effect, each once."""
         for remark in config.remarks:
             logged = _LOGGED.fullmatch(remark.text)
             hint = _RESTART if "restart" in remark.text else ""
@@ -191,7 +225,17 @@ class _Report:
                 self._add(
                     "W209", f"Swarm ignores '{key}'", path, _SILENT[key], file=index, key=True
                 )
-            for name, path in interpolate(content, files.variables).missing.items():
+
+    def warn_of_variables(
+        self, files: Sequence[ComposeFile], version: str, variables: Mapping[str, str]
+    ) -> None:
+        """Report variables without a value; they are often the reason why a file is refused."""
+        for index, file in enumerate(files):
+            try:
+                missing = interpolate(file.data(client(version)), variables).missing
+            except Refusal:
+                continue  # loading the file reports it
+            for name, path in missing.items():
                 hint = f"--env {name}=…, 'env' in the scenario, or a default: ${{{name}:-…}}"
                 self._add("W212", f"the variable '{name}' is empty", path, hint, file=index)
 
@@ -207,6 +251,22 @@ class _Report:
                     validate_secret_or_config(kind, SecretOrConfigSpec(one.name or key, one.data))
                 except InvalidSpec as error:
                     self._add("E164", error.message, (f"{kind}s", key))
+
+    def check_networks(self, config: Config) -> None:
+        """Report networks that can't be created, or that services can't use."""
+        for key, network in used_networks(config, None).items():
+            if network.external:
+                continue
+            spec = network_spec(key, network, "stack")
+            try:
+                check_network(spec)
+                validate_network(spec)
+            except (CommandRefusal, SimswarmError) as error:
+                self._add("E160", str(error), ("networks", key), key=True)
+                continue
+            if network.driver in LOCAL_DRIVERS:
+                message = NOT_FOR_SERVICES.format(key)
+                self._add("E160", message, ("networks", key, "driver"), "say driver: overlay")
 
     def check_service(self, spec: ServiceSpec) -> None:
         """Report a service that the swarm refuses, or a simulation."""

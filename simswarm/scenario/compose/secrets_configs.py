@@ -19,7 +19,7 @@ from typing import Annotated, Any, NamedTuple
 from pydantic import Field
 
 from simswarm.model.secrets_configs import SecretOrConfigKind, fingerprint, stand_in
-from simswarm.scenario.compose.client import DEFAULT
+from simswarm.scenario.compose.client import DEFAULT_CLIENT, ClientChoice
 from simswarm.scenario.compose.loader import FileKind
 from simswarm.scenario.grammar.forms import Frozen
 from simswarm.scenario.grammar.quantities import AnyText, Text
@@ -53,8 +53,7 @@ class Files(NamedTuple):
     remarks: list[str] | None = None
     """Receives remarks on private files that will be in bundles."""
     variables: Mapping[str, str] = {}
-    client: str = DEFAULT
-    """The version of docker's client."""
+    client: ClientChoice = DEFAULT_CLIENT
 
 
 class SecretOrConfigData(NamedTuple):

@@ -12,24 +12,27 @@ Source: yaml.v2 and yaml.v3 of go-yaml (resolve.go, decode.go); docker/cli cli/c
 
 from __future__ import annotations
 
+import base64
 import math
 import re
 from collections.abc import Mapping
+from contextlib import suppress
+from datetime import datetime
 from decimal import Decimal
 from functools import partial
 from typing import Any, NamedTuple
 
-from ruamel.yaml.nodes import MappingNode, ScalarNode
+from ruamel.yaml.nodes import MappingNode, Node, ScalarNode
 
 from simswarm.dockercli.flags import quoted
 from simswarm.model.compose import Path, Refusal
 from simswarm.scenario.compose.client import Client
+from simswarm.scenario.compose.syntax import TAG, InvalidYaml, first_document
 from simswarm.scenario.text.positions import (
     Builder,
     Document,
     is_merge,
     merged,
-    plain_scalar,
 )
 
 _WORDS: dict[str, Any] = {
@@ -47,7 +50,10 @@ _OLD_WORDS: dict[str, Any] = {
 }
 _INTEGER = re.compile(r"([-+]?)(?:0x([0-9a-fA-F]+)|0b([01]+)|0o?([0-7]+)|(0|[1-9][0-9]*))")
 _REAL = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
-_DATE = re.compile(r"([0-9]{4})-([0-9]{1,2})-([0-9]{1,2})")
+_TIME_FORMATS = (
+    *("%Y-%m-%d", "%Y-%m-%dT%H:%M:%S%z", "%Y-%m-%dT%H:%M:%S.%f%z"),
+    *("%Y-%m-%d %H:%M:%S", "%Y-%m-%d %H:%M:%S.%f"),
+)
 _MOST_DIGITS = 400
 
 
@@ -73,13 +79,14 @@ class _Builder(Builder):
 
     def scalar(self, node: ScalarNode) -> Any:
         value = super().scalar(node)
-        # a plain text with the tag !!str
-        if node.style or (isinstance(value, str) and not isinstance(plain_scalar(node.value), str)):
+        if node.tag == f"{TAG}binary":
+            with suppress(ValueError):
+                return base64.b64decode(node.value).decode()
+        if node.style or node.tag == f"{TAG}str":
             return value
         return _plain(node.value, self._client)
 
     def mapping(self, node: MappingNode, depth: int) -> dict[Any, Any]:
-        self.check_merges(node)
         if not self._client.before_28:
             self._collect_doubles(node)
         result: dict[Any, Any] = {}
@@ -87,6 +94,9 @@ class _Builder(Builder):
         for key, value in node.value:
             if is_merge(key):
                 found = [self.value(one, depth + 1) for one in merged(value)]
+                if not all(isinstance(one, dict) for one in found):
+                    message = "map merge requires map or sequence of maps as the value"
+                    raise self._invalid(value, message, "write <<: *anchor")
                 self.count(node, sum(map(len, found)))
                 merges += found
                 if self._client.before_28:
@@ -104,8 +114,13 @@ class _Builder(Builder):
     def _key(self, node: Any, depth: int) -> Any:
         value = self.value(node, depth + 1)
         if isinstance(value, dict | list):
-            raise Refusal("yaml: invalid map key")
+            message = f"invalid map key: {_go_literal(value, self._client)}"
+            raise self._invalid(node, message, "a template such as {{.Node.ID}} needs quotes")
         return value
+
+    def _invalid(self, node: Node, message: str, hint: str) -> InvalidYaml:
+        self._report(node, "E001", message, hint)
+        return InvalidYaml(self.problems[-1])
 
     def _collect_doubles(self, node: MappingNode) -> None:
         seen: dict[str, int] = {}
@@ -127,11 +142,34 @@ def _plain(text: str, client: Client) -> Any:
         return words[text]
     if not text[:1].isdigit() and text[:1] not in ("+", "-", "."):
         return text
-    date = _DATE.fullmatch(text)
-    if date is not None and not client.before_28:
-        year, month, day = map(int, date.groups())
-        return f"{year:04}-{month:02}-{day:02} 00:00:00 +0000 UTC"
+    if re.match("[0-9]{4}-", text) and not client.before_28:
+        return _time(text)
     return _number(text.replace("_", "") if text[0] != "." else text, text)
+
+
+def _time(text: str) -> str:
+    """Return a date or time as Go prints it; any other text as it is."""
+    for form in _TIME_FORMATS:
+        with suppress(ValueError):
+            time = datetime.strptime(text, form)
+            fraction = f"{time:.%f}".rstrip("0").rstrip(".")
+            zone = f"{time:%z %z}" if time.utcoffset() else "+0000 UTC"
+            return f"{time:%Y-%m-%d %H:%M:%S}{fraction} {zone}"
+    return text
+
+
+def _go_literal(value: Any, client: Client) -> str:
+    """Return a value as Go prints it with `%#v`."""
+    match value:
+        case dict():
+            pairs = (":".join(_go_literal(part, client) for part in pair) for pair in value.items())
+            keys = "interface {}" if client.before_28 else "string"
+            return f"map[{keys}]interface {{}}{{{', '.join(pairs)}}}"
+        case list():
+            return f"[]interface {{}}{{{', '.join(_go_literal(item, client) for item in value)}}}"
+        case str():
+            return quoted(value)
+    return "interface {}(nil)" if value is None else text_of(value)
 
 
 def _number(digits: str, text: str) -> Any:
@@ -157,9 +195,16 @@ class StackDocument(Document):
         """Raises:
         ScenarioErrors: the text is not YAML, too large, or stands for too much.
         """
-        self._client = client
+        self._client, self._text = client, text
         self._doubles: list[Double] = []
         super().__init__(text, file, partial(_Builder, client, self._doubles))
+
+    def _parse(self, text: str) -> Node | None:
+        return first_document(text, self, self._client)
+
+    def read_by(self, client: Client) -> StackDocument:
+        """Return the same file as another client reads it."""
+        return self if client == self._client else StackDocument(self._text, self.file, client)
 
     def content(self) -> Mapping[str, Any]:
         """Return the content of the file.

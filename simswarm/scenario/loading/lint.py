@@ -13,17 +13,18 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from simswarm.base.errors import InvalidSpec
+from simswarm.base.errors import InvalidSpec, SimswarmError
 from simswarm.base.time import format_duration
-from simswarm.base.values import label
+from simswarm.base.values import label, replace
 from simswarm.dockercli.commands.network import CreateNetworkCommand
 from simswarm.dockercli.commands.node import NodeUpdateCommand
 from simswarm.dockercli.commands.secrets import STDIN, CreateSecretOrConfigCommand
-from simswarm.dockercli.commands.service import ScaleCommand, UpdateCommand
+from simswarm.dockercli.commands.service import CreateCommand, ScaleCommand, UpdateCommand
 from simswarm.dockercli.commands.stack import DeployCommand
 from simswarm.dockercli.objects import RemoveCommand
 from simswarm.dockercli.stacks import declared_secrets_and_configs, scoped, used_networks
 from simswarm.manager.ca.bootstrap import INGRESS, PREDEFINED
+from simswarm.manager.controlapi.validation import validate_service_spec
 from simswarm.model.constraints import Constraint, Subject, node_matches
 from simswarm.model.constraints import parse as parse_constraints
 from simswarm.model.objects import Node, NodeDescription
@@ -46,7 +47,7 @@ from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.model.traffic import OUTSIDE
 from simswarm.scenario.text.errors import Problem, did_you_mean
-from simswarm.scenario.text.positions import Path
+from simswarm.scenario.text.positions import Document, Path
 
 NO_EFFECT = "networks and ports have no effect without `traffic`: nothing travels on them"
 ON_SWITCHES = ("crash", "restart", "partition", "link", "heal")
@@ -63,6 +64,9 @@ def lint(reading: Reading) -> Iterator[Problem]:
     nodes = _nodes(scenario)
     for stack in reading.stacks:
         yield from service_lints(stack)
+        for key, secret in stack.config.secrets:
+            path = (*stack.base, "secrets", key, "driver")
+            yield from _secret_driver(scenario, secret.driver, stack.document, path)
         for spec in stack.services:
             yield from _placement(scenario, stack, spec, nodes)
             health, engine = spec.task.container.health, scenario.cluster.engine
@@ -318,6 +322,10 @@ def _event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Ite
             if reason.startswith(f"open {STDIN}:"):
                 hint = "a scenario has no standard input: name a file"
             yield reading.document.problem("W215", reason, path, hint)
+        case actions.Docker(parsed=(_, CreateCommand(spec=spec))):
+            yield from _new_service(reading, spec, path, nodes)
+        case actions.Docker(parsed=(_, CreateSecretOrConfigCommand(driver=driver))):
+            yield from _secret_driver(reading.scenario, driver, reading.document, path)
         case actions.Docker(parsed=(_, UpdateCommand(service=name, change=change))):
             is_new = "task.container.image" in change.settings or change.force
             updated = name if is_new else ""
@@ -342,6 +350,35 @@ def _event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Ite
         message = f"draining stops the only task of {', '.join(alone)} before a new one starts"
         hint = "two replicas on different nodes stay up"
         yield reading.document.problem("W210", message, path, hint)
+
+
+def _new_service(
+    reading: Reading, spec: ServiceSpec, path: Path, nodes: list[Node]
+) -> Iterator[Problem]:
+    """Check a `service create` line. A refusal is a warning, because a scenario may show one."""
+    problem, container = reading.document.problem, spec.task.container
+    secrets, configs = (
+        tuple(replace(reference, id=reference.name) for reference in references)
+        for references in (container.secrets, container.configs)
+    )
+    task = replace(spec.task, container=replace(container, secrets=secrets, configs=configs))
+    try:
+        validate_service_spec(replace(spec, name=spec.name or "unnamed", task=task))
+    except SimswarmError as error:
+        yield problem("W215", f"the swarm refuses this service: {error.message}", path)
+    for index, constraint in enumerate(_known_constraints(reading.scenario, spec) or ()):
+        if not any(node_matches([constraint], node) for node in nodes):
+            text = task.placement.constraints[index]
+            hint = _constraint_hint(text, constraint, nodes)
+            yield problem("W205", f"no node satisfies the constraint '{text}'", path, hint)
+
+
+def _secret_driver(
+    scenario: Scenario, driver: str, document: Document, path: Path
+) -> Iterator[Problem]:
+    if driver and driver not in scenario.cluster.secret_drivers:
+        hint = f"in the scenario: cluster: {{secret_drivers: {{{driver}: {{}}}}}}"
+        yield document.problem("W215", f'plugin "{driver}" not found', path, hint)
 
 
 def _may_mean(target: targets.Target, node: Node) -> bool:

@@ -20,7 +20,7 @@ from pydantic import ValidationError
 from pydantic_core import PydanticCustomError
 
 from simswarm.scenario.compose import Source, read_stack
-from simswarm.scenario.compose.client import DEFAULT, client
+from simswarm.scenario.compose.client import client
 from simswarm.scenario.compose.secrets_configs import Files
 from simswarm.scenario.compose.yaml import StackDocument
 from simswarm.scenario.grammar.moments import event_id
@@ -28,10 +28,10 @@ from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, serv
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import wrong_references
 from simswarm.scenario.loading.stacks import StackReader
-from simswarm.scenario.loading.supported import unsupported, unsupported_in_stack
+from simswarm.scenario.loading.supported import unsupported
 from simswarm.scenario.loading.variables import read_variables
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.cluster import client_of
+from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.origin import Origin
 from simswarm.scenario.text.errors import Problem, ScenarioErrors, in_order, warned_once
 from simswarm.scenario.text.files import base_folder, read_text
@@ -106,11 +106,13 @@ def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
     A stack file is judged too, as far as it can be without a swarm to run on.
     """
     try:
-        document = _document(source)
+        text, file = read_text(source)
+        # the YAML of a stack file need not be valid in a scenario
+        document = None if _looks_like_stack(text) else Document(text, file)
+        if document is None or _is_stack(document.data):
+            return warned_once(in_order(_check_stack(text, file, base_folder(source), set or {})))
     except ScenarioErrors as errors:
         return in_order(errors.problems)
-    if _is_stack(document.data):
-        return warned_once(in_order(_check_stack(source, set or {})))
     reading, problems = _Loading(document, base_folder(source)).run(set or {})
     if reading is not None:
         problems += unsupported(reading, "W")
@@ -138,22 +140,28 @@ def _document(source: str | FilePath) -> Document:
     return Document(text, file)
 
 
+def _looks_like_stack(text: str) -> bool:
+    return _is_stack(dict.fromkeys(re.findall(r"^(\w+):", text, re.MULTILINE)))
+
+
 def _is_stack(data: Any) -> bool:
     return isinstance(data, dict) and "services" in data and "simswarm" not in data
 
 
-def _check_stack(source: str | FilePath, settings: Settings) -> list[Problem]:
-    """Check a stack file alone; of the settings only those of `env` have a meaning."""
+def _check_stack(
+    text: str, file: str, folder: FilePath | None, settings: Settings
+) -> list[Problem]:
+    """Check a stack file alone; of the settings only `env` and `cluster.client` have a meaning."""
     data: Any = {}
     for path, value in settings.items():
         data, _ = assign(data, path, value.value if isinstance(value, FlagValue) else value)
-    document = StackDocument(*read_text(source), client(DEFAULT))
+    choice = client_choice(data.get("cluster"))
+    document = StackDocument(text, file, client(choice.name))
     variables = read_variables(data, None, document.problem).values
-    files = Files(base_folder(source), variables=variables)
+    files = Files(folder, variables=variables, client=choice)
     stack = read_stack([Source(document, document)], files)
     return [
         *stack.problems,
-        *unsupported_in_stack(stack, "W"),
         *service_lints(stack),
         *external_lints((stack,), None),
     ]
@@ -228,13 +236,12 @@ class _Loading:
         environment = read_variables(
             shaped, self._folder, self._document.problem, in_clear=self._in_clear
         )
-        cluster = shaped.get("cluster")
         stacks = StackReader(
             self._document,
             self._folder,
             in_clear=self._in_clear,
             variables=environment.values,
-            client=client_of(cluster.get("client") if isinstance(cluster, dict) else None),
+            client=client_choice(shaped.get("cluster")),
         )
         shaped = stacks.replace(shaped)
         own = shaped.get("env")

@@ -37,6 +37,7 @@ from simswarm.scenario.grammar.moments import (
 from simswarm.scenario.loading.networks import topology_errors
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
+from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.expect import KINDS, expectation_names
 from simswarm.scenario.text.errors import Place, Problem, did_you_mean
 from simswarm.scenario.text.positions import Path
@@ -183,7 +184,8 @@ class _Checker:
                 flag = "--health-start-interval"
                 raise UsageError(f"{flag} needs Docker Engine 25, cluster.engine is {engine}", flag)
         except UsageError as error:
-            self._report("E150", error.message, self._reading.place_of(error.word, path))
+            message = error.message_of(client_choice(self._reading.scenario.cluster).name)
+            self._report("E150", message, self._reading.place_of(error.word, path))
         except Unsupported:
             return  # not an error: supported.py
 

@@ -21,12 +21,12 @@ from simswarm.base.errors import Unsupported
 from simswarm.dockercli import Followable, UsageError, parse
 from simswarm.dockercli.commands.secrets import STDIN, CreateSecretOrConfigCommand
 from simswarm.dockercli.commands.service import CreateCommand
-from simswarm.dockercli.commands.stack import DeployCommand
+from simswarm.dockercli.commands.stack import ConfigCommand, DeployCommand
 from simswarm.dockercli.commands.swarm import UnlockCommand
-from simswarm.model.compose import Config
+from simswarm.model.compose import Config, Purpose
 from simswarm.model.secrets_configs import SecretOrConfigKind
 from simswarm.scenario.compose import ReadStack, Source, read_stack
-from simswarm.scenario.compose.client import DEFAULT
+from simswarm.scenario.compose.client import DEFAULT_CLIENT, ClientChoice
 from simswarm.scenario.compose.client import client as client_of
 from simswarm.scenario.compose.secrets_configs import (
     Files,
@@ -39,7 +39,9 @@ from simswarm.scenario.compose.secrets_configs import (
 )
 from simswarm.scenario.compose.yaml import StackDocument
 from simswarm.scenario.grammar.forms import describe
+from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.actions import Docker
+from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.text.errors import Problem, ScenarioErrors
 from simswarm.scenario.text.files import Unreadable, file_text
@@ -58,7 +60,7 @@ class StackReader:
         *,
         in_clear: bool = False,
         variables: Mapping[str, str] = {},
-        client: str = DEFAULT,
+        client: ClientChoice = DEFAULT_CLIENT,
     ) -> None:
         """Args:
         document: The scenario.
@@ -70,6 +72,7 @@ class StackReader:
         self._document, self._folder, self._in_clear = document, folder, in_clear
         self._variables, self._client = variables, client
         self._files: dict[str, StackDocument] = {}
+        self._stdin: str | None = None
         self.problems: list[Problem] = []
         self.read: list[ReadStack] = []
         self.remarks: list[str] = []
@@ -87,6 +90,10 @@ class StackReader:
             )
             for stack in self.read
         )
+
+    def use_stdin(self, text: str) -> None:
+        """Let the stack file `-` have this content."""
+        self._stdin = text
 
     def replace(self, data: dict[str, Any]) -> dict[str, Any]:
         """Return the scenario's data with a `Stack` in place of each path or inline stack."""
@@ -147,6 +154,8 @@ class StackReader:
         match command:
             case DeployCommand(files=files):
                 settings["stack"] = self._stack("", settings.get("stack", files), path)
+            case ConfigCommand(files=files, purpose=purpose):
+                settings["stack"] = self._stack("", settings.get("stack", files), path, purpose)
             case CreateSecretOrConfigCommand(kind=kind, file=file):
                 settings |= self._payload(kind, (file,), settings.pop("payload", None))
             case CreateCommand(env_files=files) if files:
@@ -172,7 +181,7 @@ class StackReader:
         except ValidationError:
             return {}
 
-    def _stack(self, name: str, value: Any, path: Path) -> Stack:
+    def _stack(self, name: str, value: Any, path: Path, purpose: Purpose = "deploy") -> Stack:
         """Read a stack: the path of a file, several paths, its content, or one that was read."""
         if isinstance(value, Stack):
             return value
@@ -184,16 +193,17 @@ class StackReader:
             if not _are_paths(names):
                 message = f"expected a path or a stack, found {describe(value)}"
                 self._report("E103", message, path)
-                return Stack(name, {}, Config(self._client))
+                return Stack(name, {}, Config(self._client.name))
             documents = [self._file(one, path) for one in names]
             sources = [Source(document, document) for document in documents if document is not None]
             if len(sources) < len(names):
-                return Stack(name, {}, Config(self._client))
+                return Stack(name, {}, Config(self._client.name))
             folder = FilePath(sources[0].document.file).parent
         files = Files(folder, self._in_clear, self.remarks, self._variables, self._client)
-        found = read_stack(sources, files)
+        found = read_stack(sources, files, purpose)
         self.problems += found.problems
-        self.read.append(found)
+        if purpose == "deploy":
+            self.read.append(found)
         return Stack(name, found.content, found.config, found.services)
 
     def _file(self, name: str, path: Path) -> StackDocument | None:
@@ -204,8 +214,9 @@ class StackReader:
             return None
         file = self._folder / name
         try:
-            text = file_text(file).replace("\r\n", "\n").replace("\r", "\n")
-            self._files[name] = StackDocument(text, str(file), client_of(self._client))
+            text = self._stdin if name == STDIN and self._stdin is not None else file_text(file)
+            text = text.replace("\r\n", "\n").replace("\r", "\n")
+            self._files[name] = StackDocument(text, str(file), client_of(self._client.name))
         except Unreadable as error:
             self._report("E002", error.reason, path, "paths are relative to the scenario file")
             return None
@@ -228,10 +239,11 @@ def _are_paths(value: Any) -> bool:
     return is_list and all(isinstance(one, str) for one in value)
 
 
-def command_of(line: str, stdin: str | bytes = b"") -> Docker:
+def command_of(line: str, stdin: str | bytes, scenario: Scenario) -> Docker:
     """Return a command line that a person or a test types, as an action.
 
-    Files are relative to the current folder.
+    Files are relative to the current folder. Stacks are read with the scenario's client and
+    variables.
 
     Raises:
         UsageError: docker would refuse it without asking anybody.
@@ -250,7 +262,10 @@ def command_of(line: str, stdin: str | bytes = b"") -> Docker:
         held = hold("secret", data, Files(None, in_clear=True))
         return Docker(command=line, payload=held)
     # in quotes: a line may look like a mapping
-    reader = StackReader(Document(json.dumps(line, ensure_ascii=False), "command"), FilePath())
+    document = Document(json.dumps(line, ensure_ascii=False), "command")
+    client = client_choice(scenario.cluster)
+    reader = StackReader(document, FilePath(), variables=scenario.variables, client=client)
+    reader.use_stdin(data.decode(errors="replace"))
     action = Docker.model_validate(reader.command(line))
     if any(problem.is_error for problem in reader.problems):
         raise ScenarioErrors(reader.problems)

@@ -14,7 +14,6 @@ from typing import Literal
 from simswarm.base.errors import Unsupported
 from simswarm.dockercli import Followable, UsageError, parse
 from simswarm.model.versions import OLDEST, version
-from simswarm.scenario.compose import ReadStack
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import actions
 from simswarm.scenario.text.errors import Problem
@@ -23,13 +22,10 @@ from simswarm.scenario.text.positions import Path
 
 def unsupported(reading: Reading, letter: Literal["E", "W"]) -> list[Problem]:
     """Return everything in a scenario that can't be run yet, as errors or as warnings."""
-    problems = [
+    return [
         reading.document.problem(letter + number, message, path, hint, key=True)
         for number, path, message, hint in _in_scenario(reading)
     ]
-    for stack in reading.stacks:
-        problems += unsupported_in_stack(stack, letter)
-    return problems
 
 
 def _in_scenario(reading: Reading) -> Iterator[tuple[str, Path, str, str]]:
@@ -69,18 +65,3 @@ def _in_command(path: Path, line: str) -> Iterator[tuple[str, Path, str, str]]:
     else:
         if isinstance(command, Followable) and command.endless is not None:
             yield "304", path, command.endless.text, command.endless.hint
-
-
-def unsupported_in_stack(stack: ReadStack, letter: Literal["E", "W"]) -> list[Problem]:
-    """Return everything in a stack that can't be run yet."""
-    return [
-        stack.document.problem(
-            f"{letter}305",
-            f"'{key}' of {section} is not supported yet",
-            (*stack.base, section, name, key),
-        )
-        for section in ("secrets", "configs")
-        for name, declared in getattr(stack.config, section)
-        for key in ("driver", "template_driver")
-        if getattr(declared, key)
-    ]

@@ -22,7 +22,7 @@ from simswarm.model import defaults
 from simswarm.model.secrets_configs import SecretOrConfigSpec
 from simswarm.model.specs import GenericResource, NodeRole
 from simswarm.model.versions import version
-from simswarm.scenario.compose.client import DEFAULT
+from simswarm.scenario.compose.client import DEFAULT_ENGINE, ClientChoice
 from simswarm.scenario.grammar.durations import Fixed, SignedSpan, Span, Spread
 from simswarm.scenario.grammar.forms import (
     Frozen,
@@ -233,14 +233,17 @@ class Existing(Frozen):
     """Volumes of the local driver: names, or `{NAME: node}` with the nodes that have the data."""
 
 
-def client_of(value: object) -> str:
-    """Return the version of the docker client that a scenario names, or the default one."""
-    text = text_of(value)
-    return text if value is not None and version(text) is not None else DEFAULT
+def client_choice(cluster: object) -> ClientChoice:
+    """Return the versions of Docker that a `Cluster` names, or its data before validation."""
+    if isinstance(cluster, Cluster):
+        cluster = {key: getattr(cluster, key) for key in cluster.model_fields_set}
+    settings = cluster if isinstance(cluster, Mapping) else {}
+    texts = (text_of(settings.get(key, "")) for key in ("client", "engine"))
+    return ClientChoice(*(text if version(text) else None for text in texts))
 
 
 def _client(value: object) -> str:
-    if client_of(value) != text_of(value):
+    if version(text_of(value)) is None:
         raise wrong("E110", f"{describe(value)} is no version of docker", "such as 20.10 or 28")
     return text_of(value)
 
@@ -277,10 +280,10 @@ class Cluster(Frozen):
     time, and only requests and questions about networks depend on it."""
     lifeguard: Switch = True
     """False: gossip detects failures as plain SWIM does. Docker always has Lifeguard."""
-    engine: Text = "20.10"
+    engine: Text = DEFAULT_ENGINE
     """The Docker Engine whose Swarm's rules apply where versions differ."""
     client: ClientField | None = None
-    """The docker client by whose rules stack files are read, such as 20.10."""
+    """The docker client by whose rules stack files are read, such as 28; default: the engine's."""
     volume_plugins: Mapping[str, VolumePlugin] = Field(default_factory=dict)
     """Plugins for cluster volumes, by name, that are installed on all machines."""
     secret_drivers: Mapping[str, SecretDriver] = Field(default_factory=dict)

@@ -85,19 +85,20 @@ EXPLANATIONS: dict[str, str] = {
     "node has, Docker creates an empty one.",
     "W214": "A config or a file of variables seems private, and bundles hold its content: whoever "
     "gets the bundle can read it. Of secrets they hold a fingerprint only.",
-    "W215": "The command will fail: a file that it names can't be read.",
+    "W215": "The command will fail: a file that it names can't be read, or the swarm refuses it.",
     "W216": "All requests will fail: from outside they need a port that the service publishes on "
     "every node, from a container a network of the service.",
     "W218": "The failure of one rack, zone, switch or link leaves no majority of the managers "
     "connected: nothing can be scheduled until it is repaired.",
     "W220": "Networks get their subnets, services their ports and addresses, but nothing travels "
     "on them without `traffic`; volumes have no effect.",
+    "W221": "Clients before 23 refuse a stack file without `version`. The scenario names neither "
+    "`cluster.engine` nor `cluster.client`, so the file is read as by the client 28.",
 }
 _NOT_YET = {
     "301": "This part of the format can't be run yet.",
     "303": "This expectation can't be judged without `traffic` to the service.",
     "304": "This docker command can't be run yet, or not in a scenario.",
-    "305": "This part of a stack can't be run yet.",
 }
 for _number, _text in _NOT_YET.items():
     EXPLANATIONS[f"E{_number}"] = f"{_text} The file is right; `check` accepts it."

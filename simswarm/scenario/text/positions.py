@@ -81,11 +81,15 @@ class Document:
         self.file = file
         self._settings: list[tuple[Path, _Setting]] = []
         self._lines = text.split("\n")
-        self._root = _compose(text, self)
+        _check_size(text, self)
+        self._root = self._parse(text)
         reader = (builder or Builder)(self)
         self.data: Any = reader.value(self._root, 0) if self._root is not None else None
         if reader.problems:
             raise ScenarioErrors(reader.problems)
+
+    def _parse(self, text: str) -> Node | None:
+        return _compose(text, self)
 
     def problem(
         self,
@@ -324,16 +328,22 @@ def plain_scalar(text: str) -> Any:
     return Real(text) if _REAL.fullmatch(text) else text
 
 
+def _check_size(text: str, document: Document) -> None:
+    if len(text) > MOST_CHARACTERS:
+        message, hint = f"more than {MOST_CHARACTERS:,} characters", ""
+    elif sum(map(text.count, _SIGNS)) > MOST_SIGNS:
+        message = "more keys and list items than any scenario has"
+        hint = "'every:' repeats an event, 'replicas:' a task"
+    else:
+        return
+    raise ScenarioErrors([document.problem("E005", message, Place(document.file, 1, 1), hint)])
+
+
 def _compose(text: str, document: Document) -> Node | None:
     def refused(code: str, message: str, hint: str = "", position: object = 0) -> ScenarioErrors:
         place = _at(text, position, document.file)
         return ScenarioErrors([document.problem(code, message, place, hint)])
 
-    if len(text) > MOST_CHARACTERS:
-        raise refused("E005", f"more than {MOST_CHARACTERS:,} characters")
-    if sum(map(text.count, _SIGNS)) > MOST_SIGNS:
-        hint = "'every:' repeats an event, 'replicas:' a task"
-        raise refused("E005", "more keys and list items than any scenario has", hint)
     yaml = YAML(typ="safe", pure=True)
     try:
         node: Node | None = yaml.compose(text)
@@ -366,13 +376,17 @@ def _syntax_problem(error: MarkedYAMLError, document: Document) -> Problem:
     place = Place(document.file, mark.line + 1, mark.column + 1) if mark else _at("", 0, "")
     message = " ".join(str(error.problem or error.context or "this can't be read as YAML").split())
     message = message.replace("but found another document", "expected a single document")
-    hint = ""
-    if "\\t" in message:
-        hint = "indent with spaces, not with tabs"
-    elif "cannot start any token" in message or "alias" in message or "tag" in message:
-        hint = _QUOTE_HINT
-    elif "mapping values are not allowed" in message:
-        hint = "look at the indentation; a text with ': ' in it needs quotes"
-    elif message.startswith("expected <block end>"):
-        hint = "look at the indentation, and for a bracket or quote that isn't closed"
-    return document.problem("E001", message, place, hint)
+    return document.problem("E001", message, place, syntax_hint(message))
+
+
+def syntax_hint(message: str) -> str:
+    """Return the usual remedy for an error of a YAML parser; empty if there is none."""
+    if "\\t" in message or "tab character" in message:
+        return "indent with spaces, not with tabs"
+    if any(words in message for words in ("cannot start any token", "alias", "anchor", "tag")):
+        return _QUOTE_HINT
+    if "mapping values are not allowed" in message:
+        return "look at the indentation; a text with ': ' in it needs quotes"
+    if message.startswith(("expected <block end>", "did not find expected")):
+        return "look at the indentation, and for a bracket or quote that isn't closed"
+    return ""

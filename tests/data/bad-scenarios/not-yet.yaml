@@ -3,12 +3,12 @@
 # expect: W304 27:14
 # expect: W304 28:14
 # expect: W216 22:16 publish a port, or use via: vip
-# expect: W305 later.yml:6:43
+#
 # expect-run: E301 21:11 known: 20.10 and later, such as 28.3
 # expect-run: E304 26:14 without --follow it prints what there is
 # expect-run: E304 27:14
 # expect-run: E304 28:14
-# expect-run: E305 later.yml:6:43
+#
 #
 #
 #
@@ -24,7 +24,7 @@ events:
   - {at: 1s, promote: w1}
   - {at: 2s, join: w9}
   - {at: 3s, docker: service logs --follow web}
-  - {at: 4s, docker: network create --config-only x}
+  - {at: 4s, docker: container ls}
   - {at: 5s, docker: --host m3 system info}
 expect:
   - availability: {service: web, failed_requests: 0}

@@ -10,3 +10,4 @@ services:
     deploy: {placement: {constraints: ["rack==large", "node.labels.disk == sdd"]}}
   cache:
     image: redis:7${REDIS_FLAVOUR}
+version: "3.8"

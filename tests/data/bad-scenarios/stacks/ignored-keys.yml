@@ -12,3 +12,4 @@ services:
     depends_on: [cache]
   cache:
     image: redis:7
+version: "3.8"

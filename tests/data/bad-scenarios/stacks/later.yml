@@ -4,3 +4,4 @@ services:
     secrets: [key]
 secrets:
   key: {file: plain.yml, template_driver: golang}
+version: "3.8"

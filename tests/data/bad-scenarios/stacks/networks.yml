@@ -4,3 +4,4 @@ services:
     ports: ["8080:80"]
     networks: [front]
 networks: {front: {}}
+version: "3.8"

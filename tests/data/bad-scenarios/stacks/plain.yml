@@ -4,3 +4,4 @@ services:
     deploy: {replicas: 3}
   my-web:
     image: shop/web:1
+version: "3.8"

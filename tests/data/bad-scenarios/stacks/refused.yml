@@ -10,3 +10,4 @@ services:
     deploy: {resources: {limits: {memory: 1m}}}
   blank:
     image: "UPPER::bad"
+version: "3.8"

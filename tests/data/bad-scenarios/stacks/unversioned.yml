@@ -1,0 +1,1 @@
+services: {web: {image: "shop/web:1"}}
