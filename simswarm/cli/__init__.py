@@ -24,8 +24,8 @@ def main() -> None:
 
         print(f"simswarm {__version__} (engine {ENGINE})")
         return
-    # modules and runs leave few cycles, and looking for them takes a tenth of a short run
-    gc.set_threshold(20_000)
+    # Imports create some 100,000 objects and runs leave few cycles: short runs need no collection.
+    gc.set_threshold(200_000)
     # pydantic would look through all installed packages for plugins of its own
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")
     from simswarm.cli.app import run
