@@ -133,8 +133,8 @@ class Ballots:
             message = f"{member} {does} term {after.term}, and was in term {before.term}"
             self._broken("terms never decrease", message)
         elif after.term == before.term and before.vote and after.vote != before.vote:
-            said = f"a vote for {self._name_of(after.vote)}" if after.vote else "no vote"
-            message = f"{member} {does} {said} in term {after.term}"
+            vote = f"a vote for {self._name_of(after.vote)}" if after.vote else "no vote"
+            message = f"{member} {does} {vote} in term {after.term}"
             self._broken(
                 "one vote per term", f"{message}, and had voted for {self._name_of(before.vote)}"
             )

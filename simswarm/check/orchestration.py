@@ -180,13 +180,13 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
         for service_id, task in removed.items():
             self.checked += 1
             left = [
-                one
-                for one in history.tasks_of(service_id)
-                if one.desired_state <= TaskState.RUNNING
+                other
+                for other in history.tasks_of(service_id)
+                if other.desired_state <= TaskState.RUNNING
             ]
             # with start-first, a slot may have a pending task beside a running one
-            placed = {one.slot: None for one in left if one.node_id}
-            if any(one.slot not in placed for one in left):
+            placed = {other.slot: None for other in left if other.node_id}
+            if any(other.slot not in placed for other in left):
                 self.broken(f"{describe(task)} is removed, but one without a node stays")
         for service_id in removed:
             new = {task.id for task in history.new_tasks()}

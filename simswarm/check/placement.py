@@ -67,9 +67,9 @@ class NodeResources(HistoryInvariant):
             if not (wanted.nano_cpus or wanted.memory_bytes):
                 continue
             has = node.description.resources
-            taken = [one.spec.reservations for one in self._history.tasks_on(node.id)]
-            cpus = sum(one.nano_cpus for one in taken)
-            memory = sum(one.memory_bytes for one in taken)
+            taken = [other.spec.reservations for other in self._history.tasks_on(node.id)]
+            cpus = sum(reserved.nano_cpus for reserved in taken)
+            memory = sum(reserved.memory_bytes for reserved in taken)
             brings = f"{describe(task)} brings the reservations on {node.name} to"
             if wanted.nano_cpus and cpus > has.nano_cpus:
                 self.broken(f"{brings} {cpus / 1e9:g} of {has.nano_cpus / 1e9:g} CPUs")
@@ -115,24 +115,27 @@ def first_unmet(constraints: Sequence[str], node: Node) -> str | None:
 def _attribute(key: str, node: Node) -> str | None:
     """Return the value of a constraint's key on this node: "" if the node lacks it, None for
     unknown keys."""
-    said = node.description
+    description = node.description
     match key.lower():
         case "node.id":
             return node.id
         case "node.hostname":
-            return said.hostname if said else ""
+            return description.hostname if description else ""
         case "node.ip":
             return node.status.address
         case "node.role":
             return "manager" if node.role == NodeRole.MANAGER else "worker"
         case "node.platform.os":
-            return said.os if said else ""
+            return description.os if description else ""
         case "node.platform.arch":
-            return said.architecture if said else ""
+            return description.architecture if description else ""
     if key.lower().startswith("node.labels."):
         return label(node.spec.labels, key[len("node.labels.") :]) or ""
     if key.lower().startswith("engine.labels."):
-        return label(said.engine_labels if said else (), key[len("engine.labels.") :]) or ""
+        return (
+            label(description.engine_labels if description else (), key[len("engine.labels.") :])
+            or ""
+        )
     return None
 
 
@@ -248,27 +251,28 @@ def has_room(history: CommittedHistory, task: Task, node: Node) -> bool:
     taken = [other.spec.reservations for other in others if other.id != task.id]
     return (
         not wanted.generic  # only the scheduler tracks named and counted resources
-        and wanted.nano_cpus + sum(one.nano_cpus for one in taken) <= has.nano_cpus
-        and wanted.memory_bytes + sum(one.memory_bytes for one in taken) <= has.memory_bytes
+        and wanted.nano_cpus + sum(reserved.nano_cpus for reserved in taken) <= has.nano_cpus
+        and wanted.memory_bytes + sum(reserved.memory_bytes for reserved in taken)
+        <= has.memory_bytes
     )
 
 
 def obstacle(history: CommittedHistory, task: Task, node: Node, later: Container[str] = ()) -> str:
     """Return why a node isn't eligible for a task; empty if it is. Tasks in `later` don't count
     yet."""
-    said = node.description
+    description = node.description
     if node.status.state != NodeState.READY or node.spec.availability != Availability.ACTIVE:
         return "is not ready or not active"
-    if task.spec.placement.platforms and not _is_platform(task, said):
+    if task.spec.placement.platforms and not _is_platform(task, description):
         return "has another platform"
-    if said is not None and (said.engine_version or said.plugins):
+    if description is not None and (description.engine_version or description.plugins):
         for mount in task.spec.container.mounts:
             if mount.kind == "volume" and mount.driver not in ("", "local"):
                 names = (("Volume", mount.driver), ("Volume", f"{mount.driver}:latest"))
-                if not any(name in said.plugins for name in names):
+                if not any(name in description.plugins for name in names):
                     return f"has no volume plugin {mount.driver}"
         for network in task.networks:
-            if ("Network", network.driver) not in said.plugins:
+            if ("Network", network.driver) not in description.plugins:
                 return f"has no network plugin {network.driver}"
     return _conflict_with_tasks(history, task, node, later)
 
@@ -297,12 +301,13 @@ def _conflict_with_tasks(
     return ""
 
 
-def _is_platform(task: Task, said: NodeDescription | None) -> bool:
-    if said is None:
+def _is_platform(task: Task, description: NodeDescription | None) -> bool:
+    if description is None:
         return False
-    here = _ARCHITECTURES.get(said.architecture, said.architecture)
+    here = _ARCHITECTURES.get(description.architecture, description.architecture)
     return any(
-        system in ("", said.os) and _ARCHITECTURES.get(architecture, architecture) in ("", here)
+        system in ("", description.os)
+        and _ARCHITECTURES.get(architecture, architecture) in ("", here)
         for system, architecture in task.spec.placement.platforms
     )
 

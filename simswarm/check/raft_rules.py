@@ -134,7 +134,7 @@ class RaftRules:
 
     def force_new_cluster(self, name: str, index: Index) -> None:
         """Let this manager continue alone from `index` on (`RaftSafety.force_new_cluster`)."""
-        self._members = {one: member for one, member in self._members.items() if one == name}
+        self._members = {other: member for other, member in self._members.items() if other == name}
         self._newest = (0, None, "")
         self._committed = index
         self._is_forced = any(member.raft.peers for member in self._members.values())
@@ -187,7 +187,7 @@ class RaftRules:
         if raft.snapshot is not member.snapshot:
             self._snapshot(member)
 
-    def acknowledged(self, member: FollowedMember, source: str, said: Term) -> None:
+    def acknowledged(self, member: FollowedMember, source: str, reply_term: Term) -> None:
         """Check what a leader has just learned about a follower's log from a reply of this term."""
         seen = member.raft.progress.get(self._ids.get(source, 0))
         if seen is None or source in self._lost_disk:
@@ -195,8 +195,10 @@ class RaftRules:
         self._rules["follower progress is correct"].checked += 1
         before, member.matches[source] = member.matches.get(source, 0), seen.match
         what = f"{member.name} takes {seen.match} entries for replicated on {source}"
-        if seen.match > before and said != member.raft.term:
-            self._broken("follower progress is correct", f"{what}, which said so in term {said}")
+        if seen.match > before and reply_term != member.raft.term:
+            self._broken(
+                "follower progress is correct", f"{what}, which said so in term {reply_term}"
+            )
         other = self._members.get(source)
         if other is None or other.raft.term != member.raft.term:
             return
@@ -265,7 +267,7 @@ class RaftRules:
     def _holders(self, membership: Membership, index: Index) -> list[RaftID]:
         """Return the voters that have the committed entries up to this one on their disks."""
         durable, agrees = self._durability.durable, self._safety.agrees
-        voters = {one: self._name(one) for one in (*membership.voters, *membership.outgoing)}
+        voters = {id: self._name(id) for id in (*membership.voters, *membership.outgoing)}
         return [id for id, name in voters.items() if durable(name) >= index and agrees(name, index)]
 
     def _configured(self, member: FollowedMember) -> None:
@@ -273,7 +275,7 @@ class RaftRules:
         repeats old decisions, and its configuration may share no voter with the present one."""
         mine = member.membership = member.raft.membership
         at = member.raft.log.applied
-        upto, newest, whose = self._newest
+        upto, newest, other = self._newest
         if at < upto:
             return
         self._newest = (at, mine, member.name)
@@ -281,7 +283,7 @@ class RaftRules:
             return
         self._rules["quorums overlap"].checked += 1
         if not quorums_overlap(mine, newest):
-            what = f"{member.name} decides in {mine.voters}, {whose} in {newest.voters}"
+            what = f"{member.name} decides in {mine.voters}, {other} in {newest.voters}"
             self._broken("quorums overlap", what)
 
     def _snapshot(self, member: FollowedMember) -> None:
@@ -291,9 +293,9 @@ class RaftRules:
             return
         self._rules["snapshots match the log"].checked += 1
         digest = blake2b(snapshot.data, digest_size=16).digest()
-        first, whose = self._snapshots.setdefault(snapshot.index, (digest, member.name))
+        first, other = self._snapshots.setdefault(snapshot.index, (digest, member.name))
         if digest != first:
-            what = f"{member.name}'s snapshot of entry {snapshot.index} differs from {whose}'s"
+            what = f"{member.name}'s snapshot of entry {snapshot.index} differs from {other}'s"
             self._broken("snapshots match the log", what)
 
     def _name(self, raft_id: RaftID) -> str:
@@ -319,13 +321,13 @@ def is_quorum(config: Membership, members: Collection[int]) -> bool:
 
 
 @lru_cache(maxsize=4096)
-def quorums_overlap(one: Membership, other: Membership) -> bool:
+def quorums_overlap(first: Membership, other: Membership) -> bool:
     """Return True if each majority of one configuration overlaps each majority of the other."""
-    if one == other:
+    if first == other:
         return True
-    everybody = sorted({*one.voters, *one.outgoing, *other.voters, *other.outgoing})
+    everybody = sorted({*first.voters, *first.outgoing, *other.voters, *other.outgoing})
     bit = {voter: 1 << place for place, voter in enumerate(everybody)}
-    mine = [sum(bit[voter] for voter in half) for half in halves(one)]
+    mine = [sum(bit[voter] for voter in half) for half in halves(first)]
     yours = [sum(bit[voter] for voter in half) for half in halves(other)]
     # if two that don't meet exist, then so does one whose complement is the other
     return not any(

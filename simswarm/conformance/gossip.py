@@ -48,12 +48,12 @@ def _member_list(events: Recorder, now: Instant = 0) -> ml.MemberList:
     return members
 
 
-def memberlist(given: Json) -> Json:
+def memberlist(case: Json) -> Json:
     """Return the events and facts after each message."""
     recorder, now = Recorder(), 0
     members = _member_list(recorder)
     steps = []
-    for step in given["steps"]:
+    for step in case["steps"]:
         recorder.events = []
         name, incarnation = step.get("node", ""), step.get("incarnation", 0)
         match step["op"]:
@@ -81,10 +81,10 @@ def memberlist(given: Json) -> Json:
     return {"steps": steps}
 
 
-def _record(given: Json) -> ml.MemberRecord:
-    state = ml.MemberState[given["state"].upper()]
-    incarnation = given.get("incarnation", 0)
-    return ml.MemberRecord(given["node"], given.get("addr", ""), incarnation, state)
+def _record(data: Json) -> ml.MemberRecord:
+    state = ml.MemberState[data["state"].upper()]
+    incarnation = data.get("incarnation", 0)
+    return ml.MemberRecord(data["node"], data.get("addr", ""), incarnation, state)
 
 
 def _member_facts(members: ml.MemberList) -> dict[str, str]:
@@ -109,11 +109,11 @@ def _queued(members: ml.MemberList, name: str) -> str:
     return ", ".join(sorted(texts))
 
 
-def broadcast_queue(given: Json) -> Json:
+def broadcast_queue(case: Json) -> Json:
     """Return the packets that the queue fills, and what leaves it."""
     queue: BroadcastQueue[str] = BroadcastQueue(is_named=True)
     steps = []
-    for step in given["steps"]:
+    for step in case["steps"]:
         if step["op"] == "queue":
             taken: list[str] = []
             finished = queue.add(step["id"], step["size"], step.get("key", ""))
@@ -123,25 +123,25 @@ def broadcast_queue(given: Json) -> Json:
     return {"steps": steps}
 
 
-def swim_timers(given: Json) -> Json:
+def swim_timers(case: Json) -> Json:
     """Return how often messages are sent, and how long members wait."""
-    match given["op"]:
+    match case["op"]:
         case "retransmits":
             # Without members the limit is 0, but the message is still sent once.
-            return {"transmissions": max(1, retransmit_limit(given["members"]))}
+            return {"transmissions": max(1, retransmit_limit(case["members"]))}
         case "push_pull":
-            return {"seconds": timing.push_pull_interval(given["members"]) // SECOND}
+            return {"seconds": timing.push_pull_interval(case["members"]) // SECOND}
         case "health":
             health = timing.Health()
             answer: Json = {"scores": [], "probe_seconds": []}
-            for change in given["deltas"]:
+            for change in case["deltas"]:
                 health.change(change)
                 answer["scores"].append(health.score)
                 answer["probe_seconds"].append(health.probe_interval // SECOND)
             return answer
         case "suspicion":
-            return _suspicion(given["members"], given["suspects"])
-    raise ValueError(f"unknown operation {given['op']}")
+            return _suspicion(case["members"], case["suspects"])
+    raise ValueError(f"unknown operation {case['op']}")
 
 
 def _suspicion(size: int, suspects: Iterable[Json]) -> Json:
@@ -165,26 +165,26 @@ def _suspicion(size: int, suspects: Iterable[Json]) -> Json:
     return {"passed_on": passed_on, "dead_after_ms": suspect.changed // MILLISECOND}
 
 
-def swim_probe(given: Json) -> Json:
+def swim_probe(case: Json) -> Json:
     """Return the messages of one probe, and its outcome."""
-    return _ProbeRun(given).run()
+    return _ProbeRun(case).run()
 
 
 class _ProbeRun:
     """One probe, with answers that come when the case says so."""
 
-    def __init__(self, given: Json) -> None:
-        self._given = given
-        self._relays = {one["node"]: one for one in given.get("relays") or ()}
+    def __init__(self, case: Json) -> None:
+        self._given = case
+        self._relays = {relay["node"]: relay for relay in case.get("relays") or ()}
         self._members = _member_list(Recorder())
-        self._members.receive(ml.Alive(given["target"], "10.1.0.1", 1), 0)
+        self._members.receive(ml.Alive(case["target"], "10.1.0.1", 1), 0)
         for number, relay in enumerate(self._relays.values(), 2):
             protocol = 3 if relay.get("old") else ml.PROTOCOL
             address = f"10.1.0.{number}"
             self._members.receive(ml.Alive(relay["node"], address, 1, protocol), 0)
-        if given.get("state") == "suspect":
-            self._members.receive(ml.Suspect(given["target"], 1, "x"), 0)
-        self._members.health.score = given.get("health", 0)
+        if case.get("state") == "suspect":
+            self._members.receive(ml.Suspect(case["target"], 1, "x"), 0)
+        self._members.health.score = case.get("health", 0)
         self._members.broadcasts = BroadcastQueue(is_named=True)
         self._now: Instant = 0
         self._answers: list[tuple[Instant, int, str]] = []
@@ -234,9 +234,9 @@ class _ProbeRun:
                 if wants_nack:
                     self._answer(self._relays[to.name], "nack")
 
-    def _answer(self, given: Json, kind: str) -> None:
-        if f"{kind}_ms" in given:
-            at = self._now + given[f"{kind}_ms"] * MILLISECOND
+    def _answer(self, data: Json, kind: str) -> None:
+        if f"{kind}_ms" in data:
+            at = self._now + data[f"{kind}_ms"] * MILLISECOND
             heapq.heappush(self._answers, (at, len(self._answers), kind))
 
 
@@ -253,12 +253,12 @@ class _EachInTurn(Entropy):
 # ── NetworkDB ────────────────────────────────────────────────────────────────────────────────────
 
 
-def networkdb(given: Json) -> Json:
+def networkdb(case: Json) -> Json:
     """Return the events, the messages and the facts after each step."""
     recorder = Recorder()
     node = db.NetworkDB(NAME, ADDRESS, recorder)
     steps = []
-    for step in given["steps"]:
+    for step in case["steps"]:
         recorder.events = []
         sent: list[str] = []
         try:
@@ -309,23 +309,23 @@ def _run_step(node: db.NetworkDB, step: Json, sent: list[str]) -> None:
             raise ValueError(f"unknown operation {unknown}")
 
 
-def _table_event(given: Json) -> db.TableEvent:
+def _table_event(data: Json) -> db.TableEvent:
     return db.TableEvent(
-        db.Change[given["type"].upper()],
-        given["node"],
-        given["network"],
-        given["table"],
-        given["key"],
-        given.get("value", ""),
-        given.get("ltime", 0),
-        given.get("residual", 0),
+        db.Change[data["type"].upper()],
+        data["node"],
+        data["network"],
+        data["table"],
+        data["key"],
+        data.get("value", ""),
+        data.get("ltime", 0),
+        data.get("residual", 0),
     )
 
 
-def _sync(given: Json, *, is_reply: bool) -> db.BulkSync:
-    entries = tuple(map(_table_event, given.get("entries") or ()))
-    networks = tuple(given.get("networks") or ())
-    return db.BulkSync(given["node"], given.get("ltime", 0), networks, entries, is_reply)
+def _sync(data: Json, *, is_reply: bool) -> db.BulkSync:
+    entries = tuple(map(_table_event, data.get("entries") or ()))
+    networks = tuple(data.get("networks") or ())
+    return db.BulkSync(data["node"], data.get("ltime", 0), networks, entries, is_reply)
 
 
 def _exchange_state(node: db.NetworkDB, step: Json, sent: list[str]) -> None:
@@ -335,8 +335,13 @@ def _exchange_state(node: db.NetworkDB, step: Json, sent: list[str]) -> None:
         leaving = " leaving" if attachment.leaves else ""
         sent.append(f"state {attachment.network} {attachment.node} @{attachment.time}{leaving}")
     attachments = [
-        db.NetworkEvent(one["node"], one["network"], one.get("leaving", False), one["ltime"])
-        for one in step.get("attachments") or ()
+        db.NetworkEvent(
+            attachment["node"],
+            attachment["network"],
+            attachment.get("leaving", False),
+            attachment["ltime"],
+        )
+        for attachment in step.get("attachments") or ()
     ]
     node.merge(db.NetworkState(step["node"], step.get("ltime", 0), tuple(attachments)))
 
@@ -372,9 +377,9 @@ def _network_facts(node: db.NetworkDB) -> dict[str, str]:
         "clock network": str(node.network_clock.time),
         "clock table": str(node.table_clock.time),
     }
-    for one in node.nodes.values():
-        left = "" if one.state is db.NodeState.ACTIVE else f" {one.remaining // HOUR}h"
-        facts[f"node {one.name}"] = f"{one.state.name.lower()} @{one.time}{left}"
+    for peer in node.nodes.values():
+        left = "" if peer.state is db.NodeState.ACTIVE else f" {peer.remaining // HOUR}h"
+        facts[f"node {peer.name}"] = f"{peer.state.name.lower()} @{peer.time}{left}"
     for name, networks in node.attachments.items():
         for network, attachment in networks.items():
             left = f" leaving {attachment.remaining // SECOND}s" if attachment.leaves else ""
@@ -405,11 +410,11 @@ def _verb(leaves: bool) -> str:
 # ── service discovery and overlay ────────────────────────────────────────────────────────────────
 
 
-def discovery(given: Json) -> Json:
+def discovery(case: Json) -> Json:
     """Return the names, load balancers and open ports after each event of the endpoint table."""
-    endpoints = {id: _endpoint(id, one) for id, one in given["endpoints"].items()}
+    endpoints = {id: _endpoint(id, endpoint) for id, endpoint in case["endpoints"].items()}
     node, steps = dns.ServiceDiscovery(), []
-    for step in given["steps"]:
+    for step in case["steps"]:
         endpoint = endpoints[step["endpoint"]]
         match step["op"]:
             case "create" | "create_disabled":
@@ -422,22 +427,22 @@ def discovery(given: Json) -> Json:
     return {"steps": steps}
 
 
-def _endpoint(id: str, given: Json) -> dns.Endpoint:
+def _endpoint(id: str, data: Json) -> dns.Endpoint:
     ports = [
-        dns.IngressPort(one["published"], one["target"], one.get("protocol", "tcp"))
-        for one in given.get("ports") or ()
+        dns.IngressPort(port["published"], port["target"], port.get("protocol", "tcp"))
+        for port in data.get("ports") or ()
     ]
     return dns.Endpoint(
         id,
-        given["network"],
-        given["name"],
-        given["ip"],
-        given.get("service", ""),
-        given.get("service_id", ""),
-        given.get("vip", ""),
+        data["network"],
+        data["name"],
+        data["ip"],
+        data.get("service", ""),
+        data.get("service_id", ""),
+        data.get("vip", ""),
         tuple(ports),
-        tuple(given.get("aliases") or ()),
-        tuple(given.get("task_aliases") or ()),
+        tuple(data.get("aliases") or ()),
+        tuple(data.get("task_aliases") or ()),
     )
 
 
@@ -446,7 +451,7 @@ def _discovery_facts(node: dns.ServiceDiscovery) -> dict[str, str]:
     for network, address in node.addresses:
         facts[f"address {network} {address}"] = _listed(node.reverse(network, address))
     for key, binding in node.services.items():
-        ports = [f"{one.published}:{one.target}/{one.protocol.upper()}" for one in key.ports]
+        ports = [f"{port.published}:{port.target}/{port.protocol.upper()}" for port in key.ports]
         for network, balancer in binding.balancers.items():
             name = f"{network} {key.id} {','.join(ports)}".rstrip()
             listed = [
@@ -469,10 +474,10 @@ def _listed(texts: Iterable[str]) -> str:
     return " ".join(sorted(texts))
 
 
-def overlay_peers(given: Json) -> Json:
+def overlay_peers(case: Json) -> Json:
     """Return the peers of a network, and what the kernel knows of them, after each event."""
     node, steps = overlay.OverlayPeers("192.168.0.1"), []
-    for step in given["steps"]:
+    for step in case["steps"]:
         address, endpoint = step["ip"], step["endpoint"]
         match step["op"]:
             case "create":

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import reduce
 from itertools import pairwise
 
 from simswarm.base.errors import ScenarioError
@@ -85,9 +86,7 @@ def program(recorded: Sequence[History], simulated: Sequence[History]) -> Progra
 def differing(recorded: Sequence[History], simulated: History) -> tuple[list[Key], list[Key]]:
     """Return the steps that only the recorded runs have, and those that only the simulated one
     has."""
-    shared = keys(recorded[0])
-    for history in recorded[1:]:
-        shared = _common(shared, keys(history))
+    shared = reduce(_common, map(keys, recorded))
     own = keys(simulated)
     common = _common(shared, own)
     anywhere = {key for history in recorded for key in keys(history)}

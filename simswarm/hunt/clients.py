@@ -276,5 +276,5 @@ def _explain(verdict: Verdict) -> str:
 
 def _as_text(operation: Operation) -> str:
     request = "" if operation.input is None else f" {operation.input!r}"
-    said = "?" if operation.end is None else repr(operation.output)
-    return f"client {operation.client} {operation.op}{request} -> {said}"
+    output = "?" if operation.end is None else repr(operation.output)
+    return f"client {operation.client} {operation.op}{request} -> {output}"

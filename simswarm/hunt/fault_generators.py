@@ -403,8 +403,8 @@ def _stale_leader(c: PlanChooser) -> list[Fault]:
             ]
             others_campaign = at + tick * c.number(1, max(2, c.plan.election_ticks - 3))
     if c.number(0, 3):
-        who = c.pick(*others) if others and c.yes() else c.member()
-        faults.append(Campaign(others_campaign, who))
+        candidate = c.pick(*others) if others and c.yes() else c.member()
+        faults.append(Campaign(others_campaign, candidate))
     return faults
 
 

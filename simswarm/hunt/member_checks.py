@@ -74,19 +74,19 @@ class ElectionTimeoutChecker:
         self._since, self._heard = 0, _NEVER
         self._leader, self._term, self._ticks = raft.leader, raft.term, raft.ticks
 
-    def check(self, raft: Raft, given: Input, tag: int, effects: Sequence[Effect]) -> None:
+    def check(self, raft: Raft, input: Input, tag: int, effects: Sequence[Effect]) -> None:
         """Check a step of the member. `tag` is the type of the received message, or 0.
 
         Raises:
             InvariantViolated: the member broke a rule.
         """
         ticks = raft.ticks
-        if type(given) is Deliver:
+        if type(input) is Deliver:
             if tag in _LEADER_MESSAGES:
-                self._on_leader_message(raft, given, tag)
+                self._on_leader_message(raft, input, tag)
             elif tag == _PRE_VOTE:
-                self._on_pre_vote(raft, given, effects)
-            elif tag == _SNAPSHOT and raft.leader == int(given.source[1:]):
+                self._on_pre_vote(raft, input, effects)
+            elif tag == _SNAPSHOT and raft.leader == int(input.source[1:]):
                 self._since = ticks
         elif ticks != self._ticks and ticks and raft.role is not _LEADER:
             waited = ticks - self._since
@@ -102,13 +102,13 @@ class ElectionTimeoutChecker:
             self._heard = _NEVER
         self._leader, self._term, self._ticks = raft.leader, raft.term, ticks
 
-    def _on_leader_message(self, raft: Raft, given: Deliver, tag: int) -> None:
-        source, term = int(given.source[1:]), term_of(given.frame)
+    def _on_leader_message(self, raft: Raft, delivery: Deliver, tag: int) -> None:
+        source, term = int(delivery.source[1:]), term_of(delivery.frame)
         if tag == _VOTE_REQUEST:
             if raft.vote == source and term == raft.term:
                 self._since = raft.ticks
             if term == raft.term != self._term and self._has_live_leader(raft):
-                request = codec.decode(given.frame)
+                request = codec.decode(delivery.frame)
                 if isinstance(request, RequestVote) and not request.transfer:
                     message = f"{self._name} hears m{self._leader}, and leaves it for term {term}"
                     raise InvariantViolated(
@@ -125,13 +125,13 @@ class ElectionTimeoutChecker:
                     "members follow the leader they hear", f"{message}, and doesn't follow it"
                 )
 
-    def _on_pre_vote(self, raft: Raft, given: Deliver, effects: Sequence[Effect]) -> None:
-        if raft.messages or raft.term_unwritten or int(given.source[1:]) not in raft.peers:
+    def _on_pre_vote(self, raft: Raft, delivery: Deliver, effects: Sequence[Effect]) -> None:
+        if raft.messages or raft.term_unwritten or int(delivery.source[1:]) not in raft.peers:
             return  # its replies wait for keys or the disk; non-members may get another reply
         if not any(type(effect) is Send and tag_of(effect.frame) == _ANSWER for effect in effects):
-            message = f"{self._name} says nothing to {given.source}, which asks for a pre-vote"
+            message = f"{self._name} says nothing to {delivery.source}, which asks for a pre-vote"
             raise InvariantViolated(
-                "pre-votes are answered", f"{message} in term {term_of(given.frame)}"
+                "pre-votes are answered", f"{message} in term {term_of(delivery.frame)}"
             )
 
     def _has_live_leader(self, raft: Raft) -> bool:

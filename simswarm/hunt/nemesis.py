@@ -171,12 +171,12 @@ class Nemesis:
                 world.set_timer_lateness(name, Uniform(0, lateness * MILLISECOND))
                 self._later(span, self._unless_recovering, world.set_timer_lateness, name, None)
 
-    def _later(self, span: int, function: Callable[..., object], *given: object) -> None:
-        self.world.env.call_in(span * MILLISECOND, call, partial(function, *given))
+    def _later(self, span: int, function: Callable[..., object], *args: object) -> None:
+        self.world.env.call_in(span * MILLISECOND, call, partial(function, *args))
 
-    def _unless_recovering(self, function: Callable[..., object], *given: object) -> None:
+    def _unless_recovering(self, function: Callable[..., object], *args: object) -> None:
         if not self._is_recovering:
-            function(*given)
+            function(*args)
 
     def _resolve(self, node: str) -> str:
         """Return the name of the target, which may be `leader`; "" if there is no such member."""
@@ -320,17 +320,17 @@ class Nemesis:
         else:
             self._inspector.booted(host)
 
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
+    def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         """Crash a member if its step contained the event that a `CrashOnEvent` waits for."""
         if effects and type(effects[-1]) is Halt and effects[-1].reason == REMOVED:
             self.removed[host.name] = None
         if self._is_recovering:
             return
-        self.replays.on_step(host, given, effects)
+        self.replays.on_step(host, input, effects)
         if not self._event_crashes:
             return
         events = self._inspector.events(host, effects)
-        if type(given) is Written:
+        if type(input) is Written:
             events.append("synced")
             for begun, ended in _ENDS.items():
                 if self._writing.pop((host.name, begun), None) == host.boot_number:

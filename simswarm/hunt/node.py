@@ -136,13 +136,13 @@ class HuntNode:
         """Return the number of a read whose client waits although Raft has lost it; 0: none."""
         reads, own = self.raw.raft.reads, self.raw.raft.id
         known = [*reads.forwarded, *reads.failed, *(request for _, request in reads.confirmed)]
-        pending = [*reads.waiting, *(read for one in reads.rounds for read in one.pending)]
+        pending = [*reads.waiting, *(read for round in reads.rounds for read in round.pending)]
         known += [read.request for read in pending if read.source == own]
         return next((request for request in self._reads if request not in known), 0)
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
-    def step(self, given: Input, now: Now) -> list[Effect]:
+    def step(self, input: Input, now: Now) -> list[Effect]:
         """React to one input."""
         self._out.now = now
         if self.applied or self.served or self.restored:
@@ -150,19 +150,19 @@ class HuntNode:
         self._last_earlier_read = self._last_read
         consensus = self.consensus
         # not `match`: with msgspec's classes, each case that doesn't match is slow
-        if type(given) is Deliver:
-            self._on_message(given)
-        elif type(given) is TimerFired:
-            consensus.on_timer(given.key.name)
-        elif type(given) is Written:
-            consensus.written(given)
-        elif type(given) is Call:
-            self.on_call(given)
-        elif type(given) is PeerLost:
-            consensus.peer_lost(given.target, given.channel)
-        elif type(given) is CallCancelled:
-            self._forget(given.id)
-        elif type(given) is Shutdown:
+        if type(input) is Deliver:
+            self._on_message(input)
+        elif type(input) is TimerFired:
+            consensus.on_timer(input.key.name)
+        elif type(input) is Written:
+            consensus.written(input)
+        elif type(input) is Call:
+            self.on_call(input)
+        elif type(input) is PeerLost:
+            consensus.peer_lost(input.target, input.channel)
+        elif type(input) is CallCancelled:
+            self._forget(input.id)
+        elif type(input) is Shutdown:
             self._out.halt("asked to stop")
         consensus.process_ready()
         effects = self._out.drain()
@@ -171,15 +171,15 @@ class HuntNode:
             consensus.check_invariants()
         return effects
 
-    def _on_message(self, given: Deliver) -> None:
+    def _on_message(self, delivery: Deliver) -> None:
         try:
-            message: Any = codec.decode(given.frame)
+            message: Any = codec.decode(delivery.frame)
         except RemoteProtocolError:
             return
         if type(message) in _RAFT:
-            self.consensus.receive(given.source, message)
+            self.consensus.receive(delivery.source, message)
         elif isinstance(message, TransportMessage):
-            self.consensus.receive_transport(given.source, message)
+            self.consensus.receive_transport(delivery.source, message)
 
     def on_call(self, call: Call) -> None:
         """Propose a client's command, or redirect the client to the leader."""
@@ -223,8 +223,8 @@ class HuntNode:
             return
         output = registers.apply(entry.index, data)
         value = registers.values.get(decode_command(data).key)
-        told = None if output is EXPIRED else output
-        self.applied.append(Applied(entry, value, told))
+        applied_output = None if output is EXPIRED else output
+        self.applied.append(Applied(entry, value, applied_output))
         term, call = self._waiting.pop(entry.index, (0, 0))
         if term == entry.term:
             answer = output if isinstance(output, Expired) else Done(output, entry.index)
@@ -306,16 +306,16 @@ class HuntNode:
         """Return the members that a change adds, with their addresses."""
         known = member_ids(self.raw.raft.membership)
         return [
-            Member(one.id, f"m{one.id}", f"m{one.id}")
-            for one in change.changes
-            if one.kind is not ChangeKind.REMOVE and one.id not in known
+            Member(part.id, f"m{part.id}", f"m{part.id}")
+            for part in change.changes
+            if part.kind is not ChangeKind.REMOVE and part.id not in known
         ]
 
 
 class Refused:
     """A member whose disk can't be read: it stops as soon as it has started."""
 
-    def step(self, given: Input, now: Now) -> list[Effect]:
+    def step(self, input: Input, now: Now) -> list[Effect]:
         """Do nothing: the member has stopped."""
         return []
 

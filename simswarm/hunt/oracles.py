@@ -146,17 +146,17 @@ class Oracles:
         state.member = self.rules.booted(host.name, raft, 0)
         self._check_step(state, effects)
 
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
+    def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         """A member has taken a step; its effects are not performed yet."""
         self._steps += 1
         if not self._steps % CHECK_EVERY:
             self._work_limit.check(self._steps, self.safety.committed)
         state, tag = self._states[host.name], 0
-        if type(given) is Deliver:
-            tag = tag_of(given.frame)
-        elif type(given) is Written:
-            self.rules.written(host.name, given)
-            if given.error is None:
+        if type(input) is Deliver:
+            tag = tag_of(input.frame)
+        elif type(input) is Written:
+            self.rules.written(host.name, input)
+            if input.error is None:
                 self._check_durable_index(state)
             else:
                 self.count("write failed")
@@ -165,21 +165,21 @@ class Oracles:
                 f"{state.name} has a lease of term {state.led}, and term {self._newest} a leader"
             )
             raise InvariantViolated("a lease is exclusive", message)
-        state.election.check(state.raft, given, tag, effects)
+        state.election.check(state.raft, input, tag, effects)
         log = state.log
         moved = log.committed != state.followed.commit or (
             state.led and log.last_index != state.last
         )
         if moved or _may_change_state(effects):
-            self._check_step(state, effects, given)
+            self._check_step(state, effects, input)
         elif state.member.led and state.raft.role is not _LEADER:
             self.rules.observe(state.member)
-        if type(given) is Call and (forgotten := state.node.forgotten_read()):
+        if type(input) is Call and (forgotten := state.node.forgotten_read()):
             message = f"{state.name} has forgotten read {forgotten}, and a client waits for it"
             raise InvariantViolated("every read is answered", message)
-        if tag == ACKNOWLEDGEMENT and state.led and type(given) is Deliver:
-            self._on_acknowledged(state, given)
-            self._probes.check(state.name, state.raft, _id(given.source))
+        if tag == ACKNOWLEDGEMENT and state.led and type(input) is Deliver:
+            self._on_acknowledged(state, input)
+            self._probes.check(state.name, state.raft, _id(input.source))
 
     def on_record(self, record: TraceRecord) -> None:
         """Elections are counted."""
@@ -198,12 +198,12 @@ class Oracles:
     # ── one step ─────────────────────────────────────────────────────────────────────────────
 
     def _check_step(
-        self, state: MemberState, effects: list[Effect], given: Input | None = None
+        self, state: MemberState, effects: list[Effect], input: Input | None = None
     ) -> None:
         raft, node, name = state.raft, state.node, state.name
         if effects:
             self._on_effects(state, effects)
-            if type(given) is TimerFired and not raft.is_voter:
+            if type(input) is TimerFired and not raft.is_voter:
                 self._check_election_timer(state, effects)
         if raft.fatal_error:
             raise InvariantViolated(
@@ -295,16 +295,16 @@ class Oracles:
             message = f"{state.name} counts on entry {believed}; its disk holds {durable}"
             raise InvariantViolated("durable index is correct", message)
 
-    def _on_acknowledged(self, state: MemberState, given: Deliver) -> None:
+    def _on_acknowledged(self, state: MemberState, delivery: Deliver) -> None:
         """Compare the progress that a leader has recorded with the follower's log."""
-        source = given.source
-        self.rules.acknowledged(state.member, source, term_of(given.frame))
+        source = delivery.source
+        self.rules.acknowledged(state.member, source, term_of(delivery.frame))
         other, progress = self._states[source], state.raft.progress.get(_id(source))
         if progress is None or other.raft.term != state.raft.term:
             return
         if state.node.wal.is_deferring or other.node.wal.is_deferring:
             return  # what is written is not what their logs are by now
-        own, its = (one.followed.at(progress.match) for one in (state, other))
+        own, its = (member.followed.at(progress.match) for member in (state, other))
         if own is not None and its is not None and own != its:
             message = f"{state.name} believes that {source} holds {progress.match} entries"
             message += f"; it holds another entry {progress.match}"
@@ -364,12 +364,12 @@ class Oracles:
             elif index > len(effects):
                 message = f"{name} applies entry {index}, nobody has applied {len(effects)}"
                 raise InvariantViolated("applied entries match the log", message)
-            _, expected, said = effects[index]
-            if value != expected or output != said:
+            _, expected, expected_output = effects[index]
+            if value != expected or output != expected_output:
                 message = f"{name} applied entry {index}: {value!r}, {output!r}"
                 raise InvariantViolated(
                     "applied entries match the log",
-                    f"{message}; by the log: {expected!r}, {said!r}",
+                    f"{message}; by the log: {expected!r}, {expected_output!r}",
                 )
         return changes
 

@@ -265,7 +265,7 @@ class _Reader:
         raft = scenario.cluster.raft
         tick = self._tick(raft.tick)
         profile = scenario.cluster.network.profile
-        given: dict[str, Any] = {
+        shared: dict[str, Any] = {
             "seed": scenario.seed,
             "members": scenario.cluster.managers,
             "tick": tick,
@@ -278,7 +278,7 @@ class _Reader:
             del settings[name]
             hint = "it stands above, under cluster or seed"
             self._report("E101", f"unknown key '{name}'", (HUNT, name), hint, key=True)
-        plan = Plan(**given | (self._read(Plan, settings, (HUNT,)) or {}))
+        plan = Plan(**shared | (self._read(Plan, settings, (HUNT,)) or {}))
         try:
             plan.validate()
         except InvalidSpec as error:
@@ -350,8 +350,8 @@ class _Reader:
             self._report("E103", f"expected a list, found {describe(listed)}", path)
             return []
         found: list[Fault] = []
-        for index, words in enumerate(listed or []):
-            fault = self._former_fault(words, (*path, index))
+        for index, data in enumerate(listed or []):
+            fault = self._former_fault(data, (*path, index))
             if fault is not None and self._is_valid(plan, fault, (*path, index)):
                 try:
                     # by way of its event, so that the file and the run's lock mean the same
@@ -362,32 +362,32 @@ class _Reader:
                     self._report("E105", message, (*path, index))
         return found
 
-    def _former_fault(self, words: Any, path: Path) -> Fault | None:
-        if not isinstance(words, dict):
-            message = f"expected keys and values, found {describe(words)}"
+    def _former_fault(self, data: Any, path: Path) -> Fault | None:
+        if not isinstance(data, dict):
+            message = f"expected keys and values, found {describe(data)}"
             self._report("E103", message, path, "such as {kind: pause, at: 1s, node: m1, span: 1s}")
             return None
         kinds = {str(kind.__struct_config__.tag): kind for kind in FAULTS}
-        tag = words.get("kind")
+        tag = data.get("kind")
         kind = kinds.get(OLD_FAULTS.get(str(tag), str(tag)))
         if kind is None:
             message = "a fault needs a kind" if tag is None else f"no kind of fault {tag!r}"
             hint = did_you_mean(str(tag), kinds) or _choices(tuple(kinds))
             self._report("E104", message, (*path, "kind") if tag is not None else path, hint)
             return None
-        rest = {name: value for name, value in words.items() if name != "kind"}
+        rest = {name: value for name, value in data.items() if name != "kind"}
         if rest.get("on") == "stand":
             rest["on"] = "campaign"  # the event's former name
         values = self._read(kind, rest, path)
         return None if values is None else kind(**values)
 
-    def _read(self, kind: type[Value], words: Any, path: Path) -> dict[str, Any] | None:
+    def _read(self, kind: type[Value], data: Any, path: Path) -> dict[str, Any] | None:
         """Return the fields of a plan or a fault; None if there are errors, which are reported."""
         model = _model_of(kind)
         try:
-            return model.model_validate(words).model_dump(exclude_unset=True)
+            return model.model_validate(data).model_dump(exclude_unset=True)
         except ValidationError as error:
-            translator = Translator(self._reading.document, path, model, words)
+            translator = Translator(self._reading.document, path, model, data)
             self.problems += translator.problems(error)
             return None
 
@@ -400,5 +400,5 @@ class _Reader:
         return True
 
 
-def _choices(words: tuple[str, ...]) -> str:
-    return f"there are {', '.join(words)}"
+def _choices(names: tuple[str, ...]) -> str:
+    return f"there are {', '.join(names)}"

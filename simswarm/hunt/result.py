@@ -151,7 +151,7 @@ def _result(
         truth.on_record(record)
     changes = leader_changes_json(truth)
     leader = changes[-1]["leader"] if changes else None
-    names = dict.fromkeys((*finding.plan.names, *(one.node for one in outcome.records)))
+    names = dict.fromkeys((*finding.plan.names, *(record.node for record in outcome.records)))
     nodes = _nodes(names, truth, leader)
     return {
         "simswarm": __version__,

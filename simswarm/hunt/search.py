@@ -58,7 +58,7 @@ class Figures:
     def take(self, seed: int, outcome: Outcome) -> None:
         """Add a run."""
         failed = [(seed, outcome.invariant, outcome.message)] if outcome.violated else []
-        lost, unknown = (outcome.verdict == one for one in (NOT_RECOVERABLE, UNKNOWN))
+        lost, unknown = (outcome.verdict == verdict for verdict in (NOT_RECOVERABLE, UNKNOWN))
         self.add(
             Figures(1, 0.0, outcome.at, outcome.steps, lost, unknown, outcome.counters, failed)
         )
@@ -128,10 +128,10 @@ class FinishedSeeds:
             row = {"first": chunk.first, "count": chunk.count, **asdict(figures)}
             self._journal.add([row])
 
-    def end(self, how: str) -> None:
+    def end(self, reason: str) -> None:
         """Mark the search as complete."""
         if self._journal is not None:
-            self._journal.add([{"end": how}])
+            self._journal.add([{"end": reason}])
 
     def left(self, first: int, last: int, most: int = 1) -> Iterator[tuple[int, int]]:
         """Remaining chunks of at most `most` seeds, as (first seed, count)."""

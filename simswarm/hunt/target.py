@@ -70,19 +70,16 @@ class Target(Protocol):
     @property
     def label(self) -> str:
         """The prefix of its files' names."""
-        ...
 
     @property
     def about(self) -> dict[str, Any]:
         """The settings; a search continues a journal only if they are equal."""
-        ...
 
     chunk: ClassVar[int]
     """Number of seeds that a worker gets at a time."""
 
     def outcomes(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
         """Return the result of each seed's run."""
-        ...
 
     def catch(self, seed: int) -> Counterexample:
         """Return the failing run of a seed, without shrinking it.
@@ -90,11 +87,9 @@ class Target(Protocol):
         Raises:
             NotReproducible: it doesn't fail.
         """
-        ...
 
     def make_small(self, seed: int, on_text: OnText | None = None) -> Counterexample:
         """Return the smallest file that fails in the same way as a seed's run."""
-        ...
 
 
 @dataclass(frozen=True)

@@ -79,15 +79,12 @@ class DriverSink(Protocol):
 
     def record(self, at: Instant, kind: str, fields: tuple[tuple[str, Field], ...]) -> None:
         """Write a trace record; `at` is on the monotonic clock."""
-        ...
 
     def replied(self, call: int, frame: bytes, last: bool) -> None:
         """Return an answer to a client's call."""
-        ...
 
     def halted(self, reason: str) -> None:
         """Called when the node has stopped itself; the driver is unusable then."""
-        ...
 
 
 class World(NamedTuple):
@@ -233,10 +230,10 @@ class Driver:
 
     # ── the loop ─────────────────────────────────────────────────────────────────────────────
 
-    def _feed(self, given: Input) -> None:
+    def _feed(self, input: Input) -> None:
         if self.dead:
             return
-        self._inbox.append(given)
+        self._inbox.append(input)
         self._pump_soon()
 
     def _pump_soon(self) -> None:
@@ -248,28 +245,28 @@ class Driver:
         for _ in range(INPUTS_A_TURN):
             if not self._inbox or self.node is None:
                 break
-            given = self._inbox.popleft()
-            if isinstance(given, TimerFired):
-                if given.key not in self._fired:
+            input = self._inbox.popleft()
+            if isinstance(input, TimerFired):
+                if input.key not in self._fired:
                     continue  # It was cancelled or set again while it waited here.
-                self._fired.discard(given.key)
-            elif isinstance(given, Written):
-                for effect in self._barrier.release(given.token, failed=given.error is not None):
+                self._fired.discard(input.key)
+            elif isinstance(input, Written):
+                for effect in self._barrier.release(input.token, failed=input.error is not None):
                     self._send(effect)
-            self._step(self.node, given)
+            self._step(self.node, input)
         self._pumping = False
         self._pump_soon()
 
-    def _step(self, node: SteppedNode, given: Input) -> None:
+    def _step(self, node: SteppedNode, input: Input) -> None:
         now = self._world.clock.now()
-        effects = node.step(given, now)
+        effects = node.step(input, now)
         took = self._world.clock.now().mono - now.mono
         self._perform(effects, now)
         if took > SLOW_STEP:
-            name = type(given).__name__
+            name = type(input).__name__
             self.observe("live.slow_step", input=name, duration=took / SECOND)
-        if isinstance(given, Written) and given.error is not None and not self.dead:
-            self._halt(f"write failed: {given.error}")
+        if isinstance(input, Written) and input.error is not None and not self.dead:
+            self._halt(f"write failed: {input.error}")
 
     def _perform(self, effects: list[Effect], now: Now) -> None:
         """Perform a step's effects in order, but a `Halt` among them last."""
@@ -330,7 +327,7 @@ class Driver:
         """Cancel a command, and remove its result from the inbox if it is there already."""
         self._commands.pop(id, None)
         self._world.engine.cancel(id)
-        for given in self._inbox:
-            if isinstance(given, EngineResult) and given.id == id:
-                self._inbox.remove(given)
+        for input in self._inbox:
+            if isinstance(input, EngineResult) and input.id == id:
+                self._inbox.remove(input)
                 break

@@ -56,23 +56,18 @@ class Engine(Protocol):
 
     async def open(self, sink: EngineSink) -> None:
         """Connect to the engine, and pass results and events to the node's driver from now on."""
-        ...
 
     def use_images(self, images: Mapping[str, str]) -> None:
         """Set the real images to run in place of those in services' specs."""
-        ...
 
     def submit(self, id: int, command: EngineCommand) -> None:
         """Perform a command after the others of its task."""
-        ...
 
     def cancel(self, id: int) -> None:
         """Cancel a command; ignored if the command has ended."""
-        ...
 
     async def close(self) -> None:
         """Cancel all commands and disconnect from the engine."""
-        ...
 
 
 class _Running(NamedTuple):

@@ -37,15 +37,12 @@ class LinkOwner(Protocol):
 
     def fault(self, target: Address) -> LinkFault:
         """Return the fault of the link to a peer."""
-        ...
 
     def lost(self, target: Address, channel: Channel) -> None:
         """Called when the stream broke."""
-        ...
 
     def dropped(self, target: Address, frame: bytes, why: str) -> None:
         """Called when a frame was lost, for the trace."""
-        ...
 
 
 class Carrier(Protocol):
@@ -57,15 +54,12 @@ class Carrier(Protocol):
         Raises:
             OSError: the peer can't be reached, or the connection broke.
         """
-        ...
 
     def finish(self) -> None:
         """Close the connection after everything was sent."""
-        ...
 
     def close(self) -> None:
         """Close the connection at once, if there is one."""
-        ...
 
 
 class _Waiting(NamedTuple):

@@ -23,7 +23,6 @@ class Clock(Protocol):
 
     def now(self) -> Now:
         """Return the time of both clocks."""
-        ...
 
 
 class SystemClock:

@@ -87,15 +87,12 @@ class Receiver(Protocol):
 
     def arrived(self, source: Address, channel: Channel, frame: bytes, chain: bytes) -> None:
         """Take a frame, with the certificates that the sender has presented."""
-        ...
 
     def lost(self, target: Address, channel: Channel) -> None:
         """Called when a stream to or from a peer broke."""
-        ...
 
     def dropped(self, target: Address, frame: bytes, why: str) -> None:
         """Called when a frame was lost, for the trace."""
-        ...
 
 
 class Transport:

@@ -100,7 +100,7 @@ REDIRECTED_TEXT = "more than one redirect to leader from: [{}]"
 CUT_OFF_TEXT = "the connection to the leader was lost before the answer was complete"
 
 
-class _Place(Enum):
+class _CallState(Enum):
     LOCAL = 1
     SENT = 2
     WAITING = 3
@@ -114,7 +114,7 @@ class _OpenCall:
     identity: Identity
     frame: bytes
     deadline: Instant
-    place: _Place = _Place.LOCAL
+    state: _CallState = _CallState.LOCAL
     leader: Address = ""
     """The manager that the call was passed to, if SENT."""
     has_begun: bool = False
@@ -149,7 +149,7 @@ class ApiProxy:
         opened = self._forget(CallerRef(id))
         if opened is None or not opened.has_begun:
             return
-        if opened.place is _Place.SENT:
+        if opened.state is _CallState.SENT:
             self._out.send(opened.leader, ForgetCall(id), Channel.CALLS)
         elif self.api is not None:
             self.api.forget(opened.caller)
@@ -175,7 +175,7 @@ class ApiProxy:
         calls from that manager need no answer. Parts of answers come on `CONTROL`.
         """
         for opened in tuple(self._open.values()):
-            if opened.place is _Place.SENT and opened.leader == target:
+            if opened.state is _CallState.SENT and opened.leader == target:
                 if opened.has_begun and channel is Channel.CONTROL:
                     self._finish(opened, _failed(Unavailable(CUT_OFF_TEXT)))
                 elif not opened.has_begun and channel is Channel.CALLS:
@@ -244,7 +244,7 @@ class ApiProxy:
         """Pass a call to the leader. `begins`: if there is none, the call starts to wait now."""
         caller, leader = opened.caller, self._replica.consensus.remote_leader
         if self._replica.is_leading:
-            opened.place = _Place.LOCAL
+            opened.state = _CallState.LOCAL
             if caller.via:
                 del self._open[caller]  # the manager that passed it on checks the deadline
             self._handle(caller, opened.identity, opened.frame)
@@ -252,7 +252,7 @@ class ApiProxy:
             text = REDIRECTED_TEXT.format(caller.via)
             self._finish(opened, CallFailed("resource exhausted", text))
         elif leader is not None:
-            opened.place, opened.leader = _Place.SENT, leader
+            opened.state, opened.leader = _CallState.SENT, leader
             forward = ForwardCall(caller.id, opened.identity, opened.frame)
             self._out.send(leader, forward, Channel.CALLS)
         elif begins and self._replica.consensus.ticks_without_leader > LOST_QUORUM_TICKS:
@@ -261,7 +261,7 @@ class ApiProxy:
             self._wait(opened, begins=False)
 
     def _wait(self, opened: _OpenCall, *, begins: bool) -> None:
-        opened.place = _Place.WAITING
+        opened.state = _CallState.WAITING
         self._waiting[opened.caller] = begins
         if not self._poll_set:
             self._poll_set = True
@@ -283,7 +283,7 @@ class ApiProxy:
                 self._deadline_set = True
                 self._out.set_timer(_DEADLINE, opened.deadline - now)
                 return
-            if opened.place is _Place.SENT:
+            if opened.state is _CallState.SENT:
                 self._out.send(opened.leader, ForgetCall(opened.caller.id), Channel.CALLS)
             self._finish(opened, _failed(DeadlineExceeded("context deadline exceeded")))
 
@@ -301,7 +301,7 @@ class ApiProxy:
 
     def _find_sent(self, leader: Address, id: int) -> _OpenCall | None:
         opened = self._open.get(CallerRef(id))
-        if opened is None or opened.place is not _Place.SENT or opened.leader != leader:
+        if opened is None or opened.state is not _CallState.SENT or opened.leader != leader:
             return None
         return opened
 

@@ -55,9 +55,9 @@ class _Change(Value, frozen=True):
     """A change that is queued or in progress."""
 
     raft_id: RaftID
-    newcomer: Member | None = None
+    new_member: Member | None = None
     """None: the member is removed."""
-    asker: Address = ""
+    requester: Address = ""
 
 
 class RaftMembership:
@@ -90,7 +90,7 @@ class RaftMembership:
             self._queue(_Change(known.raft_id, moved, source))
         elif self._is_demoted(request.node_id):
             self._refuse(source, "failed precondition", DEMOTED_TEXT)
-        elif not any(change.asker == source for change in self._changes):
+        elif not any(change.requester == source for change in self._changes):
             self._probed[request.address] = (source, request)
             self._out.send(request.address, MemberHealthCheck(), Channel.CONTROL)
             self._out.set_timer(_probe_key(request.address), PROBE_TIMEOUT)
@@ -101,24 +101,24 @@ class RaftMembership:
         if request is None:
             return
         self._out.cancel_timer(_probe_key(address))
-        newcomer = Member(self._next_id(), request.name, address, request.node_id)
-        self._queue(_Change(newcomer.raft_id, newcomer, source))
+        new_member = Member(self._next_id(), request.name, address, request.node_id)
+        self._queue(_Change(new_member.raft_id, new_member, source))
 
     def _is_demoted(self, node_id: str) -> bool:
         node = self._replica.store.get(Node, node_id)
         return node is not None and node.spec.role is NodeRole.WORKER
 
-    def _refuse(self, asker: Address, code: str, text: str, leader: Address = "") -> None:
-        self._out.send(asker, JoinRaftRefused(code, text, leader), Channel.CONTROL)
+    def _refuse(self, requester: Address, code: str, text: str, leader: Address = "") -> None:
+        self._out.send(requester, JoinRaftRefused(code, text, leader), Channel.CONTROL)
 
     def _next_id(self) -> RaftID:
         group = self._replica.consensus.group
         waiting = [change.raft_id for change in self._changes]
         return max([0, *group.members, *group.removed, *waiting]) + 1
 
-    def _grant(self, asker: Address, member: Member) -> None:
+    def _grant(self, requester: Address, member: Member) -> None:
         joined = RaftMemberConfig(member.raft_id, self._founders, self.members, member.node_id)
-        self._out.send(asker, RaftJoined(joined), Channel.CONTROL)
+        self._out.send(requester, RaftJoined(joined), Channel.CONTROL)
 
     # ── members and removals ─────────────────────────────────────────────────────────────────
 
@@ -163,11 +163,11 @@ class RaftMembership:
             return
         change = self._changes[0]
         is_member = change.raft_id in member_ids(self._replica.consensus.membership)
-        if is_member == (change.newcomer is not None):
+        if is_member == (change.new_member is not None):
             self._changes.popleft()
             self._under_way = False
-            if change.newcomer is not None:
-                self._grant(change.asker, change.newcomer)
+            if change.new_member is not None:
+                self._grant(change.requester, change.new_member)
         # later, because Raft accepts the next change only after this entry's whole batch is applied
         self._retry(0)
 
@@ -183,10 +183,10 @@ class RaftMembership:
 
     def stop(self) -> None:
         """Refuse all requests, because leadership is lost."""
-        askers = [source for source, _ in self._probed.values()]
-        askers += [change.asker for change in self._changes if change.asker]
-        for asker in askers:
-            self._refuse(asker, "unavailable", LOST_LEADERSHIP)
+        requesters = [source for source, _ in self._probed.values()]
+        requesters += [change.requester for change in self._changes if change.requester]
+        for requester in requesters:
+            self._refuse(requester, "unavailable", LOST_LEADERSHIP)
         for address in self._probed:
             self._out.cancel_timer(_probe_key(address))
         self._probed.clear()
@@ -201,17 +201,17 @@ class RaftMembership:
         if not self._changes or self._under_way:
             return
         change = self._changes[0]
-        newcomer = change.newcomer
-        if newcomer is not None and self._is_demoted(newcomer.node_id):
+        new_member = change.new_member
+        if new_member is not None and self._is_demoted(new_member.node_id):
             self._changes.popleft()
-            self._refuse(change.asker, "failed precondition", DEMOTED_TEXT)
+            self._refuse(change.requester, "failed precondition", DEMOTED_TEXT)
             self._propose()
             return
-        if newcomer is None:
+        if new_member is None:
             index = self._replica.consensus.propose_change(remove(change.raft_id))
         else:
             wanted = add_voter(change.raft_id)
-            index = self._replica.consensus.propose_change(wanted, (newcomer,))
+            index = self._replica.consensus.propose_change(wanted, (new_member,))
         self._under_way = index is not None
         if index is None:
             self._retry(RETRY_DELAY)

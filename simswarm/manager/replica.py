@@ -20,8 +20,8 @@ leadership: the other managers may still reach each other.
 
 Source: swarmkit manager/state/raft/raft.go (processInternalRaftRequest, caughtUp, ChangesBetween,
 Run).
-Not here: Raft, its log and its discipline (`raftmember/`), what leading means (`manager.py`), who
-may become a member (`raft_membership.py`).
+Not here: Raft and its log (`raftmember/`), a leader's work (`manager.py`), the admission of
+members (`raft_membership.py`).
 """
 
 from __future__ import annotations
@@ -112,7 +112,7 @@ _LEADER, _NORMAL = Role.LEADER, EntryKind.NORMAL
 
 
 class LeadershipOwner(Protocol):
-    """Is told when this manager becomes leader and stops leading."""
+    """Receives the changes of leadership and membership."""
 
     def on_elected(self) -> None:
         """The election is won; the tables may still lack committed entries."""
@@ -137,7 +137,7 @@ class Commit(Value, frozen=True):
     changes: tuple[ObjectChange, ...]
 
 
-class _UnderWay(Value, frozen=True):
+class _PendingProposal(Value, frozen=True):
     """The proposal in progress, with the content of its entry."""
 
     term: Term
@@ -171,7 +171,7 @@ class Replica:
         self._role: Role | None = None
         self._catch_up: Index | None = None
         """Elected: the index to be applied before leadership is announced."""
-        self._under_way: _UnderWay | None = None
+        self._under_way: _PendingProposal | None = None
         self._proposals = 0
         self._entropy = entropy.fork("successor")
         self._next_handover: Instant = 0
@@ -271,7 +271,7 @@ class Replica:
         if index is None:
             self.store.drop(NotLeader(LOST_LEADERSHIP))
             return
-        self._under_way = _UnderWay(term, index, proposal.changes)
+        self._under_way = _PendingProposal(term, index, proposal.changes)
 
     # ── callbacks of the Raft member ─────────────────────────────────────────────────────────
 

@@ -288,15 +288,15 @@ class NodeNetworks:
         self._observe(row, "remove")
 
     def _observe(self, row: EndpointRow, action: str) -> None:
-        one = row.endpoint
+        endpoint = row.endpoint
         self._out.observe(
             "overlay.record",
             network=row.network,
-            service=one.service,
-            task=one.id,
-            address=one.address,
+            service=endpoint.service,
+            task=endpoint.id,
+            address=endpoint.address,
             action=action,
-            name=one.name,
+            name=endpoint.name,
         )
 
     def _observe_network(self, network: str, action: str) -> None:
@@ -315,7 +315,7 @@ def _row(task: Task, attachment: Attachment, *, is_disabled: bool = False) -> En
     """Return the row that publishes a task on a network."""
     network, endpoint = attachment.network_id, task.endpoint
     known = () if endpoint is None else endpoint.virtual
-    virtual = [one for one in known if one.network_id == network]
+    virtual = [entry for entry in known if entry.network_id == network]
     is_ingress = attachment.name == INGRESS
     ports = () if endpoint is None or not is_ingress else endpoint.ports
     return EndpointRow(

@@ -128,7 +128,7 @@ class Node:
         own = self.credentials
         return self.lifecycle.config.role if own is None else own.role
 
-    def step(self, given: Input, now: Now) -> list[Effect]:
+    def step(self, input: Input, now: Now) -> list[Effect]:
         """React to one input; the returned effects are to be performed in order."""
         assert not self._stepping, "a step within a step"
         assert now.mono >= self._out.now.mono, "the monotonic clock went back"
@@ -136,7 +136,7 @@ class Node:
         if self._halted:
             return []
         self._stepping = True
-        _HANDLERS[type(given)](self, given)
+        _HANDLERS[type(input)](self, input)
         self.lifecycle.on_step_end()
         if self._stopping and not self._halted and (self.agent is None or not self.agent.unwritten):
             self._halt("shutdown")
@@ -153,10 +153,10 @@ class Node:
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
-    def _deliver(self, given: Deliver) -> None:
-        source, identity, lifecycle = given.source, given.identity, self.lifecycle
+    def _deliver(self, delivery: Deliver) -> None:
+        source, identity, lifecycle = delivery.source, delivery.identity, self.lifecycle
         try:
-            message = codec.decode(given.frame)
+            message = codec.decode(delivery.frame)
         except RemoteProtocolError as error:
             self._out.observe("net.malformed", source=source, message=error.message)
             return
@@ -179,7 +179,7 @@ class Node:
         elif lifecycle.manager is None:
             self._refuse(source, message)
         else:
-            lifecycle.manager.deliver(source, identity, message, given.frame)
+            lifecycle.manager.deliver(source, identity, message, delivery.frame)
 
     def _refuse(self, source: Address, message: Message) -> None:
         """Answer a message for managers as a node that isn't one."""
@@ -192,8 +192,8 @@ class Node:
         elif type(message) in _TO_CA:
             self._out.send(source, CertificateRefused(code, text), Channel.CONTROL)
 
-    def _timer(self, given: TimerFired) -> None:
-        key = given.key
+    def _timer(self, timer: TimerFired) -> None:
+        key = timer.key
         if key.owner in AGENT_OWNERS:
             if self.agent is not None:
                 self.agent.timer(key)
@@ -209,13 +209,13 @@ class Node:
         elif self.manager is not None:
             self.manager.timer(key)
 
-    def _written(self, given: Written) -> None:
-        owner, token = given.owner, given.token
+    def _written(self, written: Written) -> None:
+        owner, token = written.owner, written.token
         if owner in CONSENSUS_OWNERS and self.manager is not None:
-            self.manager.written(given)
-            self._halted = given.error is not None  # the manager has observed it
-        elif given.error is not None:
-            self._halt(f"write or fsync failed: {given.error}")
+            self.manager.written(written)
+            self._halted = written.error is not None  # the manager has observed it
+        elif written.error is not None:
+            self._halt(f"write or fsync failed: {written.error}")
         elif owner in AGENT_OWNERS:
             if self.agent is not None:
                 self.agent.written(token)
@@ -225,33 +225,33 @@ class Node:
             except StorageCorrupt as damage:
                 self._halt_on_corrupt_disk(damage)
 
-    def _engine_result(self, given: EngineResult) -> None:
-        if given.owner in AGENT_OWNERS:
+    def _engine_result(self, result: EngineResult) -> None:
+        if result.owner in AGENT_OWNERS:
             if self.agent is not None:
-                self.agent.engine_result(given)
+                self.agent.engine_result(result)
         elif self.manager is not None:
-            self.manager.engine_result(given)
+            self.manager.engine_result(result)
 
-    def _engine_event(self, given: EngineEvent) -> None:
+    def _engine_event(self, event: EngineEvent) -> None:
         if self.agent is not None:
-            self.agent.engine_event(given.occurrence)
+            self.agent.engine_event(event.occurrence)
 
-    def _posted(self, given: Posted) -> None:
+    def _posted(self, response: Posted) -> None:
         if self.manager is not None:
-            self.manager.posted(given)
+            self.manager.posted(response)
 
-    def _peer_lost(self, given: PeerLost) -> None:
-        if given.channel is Channel.GOSSIP_STREAM:
+    def _peer_lost(self, lost: PeerLost) -> None:
+        if lost.channel is Channel.GOSSIP_STREAM:
             if self.lifecycle.networks is not None:
-                self.lifecycle.networks.gossip.on_unreachable(given.target)
+                self.lifecycle.networks.gossip.on_unreachable(lost.target)
             return
-        self.lifecycle.enrolment.peer_lost(given.target)
-        if given.channel is Channel.CONTROL:
-            self.lifecycle.membership.peer_lost(given.target)
+        self.lifecycle.enrolment.peer_lost(lost.target)
+        if lost.channel is Channel.CONTROL:
+            self.lifecycle.membership.peer_lost(lost.target)
         if self.manager is not None:
-            self.manager.peer_lost(given.target, given.channel)
+            self.manager.peer_lost(lost.target, lost.channel)
         if self.agent is not None:
-            self.agent.peer_lost(given.target, given.channel)
+            self.agent.peer_lost(lost.target, lost.channel)
 
     def _call(self, call: Call) -> None:
         tag = codec.tag_of(call.frame)
@@ -269,11 +269,11 @@ class Node:
         else:
             self._out.reply(call.id, CallFailed("unavailable", self.lifecycle.refusal))
 
-    def _call_cancelled(self, given: CallCancelled) -> None:
-        if not self._events.cancel(given.id) and self.manager is not None:
-            self.manager.call_cancelled(given.id)
+    def _call_cancelled(self, cancelled: CallCancelled) -> None:
+        if not self._events.cancel(cancelled.id) and self.manager is not None:
+            self.manager.call_cancelled(cancelled.id)
 
-    def _shutdown(self, given: Shutdown) -> None:
+    def _shutdown(self, shutdown: Shutdown) -> None:
         self._stopping = True
         self.lifecycle.stop_gossip()
         if self.manager is not None:

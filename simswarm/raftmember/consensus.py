@@ -309,22 +309,22 @@ class Consensus:
         self.group.lost(member)
         self.raw.report_unreachable(member)
 
-    def written(self, given: Written) -> None:
+    def written(self, written: Written) -> None:
         """Handle the end of a write: continue the work that waited for it, or stop if it failed."""
-        if given.owner == LOG_OWNER:
-            self._on_logged(given)
-        elif given.error is not None:
-            part = "raft snapshot: " if given.owner == SNAPSHOTS_OWNER else ""
-            self.halt(f"{part}write or fsync failed: {given.error}")
-        elif given.owner == SNAPSHOTS_OWNER:
-            self.snapshots.written(given.token)
-        elif given.owner == KEYS_OWNER:
-            self.keys.written(given.token)
+        if written.owner == LOG_OWNER:
+            self._on_logged(written)
+        elif written.error is not None:
+            part = "raft snapshot: " if written.owner == SNAPSHOTS_OWNER else ""
+            self.halt(f"{part}write or fsync failed: {written.error}")
+        elif written.owner == SNAPSHOTS_OWNER:
+            self.snapshots.written(written.token)
+        elif written.owner == KEYS_OWNER:
+            self.keys.written(written.token)
 
-    def _on_logged(self, given: Written) -> None:
-        batch = self.wal.written(given.token)
-        if given.error is not None:
-            self.on_write_error(given.error)
+    def _on_logged(self, written: Written) -> None:
+        batch = self.wal.written(written.token)
+        if written.error is not None:
+            self.on_write_error(written.error)
             return
         if batch is None:
             return  # The write was started before this node left its last swarm.
@@ -333,7 +333,7 @@ class Consensus:
         for term, index in batch.deferred:
             self.raw.persisted(term, index)
         if batch.obsolete:
-            self.keys.rewritten(given.token)
+            self.keys.rewritten(written.token)
             self.wal.remove(batch.obsolete)
 
     def on_write_error(self, error: str) -> None:
@@ -346,7 +346,7 @@ class Consensus:
         Returns None if this member can't propose it now, or if the change adds the id of a removed
         member. `newcomers`: names and addresses of the added members.
         """
-        if any(one.id in self.group.removed for one in change.changes):
+        if any(part.id in self.group.removed for part in change.changes):
             return None
         return self.raw.propose_conf_change(
             replace(change, context=encode_members(newcomers)) if newcomers else change

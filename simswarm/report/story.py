@@ -188,7 +188,7 @@ class Story:
         if count < REPEATS:
             self._say(t, text, event)
         elif count == REPEATS:
-            self._say(t, f"{text} (again and again; not told any more)", event)
+            self._say(t, f"{text} (repeats; not shown again)", event)
 
     # ── events of the scenario ───────────────────────────────────────────────────────────────
 
@@ -299,7 +299,7 @@ class Story:
         if state == "down":
             why = f" ({record.get('message')})" if record.get("message") else ""
             count = self._services.tasks_on(str(subject))
-            lost = "" if not count else f": its {'task is' if count == 1 else 'tasks are'} given up"
+            lost = "" if not count else f": Swarm gives up its task{'' if count == 1 else 's'}"
             self._say(record.t, f"{subject} is down{why}{lost}")
         elif state == "ready" and was == "down":
             self._down.pop(str(subject), None)

@@ -38,7 +38,7 @@ from simswarm.sim.world import World
 
 LOG_FOLDERS = ("wal/", "snap/")
 """The folders of a manager's log and snapshots."""
-CANT_COME_BACK = "{} can't come back: a manager without its disk is none"
+CANT_COME_BACK = "{} can't come back: a manager that has lost its disk must join again"
 
 
 class Undo(NamedTuple):

@@ -32,7 +32,6 @@ class Source(Protocol):
 
     def scenario_text(self, name: str, beside: Path) -> str:
         """Return a scenario that repeats the run, for a file in the folder `beside`."""
-        ...
 
 
 _remembered: list[Source] = []

@@ -83,40 +83,40 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "simswarm_seed" not in metafunc.fixturenames:
         return
     seeds = _marked(metafunc.definition).get("seeds")
-    given = metafunc.config.getoption("simswarm_seed")
-    if seeds is not None and given is None:
+    forced_seed = metafunc.config.getoption("simswarm_seed")
+    if seeds is not None and forced_seed is None:
         chosen = range(seeds) if isinstance(seeds, int) else list(seeds)
         metafunc.parametrize("simswarm_seed", chosen, ids=[f"seed{seed}" for seed in chosen])
 
 
 def _marked(node: pytest.Item) -> dict[str, Any]:
     """Return the arguments of a test's markers; the nearest marker wins."""
-    said: dict[str, Any] = {}
+    arguments: dict[str, Any] = {}
     for marker in reversed(list(node.iter_markers("simswarm"))):
         if marker.args:
             raise pytest.UsageError(f"{node.nodeid}: the marker simswarm takes names: managers=5")
-        said.update(marker.kwargs)
-    return said
+        arguments.update(marker.kwargs)
+    return arguments
 
 
 @pytest.fixture
 def simswarm_seed(request: pytest.FixtureRequest) -> int:
     """The seed of this test: from the option, else from the marker, else 1."""
-    given: int | None = request.config.getoption("simswarm_seed")
-    return int(_marked(request.node).get("seed", 1)) if given is None else given
+    forced_seed: int | None = request.config.getoption("simswarm_seed")
+    return int(_marked(request.node).get("seed", 1)) if forced_seed is None else forced_seed
 
 
 @pytest.fixture(scope="session")
 def new_swarm(pytestconfig: pytest.Config) -> Callable[..., RecordedCluster]:
     """Creates swarms: `new_swarm(managers=5, workers=0, seed=3)`, like `simswarm.Cluster`."""
-    given: int | None = pytestconfig.getoption("simswarm_seed")
+    forced_seed: int | None = pytestconfig.getoption("simswarm_seed")
 
     def make(*args: Any, **settings: Any) -> RecordedCluster:
         from simswarm.testing.failures import remember
         from simswarm.testing.recorded import RecordedCluster
 
-        if given is not None:
-            settings["seed"] = given
+        if forced_seed is not None:
+            settings["seed"] = forced_seed
             args = args[:2]
         made = RecordedCluster(*args, **settings)
         remember(made)

@@ -15,20 +15,20 @@ from pathlib import Path
 
 import msgspec
 
-from tools.realswarm.bed import Bed
-from tools.realswarm.situations import SITUATIONS, Stage
+from tools.realswarm.bed import TestBed
+from tools.realswarm.situations import SITUATIONS, RecordedSwarm
 from tools.realswarm.watching import Record, Watcher
 
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def record(bed: Bed, name: str, runs: int) -> list[Record]:
+def record(bed: TestBed, name: str, runs: int) -> list[Record]:
     """Record some runs of one situation, each in a new swarm."""
     records = []
     for run in range(1, runs + 1):
         bed.form()
         watcher = Watcher(bed, run)
-        SITUATIONS[name](Stage(watcher))
+        SITUATIONS[name](RecordedSwarm(watcher))
         seen = watcher.end()
         print(f"{name}, run {run}: {len(seen)} records in {watcher.now():.0f} s", flush=True)
         records += seen
@@ -47,7 +47,7 @@ def main() -> None:
         parser.error(f"no situation of this name: {', '.join(sorted(unknown))}")
     encode = msgspec.json.Encoder().encode
     with tempfile.TemporaryDirectory() as folder:
-        bed = Bed(Path(folder))
+        bed = TestBed(Path(folder))
         try:
             bed.up()
             for name in chosen.names or SITUATIONS:

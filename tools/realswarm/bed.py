@@ -142,7 +142,7 @@ class Host:
         whole = f"docker --host unix://{self._socket} {line}"
         return subprocess.run(whole, shell=True, capture_output=True, text=True, check=False)
 
-    def told(self, line: str) -> str:
+    def must_run(self, line: str) -> str:
         """Run a docker command that must succeed."""
         done = self.docker(line)
         if done.returncode:
@@ -150,7 +150,7 @@ class Host:
         return done.stdout.strip()
 
 
-class Bed:
+class TestBed:
     """All six engines and their swarm."""
 
     def __init__(self, folder: Path) -> None:
@@ -170,8 +170,8 @@ class Bed:
             host.boot()
         for host in self.hosts.values():
             host.wait()
-            if not host.told("image ls --quiet lab/fail"):
-                host.told(f"image load --input {images}")
+            if not host.must_run("image ls --quiet lab/fail"):
+                host.must_run(f"image load --input {images}")
 
     def down(self) -> None:
         """Stop all engines and remove the network."""
@@ -204,8 +204,10 @@ class Bed:
         with ThreadPoolExecutor(HOSTS) as pool:
             list(pool.map(self._leave, hosts))
         first = hosts[0]
-        first.told(f"swarm init --advertise-addr {first.address}")
-        tokens = [first.told(f"swarm join-token --quiet {role}") for role in ("manager", "worker")]
+        first.must_run(f"swarm init --advertise-addr {first.address}")
+        tokens = [
+            first.must_run(f"swarm join-token --quiet {role}") for role in ("manager", "worker")
+        ]
         self.worker_token = tokens[1]
         for number, host in enumerate(hosts[1:], 1):
             self.join(host, tokens[number >= MANAGERS])
@@ -215,7 +217,7 @@ class Bed:
     def join(self, host: Host, token: str) -> None:
         """Join a host to the swarm of node-1."""
         to = self.hosts["node-1"].address
-        host.told(f"swarm join --advertise-addr {host.address} --token {token} {to}:2377")
+        host.must_run(f"swarm join --advertise-addr {host.address} --token {token} {to}:2377")
 
     @staticmethod
     def _leave(host: Host) -> None:

@@ -18,14 +18,14 @@ UPDATE = "service update --detach --no-resolve-image"
 CRASH = "SIGKILL engine and all containers"
 
 
-class Stage:
+class RecordedSwarm:
     """A swarm of six nodes with node-1 as leader, and the operations on it."""
 
     def __init__(self, watcher: Watcher) -> None:
         self.watcher = watcher
         self._hosts = watcher.bed.hosts
 
-    def insist(self, line: str, to: str = "node-1") -> None:
+    def retry(self, line: str, to: str = "node-1") -> None:
         """Repeat a docker command until it succeeds."""
         while self.docker(line, to):
             time.sleep(0.3)
@@ -84,271 +84,271 @@ class Stage:
         self.watcher.until(lambda: self.watcher.services[service]["update_state"] == state)
 
 
-def worker_cut_off(on: Stage) -> None:
+def worker_cut_off(swarm: RecordedSwarm) -> None:
     """A worker is cut off and comes back."""
-    on.docker(f"{CREATE} web --replicas 6 lab/web:v1")
-    on.docker(f"{CREATE} glob --mode global lab/web:v1")
-    on.until_running(web=6, glob=6)
+    swarm.docker(f"{CREATE} web --replicas 6 lab/web:v1")
+    swarm.docker(f"{CREATE} glob --mode global lab/web:v1")
+    swarm.until_running(web=6, glob=6)
     time.sleep(2)
-    on.cut_off("node-5")
-    on.until_node("node-5", "down")
+    swarm.cut_off("node-5")
+    swarm.until_node("node-5", "down")
     time.sleep(9)
-    on.reconnect("node-5")
-    on.until_node("node-5", "ready")
+    swarm.reconnect("node-5")
+    swarm.until_node("node-5", "ready")
     time.sleep(12)
 
 
-def quorum_lost(on: Stage) -> None:
+def quorum_lost(swarm: RecordedSwarm) -> None:
     """Two of three managers crash; one after the other comes back."""
-    on.docker(f"{CREATE} web --replicas 6 lab/web:v1")
-    on.until_running(web=6)
+    swarm.docker(f"{CREATE} web --replicas 6 lab/web:v1")
+    swarm.until_running(web=6)
     time.sleep(2)
-    on.crash("node-2", "node-3")
+    swarm.crash("node-2", "node-3")
     time.sleep(25)
-    on.boot("node-2")
+    swarm.boot("node-2")
     time.sleep(2)
-    on.insist("service scale --detach web=8")
+    swarm.retry("service scale --detach web=8")
     time.sleep(50)
-    on.boot("node-3")
+    swarm.boot("node-3")
     time.sleep(12)
 
 
-def leave_and_join(on: Stage) -> None:
+def leave_and_join(swarm: RecordedSwarm) -> None:
     """A worker leaves, is removed, and joins again."""
-    on.docker(f"{CREATE} web --replicas 6 lab/web:v1")
-    on.docker(f"{CREATE} glob --mode global lab/web:v1")
-    on.until_running(web=6, glob=6)
+    swarm.docker(f"{CREATE} web --replicas 6 lab/web:v1")
+    swarm.docker(f"{CREATE} glob --mode global lab/web:v1")
+    swarm.until_running(web=6, glob=6)
     time.sleep(1)
-    on.docker("swarm leave", to="node-6")
-    on.until_node("node-6", "down")
+    swarm.docker("swarm leave", to="node-6")
+    swarm.until_node("node-6", "down")
     time.sleep(8)
-    on.docker("node rm node-6")
+    swarm.docker("node rm node-6")
     time.sleep(2)
-    on.join("node-6")
+    swarm.join("node-6")
     time.sleep(8)
-    on.docker("service scale --detach web=7")
+    swarm.docker("service scale --detach web=7")
     time.sleep(5)
 
 
-def labels_change(on: Stage) -> None:
+def labels_change(swarm: RecordedSwarm) -> None:
     """Some nodes stop meeting a constraint, and others start to."""
     fits = "--constraint node.labels.disk==ssd"
-    on.docker("node update --label-add disk=ssd node-4")
-    on.docker("node update --label-add disk=ssd node-5")
-    on.docker(f"{CREATE} db --replicas 2 {fits} lab/web:v1")
-    on.docker(f"{CREATE} each --mode global {fits} lab/web:v1")
-    on.until_running(db=2, each=2)
+    swarm.docker("node update --label-add disk=ssd node-4")
+    swarm.docker("node update --label-add disk=ssd node-5")
+    swarm.docker(f"{CREATE} db --replicas 2 {fits} lab/web:v1")
+    swarm.docker(f"{CREATE} each --mode global {fits} lab/web:v1")
+    swarm.until_running(db=2, each=2)
     time.sleep(1)
-    on.docker("node update --label-rm disk node-5")
+    swarm.docker("node update --label-rm disk node-5")
     time.sleep(10)
-    on.docker("node update --label-add disk=ssd node-6")
+    swarm.docker("node update --label-add disk=ssd node-6")
     time.sleep(8)
-    on.docker("node update --label-rm disk node-4")
+    swarm.docker("node update --label-rm disk node-4")
     time.sleep(1)
-    on.docker("node update --label-rm disk node-6")
+    swarm.docker("node update --label-rm disk node-6")
     time.sleep(8)
-    on.docker(f"{UPDATE} --constraint-rm node.labels.disk==ssd db")
+    swarm.docker(f"{UPDATE} --constraint-rm node.labels.disk==ssd db")
     time.sleep(8)
 
 
-def roles_change(on: Stage) -> None:
+def roles_change(swarm: RecordedSwarm) -> None:
     """A worker is promoted, a manager is demoted, then the leader."""
-    on.docker(f"{CREATE} web --replicas 6 lab/web:v1")
-    on.docker(f"{CREATE} mgr --mode global --constraint node.role==manager lab/web:v1")
-    on.until_running(web=6, mgr=3)
+    swarm.docker(f"{CREATE} web --replicas 6 lab/web:v1")
+    swarm.docker(f"{CREATE} mgr --mode global --constraint node.role==manager lab/web:v1")
+    swarm.until_running(web=6, mgr=3)
     time.sleep(1)
-    on.docker("node promote node-4")
+    swarm.docker("node promote node-4")
     time.sleep(8)
-    on.docker("node demote node-2")
+    swarm.docker("node demote node-2")
     time.sleep(8)
-    on.docker("node demote node-1", to="node-3")
+    swarm.docker("node demote node-1", to="node-3")
     time.sleep(20)
 
 
-def jobs(on: Stage) -> None:
+def jobs(swarm: RecordedSwarm) -> None:
     """Jobs complete, fail, and run again."""
-    on.docker(
+    swarm.docker(
         f"{CREATE} job --mode replicated-job --replicas 5 --max-concurrent 2 "
         "--env CODE=0 lab/fail:v1"
     )
     time.sleep(22)
-    on.docker(f"{CREATE} each --mode global-job --env K=1 --env CODE=0 lab/fail:v1")
+    swarm.docker(f"{CREATE} each --mode global-job --env K=1 --env CODE=0 lab/fail:v1")
     time.sleep(8)
-    on.docker(
+    swarm.docker(
         f"{CREATE} flaky --mode replicated-job --replicas 2 --restart-condition on-failure "
         "--restart-delay 2s --restart-max-attempts 2 --env K=1 lab/fail:v1"
     )
     time.sleep(15)
-    on.docker(f"{UPDATE} --force job")
+    swarm.docker(f"{UPDATE} --force job")
     time.sleep(20)
 
 
-def updates_overtake(on: Stage) -> None:
+def updates_overtake(swarm: RecordedSwarm) -> None:
     """Updates and rollbacks start while others are in progress."""
     update = "--update-parallelism 2 --update-delay 3s --update-monitor 2s"
-    on.docker(f"{CREATE} web --replicas 6 {update} lab/web:v1")
-    on.until_running(web=6)
+    swarm.docker(f"{CREATE} web --replicas 6 {update} lab/web:v1")
+    swarm.until_running(web=6)
     time.sleep(1)
-    on.docker(f"{UPDATE} --image lab/web:v2 web")
+    swarm.docker(f"{UPDATE} --image lab/web:v2 web")
     time.sleep(4)
-    on.docker(f"{UPDATE} --image lab/web:v3 web")
-    on.until_update("web", "completed")
+    swarm.docker(f"{UPDATE} --image lab/web:v3 web")
+    swarm.until_update("web", "completed")
     time.sleep(2)
-    on.docker("service rollback --detach web")
-    on.until_update("web", "rollback_completed")
+    swarm.docker("service rollback --detach web")
+    swarm.until_update("web", "rollback_completed")
     time.sleep(2)
-    on.docker("service rollback --detach web")
+    swarm.docker("service rollback --detach web")
     time.sleep(2)
-    on.docker(f"{UPDATE} --image lab/web:v1 --update-parallelism 0 web")
+    swarm.docker(f"{UPDATE} --image lab/web:v1 --update-parallelism 0 web")
     time.sleep(12)
-    on.docker("service scale --detach web=2")
-    on.docker(
+    swarm.docker("service scale --detach web=2")
+    swarm.docker(
         f"{UPDATE} --image lab/web:v2 --update-max-failure-ratio 0.5 "
         "--update-parallelism 1 --replicas 4 web"
     )
     time.sleep(25)
 
 
-def leader_cut_off(on: Stage) -> None:
+def leader_cut_off(swarm: RecordedSwarm) -> None:
     """The leader is cut off and comes back to a new leader."""
-    on.docker(f"{CREATE} web --replicas 6 lab/web:v1")
-    on.until_running(web=6)
+    swarm.docker(f"{CREATE} web --replicas 6 lab/web:v1")
+    swarm.until_running(web=6)
     time.sleep(2)
-    on.cut_off("node-1")
+    swarm.cut_off("node-1")
     time.sleep(30)
-    on.insist("service scale --detach web=7", to="node-2")
+    swarm.retry("service scale --detach web=7", to="node-2")
     time.sleep(35)
-    on.reconnect("node-1")
+    swarm.reconnect("node-1")
     time.sleep(20)
 
 
-def rolled_back(on: Stage) -> None:
+def rolled_back(swarm: RecordedSwarm) -> None:
     """Updates fail: containers exit, or the image doesn't exist."""
     action = "--update-failure-action rollback --update-max-failure-ratio 0.25"
-    on.docker(
+    swarm.docker(
         f"{CREATE} web --replicas 4 --update-parallelism 2 --update-monitor 4s {action} "
         "--rollback-monitor 1s --restart-delay 1s lab/web:v1"
     )
-    on.until_running(web=4)
+    swarm.until_running(web=4)
     time.sleep(1)
-    on.docker(f"{UPDATE} --image lab/web:bad web")
-    on.until_update("web", "rollback_completed")
+    swarm.docker(f"{UPDATE} --image lab/web:bad web")
+    swarm.until_update("web", "rollback_completed")
     time.sleep(3)
-    on.docker(f"{UPDATE} --image lab/web:none web")
-    on.until_update("web", "rollback_completed")
+    swarm.docker(f"{UPDATE} --image lab/web:none web")
+    swarm.until_update("web", "rollback_completed")
     time.sleep(3)
-    on.docker(f"{UPDATE} --image lab/web:bad --update-failure-action continue web")
+    swarm.docker(f"{UPDATE} --image lab/web:bad --update-failure-action continue web")
     time.sleep(15)
-    on.docker("service rm web")
+    swarm.docker("service rm web")
     time.sleep(3)
 
 
-def global_updates(on: Stage) -> None:
+def global_updates(swarm: RecordedSwarm) -> None:
     """A global service is updated while nodes are drained and paused."""
     update = "--update-parallelism 2 --update-delay 1s --update-monitor 1s"
-    on.docker(f"{CREATE} glob --mode global {update} lab/web:v1")
-    on.until_running(glob=6)
-    on.docker(f"{UPDATE} --image lab/web:v2 glob")
+    swarm.docker(f"{CREATE} glob --mode global {update} lab/web:v1")
+    swarm.until_running(glob=6)
+    swarm.docker(f"{UPDATE} --image lab/web:v2 glob")
     time.sleep(3)
-    on.docker("node update --availability drain node-4")
+    swarm.docker("node update --availability drain node-4")
     time.sleep(15)
-    on.docker("node update --availability pause node-5")
-    on.docker(f"{UPDATE} --image lab/web:v3 glob")
+    swarm.docker("node update --availability pause node-5")
+    swarm.docker(f"{UPDATE} --image lab/web:v3 glob")
     time.sleep(18)
-    on.docker("node update --availability active node-4")
+    swarm.docker("node update --availability active node-4")
     time.sleep(5)
-    on.docker("node update --availability active node-5")
+    swarm.docker("node update --availability active node-5")
     time.sleep(8)
 
 
-def alone(on: Stage) -> None:
+def alone(swarm: RecordedSwarm) -> None:
     """Two of three managers are lost; the third becomes a new cluster."""
-    on.docker(f"{CREATE} web --replicas 6 lab/web:v1")
-    on.until_running(web=6)
+    swarm.docker(f"{CREATE} web --replicas 6 lab/web:v1")
+    swarm.until_running(web=6)
     time.sleep(1)
-    on.crash("node-1", "node-3")
-    on.watcher.looks = False  # Docker first completes requests that wait for a leader
+    swarm.crash("node-1", "node-3")
+    swarm.watcher.is_polling = False  # Docker first completes requests that wait for a leader
     time.sleep(12)
-    on.docker("swarm init --force-new-cluster --advertise-addr 198.18.0.12", to="node-2")
-    on.watcher.looks = True
+    swarm.docker("swarm init --force-new-cluster --advertise-addr 198.18.0.12", to="node-2")
+    swarm.watcher.is_polling = True
     time.sleep(55)
 
 
-def host_ports(on: Stage) -> None:
+def host_ports(swarm: RecordedSwarm) -> None:
     """A service has more tasks than nodes with a free port, and an update can't start first."""
     port = "--publish mode=host,published=8080,target=80"
-    on.docker(f"{CREATE} web --replicas 7 {port} --update-monitor 1s lab/web:v1")
-    on.until_running(web=6)
+    swarm.docker(f"{CREATE} web --replicas 7 {port} --update-monitor 1s lab/web:v1")
+    swarm.until_running(web=6)
     time.sleep(3)
     # an update would stop at the pending task sooner or later, as slots have no order
-    on.docker("service scale --detach web=6")
+    swarm.docker("service scale --detach web=6")
     time.sleep(3)
-    on.docker(f"{UPDATE} --image lab/web:v2 web")
+    swarm.docker(f"{UPDATE} --image lab/web:v2 web")
     time.sleep(35)
-    on.docker(f"{UPDATE} --image lab/web:v3 --update-order start-first web")
+    swarm.docker(f"{UPDATE} --image lab/web:v3 --update-order start-first web")
     time.sleep(10)
-    on.docker("service rollback --detach web")
+    swarm.docker("service rollback --detach web")
     time.sleep(15)
 
 
-def unhealthy(on: Stage) -> None:
+def unhealthy(swarm: RecordedSwarm) -> None:
     """The tasks of an update run but are unhealthy."""
     health = "--health-cmd true --health-interval 1s --health-retries 2"
     update = "--update-monitor 5s --update-failure-action rollback --restart-delay 2s"
-    on.docker(f"{CREATE} web --replicas 3 {health} {update} lab/web:v1")
-    on.until_running(web=3)
+    swarm.docker(f"{CREATE} web --replicas 3 {health} {update} lab/web:v1")
+    swarm.until_running(web=3)
     time.sleep(2)
-    on.docker(f"{UPDATE} --image lab/web:v2 --health-cmd false web")
-    on.until_update("web", "rollback_completed")
+    swarm.docker(f"{UPDATE} --image lab/web:v2 --health-cmd false web")
+    swarm.until_update("web", "rollback_completed")
     time.sleep(10)
 
 
-def removed_by_force(on: Stage) -> None:
+def removed_by_force(swarm: RecordedSwarm) -> None:
     """A running worker is removed by force, and one that is down."""
-    on.docker(f"{CREATE} web --replicas 6 lab/web:v1")
-    on.docker(f"{CREATE} glob --mode global lab/web:v1")
-    on.until_running(web=6, glob=6)
+    swarm.docker(f"{CREATE} web --replicas 6 lab/web:v1")
+    swarm.docker(f"{CREATE} glob --mode global lab/web:v1")
+    swarm.until_running(web=6, glob=6)
     time.sleep(1)
-    on.docker("node rm node-6")
-    on.docker("node rm --force node-6")
+    swarm.docker("node rm node-6")
+    swarm.docker("node rm --force node-6")
     time.sleep(15)
-    on.crash("node-5")
+    swarm.crash("node-5")
     time.sleep(3)
-    on.docker("node rm --force node-5")
+    swarm.docker("node rm --force node-5")
     time.sleep(12)
 
 
-def changed_under_way(on: Stage) -> None:
+def changed_under_way(swarm: RecordedSwarm) -> None:
     """A service is scaled and removed during its update."""
-    on.docker(f"{CREATE} web --replicas 4 --update-delay 2s --update-monitor 1s lab/web:v1")
-    on.until_running(web=4)
+    swarm.docker(f"{CREATE} web --replicas 4 --update-delay 2s --update-monitor 1s lab/web:v1")
+    swarm.until_running(web=4)
     time.sleep(1)
-    on.docker(f"{UPDATE} --image lab/web:v2 web")
+    swarm.docker(f"{UPDATE} --image lab/web:v2 web")
     time.sleep(6)
-    on.docker("service scale --detach web=7")
+    swarm.docker("service scale --detach web=7")
     time.sleep(8)
-    on.docker("service scale --detach web=3")
+    swarm.docker("service scale --detach web=3")
     time.sleep(19)
-    on.docker(f"{UPDATE} --image lab/web:v3 web")
+    swarm.docker(f"{UPDATE} --image lab/web:v3 web")
     time.sleep(3)
-    on.docker("service rm web")
+    swarm.docker("service rm web")
     time.sleep(4)
 
 
-def short_history(on: Stage) -> None:
+def short_history(swarm: RecordedSwarm) -> None:
     """Ended tasks are deleted beyond the history limit, which changes."""
-    on.docker("swarm update --task-history-limit 1")
-    on.docker(f"{CREATE} web --replicas 2 --restart-delay 1s lab/fail:v1")
+    swarm.docker("swarm update --task-history-limit 1")
+    swarm.docker(f"{CREATE} web --replicas 2 --restart-delay 1s lab/fail:v1")
     time.sleep(18)
-    on.docker("swarm update --task-history-limit 3")
+    swarm.docker("swarm update --task-history-limit 3")
     time.sleep(14)
-    on.docker(f"{UPDATE} --image lab/web:v1 web")
+    swarm.docker(f"{UPDATE} --image lab/web:v1 web")
     time.sleep(14)
-    on.docker("service scale --detach web=0")
+    swarm.docker("service scale --detach web=0")
     time.sleep(4)
 
 
-SITUATIONS: dict[str, Callable[[Stage], None]] = {
+SITUATIONS: dict[str, Callable[[RecordedSwarm], None]] = {
     done.__name__.replace("_", "-"): done
     for done in (
         worker_cut_off,

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable
 from threading import Thread
 from typing import Any
 
-from tools.realswarm.bed import MANAGERS, Bed, Host
+from tools.realswarm.bed import MANAGERS, Host, TestBed
 
 Record = dict[str, Any]
 PERIOD = 0.2
@@ -38,13 +38,13 @@ def moment(text: str | None) -> float | None:
 class Watcher:
     """Records one run. `nodes`, `services` and `tasks` contain the last known state, by name."""
 
-    def __init__(self, bed: Bed, run: int) -> None:
+    def __init__(self, bed: TestBed, run: int) -> None:
         self.bed = bed
         self.records: list[Record] = []
         self.nodes: dict[str, Record] = {}
         self.services: dict[str, Record] = {}
         self.tasks: dict[str, Record] = {}
-        self.looks = True
+        self.is_polling = True
         """False to stop polling: requests that wait for a leader can delay others."""
         self._run = run
         self._began = time.time()
@@ -88,12 +88,12 @@ class Watcher:
     def _watch(self) -> None:
         while self._on:
             began = time.monotonic()
-            if self.looks:
-                self._look()
+            if self.is_polling:
+                self._poll()
             time.sleep(max(0.0, PERIOD - (time.monotonic() - began)))
 
-    def _look(self) -> None:
-        for host in self._whom():
+    def _poll(self) -> None:
+        for host in self._managers_to_ask():
             try:
                 found = [host.ask(path) for path in ("/nodes", "/services", "/tasks")]
             except NOT_NOW:
@@ -108,7 +108,7 @@ class Watcher:
             self.tasks = self._compare(t, "task", self.tasks, map(self._task, tasks))
             return
 
-    def _whom(self) -> list[Host]:
+    def _managers_to_ask(self) -> list[Host]:
         """Return the managers to ask: first the one that answered last, and last the first leader,
         which is the busiest."""
         managers = list(self.bed.hosts.values())[MANAGERS - 1 :: -1]

@@ -17,7 +17,7 @@ from simswarm.base.values import Value
 from simswarm.check.history.model import Json, Operation, Register
 from simswarm.check.history.partition import Timeline, timelines
 from simswarm.check.history.search import Search, SearchResult
-from simswarm.check.history.window import Piece, shortest_window
+from simswarm.check.history.window import FailingWindow, shortest_window
 
 STEPS = 5_000_000
 """Default limit of search steps: about ten seconds on one core."""
@@ -116,10 +116,10 @@ def _run_all(searches: Sequence[Search], steps: int) -> list[SearchResult]:
 def _window(
     operations: Sequence[Operation], failed: Sequence[tuple[Timeline, Search]], steps: int
 ) -> Window | None:
-    found: list[tuple[Piece, Json]] = []
+    found: list[tuple[FailingWindow, Json]] = []
     for line, search in failed:
-        piece = shortest_window(line, search.furthest, steps // len(failed))
-        found.append((piece, line.key))
+        failing_window = shortest_window(line, search.furthest, steps // len(failed))
+        found.append((failing_window, line.key))
     if not found:
         return None
     best, key = min(found, key=_length)
@@ -130,9 +130,9 @@ def _window(
         tuple(operations[number] for number in best.around),
         best.around,
         best.from_beginning,
-        all(piece.shortest for piece, _ in found),
+        all(failing_window.shortest for failing_window, _ in found),
     )
 
 
-def _length(found: tuple[Piece, Json]) -> int:
+def _length(found: tuple[FailingWindow, Json]) -> int:
     return len(found[0].inside)

@@ -32,7 +32,7 @@ from typing import TypeAlias
 
 from simswarm.check.history.model import Append, Read
 from simswarm.check.history.partition import NEVER, Placed
-from simswarm.check.history.transitions import ANY, NOT, Transitions
+from simswarm.check.history.transitions import ANY, NO_VALUE, Transitions
 
 Node: TypeAlias = tuple[int, int, int, int]
 """A state of the search: the number of completed operations at the low end, a bit set of those
@@ -67,7 +67,7 @@ class IndeterminateOperations:
         self._into: dict[int, list[int]] = {}
         """Value → the groups that produce it."""
         for group, kind in enumerate(self.kinds):
-            self._into.setdefault(transitions.makes(kind), []).append(group)
+            self._into.setdefault(transitions.produces(kind), []).append(group)
 
     def next(self, group: int, used: int, before: int) -> int:
         """Return the bit of the group's first unused operation that started early enough, or 0."""
@@ -77,13 +77,13 @@ class IndeterminateOperations:
             return 1 << (first + count)
         return 0
 
-    def can_make(self, value: int, used: int) -> bool:
+    def can_produce(self, value: int, used: int) -> bool:
         """Return True if an unused operation can produce this value."""
         return any(self.next(group, used, NEVER) for group in self._into.get(value, ()))
 
     def worth_trying(self, needed: Iterable[int], value: int) -> list[int]:
         """Return the groups whose result is needed, given the present value."""
-        wanted = {need: None for need in needed if need != NOT}
+        wanted = {need: None for need in needed if need != NO_VALUE}
         if self._appends or ANY in wanted:
             return list(range(len(self.kinds)))
         found: list[int] = []
@@ -91,7 +91,7 @@ class IndeterminateOperations:
         while todo:
             for group in self._into.get(todo.pop(), ()):
                 source = self._from[group]
-                if source in (NOT, value):
+                if source in (NO_VALUE, value):
                     found.append(group)
                 elif source not in wanted:
                     wanted[source] = None
@@ -110,25 +110,27 @@ class Sources:
         indeterminate: IndeterminateOperations,
     ) -> None:
         """`groups`: the number of each action, doubled, plus 1 if it need not happen."""
-        self._makers: dict[int, list[int]] = {}
-        self._needers: dict[int, list[int]] = {}
+        self._producers: dict[int, list[int]] = {}
+        self._consumers: dict[int, list[int]] = {}
         self._indeterminate = indeterminate
-        makes = [transitions.makes(kind) for kind in range(len(transitions.actions))]
+        produces = [transitions.produces(kind) for kind in range(len(transitions.actions))]
         needs = [transitions.needs(kind) for kind in range(len(transitions.actions))]
-        for which, group in enumerate(groups):
-            self._makers.setdefault(makes[group >> 1], []).append(which)
+        for index, group in enumerate(groups):
+            self._producers.setdefault(produces[group >> 1], []).append(index)
             if not group & 1:
-                self._needers.setdefault(needs[group >> 1], []).append(which)
+                self._consumers.setdefault(needs[group >> 1], []).append(index)
 
     def is_lost(self, before: int, node: Node) -> bool:
         """Return True if an open operation needs the previous value and no open operation produces
         it."""
         low, bits, _, used = node
-        needers = self._needers.get(before)
-        if needers is None or not _is_open(needers, low, bits):
+        consumers = self._consumers.get(before)
+        if consumers is None or not _is_open(consumers, low, bits):
             return False
-        makers = self._makers.get(before, ())
-        return not _is_open(makers, low, bits) and not self._indeterminate.can_make(before, used)
+        producers = self._producers.get(before, ())
+        return not _is_open(producers, low, bits) and not self._indeterminate.can_produce(
+            before, used
+        )
 
 
 class Growth:
@@ -136,13 +138,13 @@ class Growth:
 
     def __init__(self, transitions: Transitions, groups: Sequence[int]) -> None:
         reads = [
-            which
-            for which, group in enumerate(groups)
+            index
+            for index, group in enumerate(groups)
             if isinstance(transitions.actions[group >> 1], Read)
         ]
         self._transitions = transitions
         self._reads = reads
-        self._seen = [transitions.needs(groups[which] >> 1) for which in reads]
+        self._seen = [transitions.needs(groups[index] >> 1) for index in reads]
 
     def is_lost(self, before: int, node: Node) -> bool:
         """Return True if the next open read saw something that doesn't begin with the present
@@ -168,9 +170,9 @@ def look_ahead(
 
 def _is_open(places: Sequence[int], low: int, bits: int) -> bool:
     """Return True if one of these operations is open. Late ones are checked first."""
-    for which in reversed(places):
-        if which < low:
+    for index in reversed(places):
+        if index < low:
             return False
-        if not bits >> (which - low) & 1:
+        if not bits >> (index - low) & 1:
             return True
     return False

@@ -111,7 +111,7 @@ def _timeline(
     initial = settle(register.initial, empty)
     actions = [register.action(operation, empty) for operation in own]
     if not any(isinstance(action, Append) for action in actions):
-        actions = _without_the_unseen(actions)
+        actions = _merge_unread_values(actions)
     return Timeline(own[0].key, register, initial, _place(own, numbers, actions))
 
 
@@ -141,7 +141,7 @@ def _place(
     return placed
 
 
-def _without_the_unseen(actions: Sequence[Action | None]) -> list[Action | None]:
+def _merge_unread_values(actions: Sequence[Action | None]) -> list[Action | None]:
     seen: set[Frozen] = set()
     for action in actions:
         match action:

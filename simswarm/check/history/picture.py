@@ -25,7 +25,7 @@ TEXT = 32
 """Maximum number of characters shown of a value."""
 
 
-def words(operation: Operation) -> str:
+def describe(operation: Operation) -> str:
     """Return an operation and its result: `cas 1 2 -> true`, `read -> ?`."""
     known = operation.end is not None
     match operation.op:
@@ -49,7 +49,7 @@ def picture(verdict: Verdict, lines: Sequence[int]) -> str:
     end = max(operation.end for operation in window.operations if operation.end is not None)
     count = len(window.operations)
     these = "this operation" if count == 1 else f"these {count} operations"
-    text = [f"key {shown(window.key)}: no order explains {these}, {f'from {begin} to {end}'}"]
+    text = [f"key {shown(window.key)}: no order explains {these}, from {begin} to {end}"]
     around, left_out = window.around, 0
     if len(around) > AROUND:
         left_out = len(around) - AROUND
@@ -82,7 +82,7 @@ def _remarks(verdict: Verdict, window: Window) -> list[str]:
 
 def _rows(operations: Sequence[Operation], lines: Sequence[int]) -> list[str]:
     cells = [
-        (f"line {line}", f"client {shown(operation.client)}", words(operation))
+        (f"line {line}", f"client {shown(operation.client)}", describe(operation))
         for line, operation in zip(lines, operations, strict=True)
     ]
     widths = [max(len(row[column]) for row in cells) for column in range(3)]

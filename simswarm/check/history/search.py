@@ -42,7 +42,7 @@ from enum import Enum
 from simswarm.check.history.lookahead import IndeterminateOperations, Node, look_ahead
 from simswarm.check.history.model import Frozen, Register, changes
 from simswarm.check.history.partition import NEVER, Placed, end_of
-from simswarm.check.history.transitions import NOT, Transitions
+from simswarm.check.history.transitions import NO_VALUE, Transitions
 
 
 class SearchResult(Enum):
@@ -76,7 +76,7 @@ class Search:
             for place, operation in enumerate(finite)
         ]
         """For each operation the number of its action, doubled, plus 1 if it need not happen."""
-        self._looks = [not changes(action) for action in transitions.actions]
+        self._is_read_only = [not changes(action) for action in transitions.actions]
         self._needs = [transitions.needs(kind) for kind in range(len(transitions.actions))]
         self._indeterminate = IndeterminateOperations(transitions, indeterminate)
         self._ahead = look_ahead(transitions, self._groups, self._indeterminate)
@@ -94,7 +94,7 @@ class Search:
             if self.steps >= limit:
                 return SearchResult.UNDECIDED
             low, bits, value, used = stack.pop()
-            settled, frontier, next_ones = self._candidates(low, bits, value)
+            settled, frontier, candidates = self._candidates(low, bits, value)
             bits |= settled
             run = (~bits & (bits + 1)).bit_length() - 1
             low, bits = low + run, bits >> run
@@ -103,61 +103,61 @@ class Search:
             if frontier > self.furthest:
                 self.furthest = frontier
             if self._is_new(low, bits, value, used):
-                self._push_spare(next_ones, frontier, (low, bits, value, used))
-                self._push_finite(next_ones, frontier, (low, bits, value, used))
+                self._push_indeterminate(candidates, frontier, (low, bits, value, used))
+                self._push_finite(candidates, frontier, (low, bits, value, used))
         return SearchResult.NOT_LINEARIZABLE
 
     def _candidates(self, low: int, bits: int, value: int) -> tuple[int, int, list[int]]:
         """Return the operations that take effect at once (bits), the frontier, and the candidates
         for the next step."""
         starts, ends, groups, last = self._starts, self._ends, self._groups, len(self._starts)
-        looks, after = self._looks, self._transitions.after
+        is_read_only, after = self._is_read_only, self._transitions.after
         frontier, settled, known = NEVER, 0, bits
         first: dict[int, int] = {}
         while True:
             bit = ~known & (known + 1)
-            which = low + bit.bit_length() - 1
-            if which >= last or starts[which] > frontier:
+            index = low + bit.bit_length() - 1
+            if index >= last or starts[index] > frontier:
                 break
             known |= bit
             self.steps += 1
-            group = groups[which]
-            if looks[group >> 1] and after(group >> 1, value) == value:
+            group = groups[index]
+            if is_read_only[group >> 1] and after(group >> 1, value) == value:
                 settled |= bit
                 continue
-            frontier = min(frontier, ends[which])
+            frontier = min(frontier, ends[index])
             best = first.get(group)
-            if best is None or ends[which] < ends[best]:
-                first[group] = which
+            if best is None or ends[index] < ends[best]:
+                first[group] = index
         return settled, frontier, list(first.values())
 
-    def _push_finite(self, next_ones: list[int], frontier: int, node: Node) -> None:
+    def _push_finite(self, candidates: list[int], frontier: int, node: Node) -> None:
         low, bits, value, used = node
         ends = self._ends
         # push the one that ends last first, so that the one that ends first is tried first
-        next_ones.sort(key=ends.__getitem__, reverse=True)
-        for which in next_ones:
-            group = self._groups[which]
-            done = bits | 1 << (which - low)
+        candidates.sort(key=ends.__getitem__, reverse=True)
+        for index in candidates:
+            group = self._groups[index]
+            done = bits | 1 << (index - low)
             after = self._transitions.after(group >> 1, value)
-            if group & 1 and ends[which] == frontier:
+            if group & 1 and ends[index] == frontier:
                 self._stack.append((low, done, value, used))
             # an optional operation that changes nothing is kept for later
-            if after != NOT and not (group & 1 and after == value):
+            if after != NO_VALUE and not (group & 1 and after == value):
                 self._push(value, (low, done, after, used))
 
-    def _push_spare(self, next_ones: list[int], frontier: int, node: Node) -> None:
+    def _push_indeterminate(self, candidates: list[int], frontier: int, node: Node) -> None:
         indeterminate = self._indeterminate
         if not indeterminate.kinds:
             return
         low, bits, value, used = node
-        needed = [self._needs[self._groups[which] >> 1] for which in next_ones]
+        needed = [self._needs[self._groups[index] >> 1] for index in candidates]
         for place in indeterminate.worth_trying(needed, value):
             self.steps += 1
             bit = indeterminate.next(place, used, frontier)
             if bit:
                 after = self._transitions.after(indeterminate.kinds[place], value)
-                if after not in (NOT, value):
+                if after not in (NO_VALUE, value):
                     self._push(value, (low, bits, after, used | bit))
 
     def _push(self, before: int, node: Node) -> None:

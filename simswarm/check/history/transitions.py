@@ -17,7 +17,7 @@ from simswarm.check.history.model import (
     begins,
 )
 
-NOT = -1
+NO_VALUE = -1
 """Stands for no value: the action is impossible."""
 ANY = -2
 """The action needs no particular value, but may depend on it."""
@@ -51,12 +51,12 @@ class Transitions:
         return number
 
     def after(self, kind: int, value: int) -> int:
-        """Return the value after an action, or `NOT`."""
+        """Return the value after an action, or `NO_VALUE`."""
         known = self._after[kind].get(value)
         if known is not None:
             return known
         found = self._register.apply(self.actions[kind], self._values[value])
-        after = NOT if found == REFUSED else self.number(found)
+        after = NO_VALUE if found == REFUSED else self.number(found)
         self._after[kind][value] = after
         return after
 
@@ -69,21 +69,21 @@ class Transitions:
         return known
 
     def needs(self, kind: int) -> int:
-        """Return the value that an action needs: a number, `NOT` if any value will do, or `ANY`."""
+        """Return the number of the value that an action needs; `NO_VALUE` for a write, or `ANY`."""
         match self.actions[kind]:
             case Read(value=value) | Swap(old=value):
                 return self.number(value)
             case Write():
-                return NOT
+                return NO_VALUE
             case _:
                 return ANY
 
-    def makes(self, kind: int) -> int:
+    def produces(self, kind: int) -> int:
         """Return the value that an action leaves, if it is always the same."""
         match self.actions[kind]:
             case Write(value=value) | Swap(new=value):
                 return self.number(value)
             case NotSwap() | Read():
-                return NOT
+                return NO_VALUE
             case _:
                 return ANY

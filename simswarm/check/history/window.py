@@ -29,6 +29,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Sequence
+from operator import attrgetter
 from typing import NamedTuple
 
 from simswarm.base.values import Value
@@ -37,7 +38,7 @@ from simswarm.check.history.partition import Placed, Timeline, end_of
 from simswarm.check.history.search import Search, SearchResult
 
 
-class Piece(Value, frozen=True):
+class FailingWindow(Value, frozen=True):
     """A failing window of one key; operations are given by their positions in the history."""
 
     inside: tuple[int, ...]
@@ -60,12 +61,12 @@ class _Window(NamedTuple):
 class _Windows:
     """The windows of one timeline, and the number of steps left for them."""
 
-    def __init__(self, line: Timeline, steps: int) -> None:
-        self._line = line
-        self._starts = [operation.start for operation in line.ended]
-        self._ends = [end_of(operation) for operation in line.ended]
-        self._left = steps
-        self.boxed = False
+    def __init__(self, timeline: Timeline, steps: int) -> None:
+        self._timeline = timeline
+        self._starts = [operation.start for operation in timeline.ended]
+        self._ends = [end_of(operation) for operation in timeline.ended]
+        self._steps_left = steps
+        self.reached_limit = False
 
     def ending_by(self, position: int) -> list[int]:
         """Return the operations that end at or before a position, sorted by start."""
@@ -91,21 +92,21 @@ class _Windows:
 
     def fails(self, window: _Window) -> bool:
         """Return True if the operations within a window have no valid order."""
-        if self._left <= 0:
-            self.boxed = True
+        if self._steps_left <= 0:
+            self.reached_limit = True
             return False
         required, (early, late) = self._inside(window), self._around(window)
         roots = self._roots(window, (*early, *late))
-        search = Search(self._line.register, roots, [*early, *required], late, len(early))
-        outcome = search.run(self._left)
-        self._left -= search.steps + len(required) + len(late)
-        self.boxed = self.boxed or outcome is SearchResult.UNDECIDED
+        search = Search(self._timeline.register, roots, [*early, *required], late, len(early))
+        outcome = search.run(self._steps_left)
+        self._steps_left -= search.steps + len(required) + len(late)
+        self.reached_limit = self.reached_limit or outcome is SearchResult.UNDECIDED
         return outcome is SearchResult.NOT_LINEARIZABLE
 
-    def piece(self, window: _Window, *, shortest: bool) -> Piece:
+    def failing_window(self, window: _Window, *, shortest: bool) -> FailingWindow:
         """Return a window as a result."""
         early, late = self._around(window)
-        return Piece(
+        return FailingWindow(
             tuple(operation.number for operation in self._inside(window)),
             tuple(operation.number for operation in sorted((*early, *late), key=_start)),
             window.begin == 0,
@@ -113,7 +114,7 @@ class _Windows:
         )
 
     def _inside(self, window: _Window) -> list[Placed]:
-        return [self._line.ended[place] for place in window.inside]
+        return [self._timeline.ended[place] for place in window.inside]
 
     def _around(self, window: _Window) -> tuple[list[Placed], list[Placed]]:
         """Return the operations that overlap a window: those that end, and those with an unknown
@@ -121,80 +122,70 @@ class _Windows:
 
         Both are sorted by start.
         """
-        line, (begin, end, _) = self._line, window
+        timeline, (begin, end, _) = self._timeline, window
         first, until = bisect_left(self._starts, begin), bisect_right(self._starts, end)
         place = first - 1
         reaching: list[Placed] = []
-        while place >= 0 and line.reach[place] >= begin:
+        while place >= 0 and timeline.reach[place] >= begin:
             if self._ends[place] >= begin:
-                reaching.append(line.ended[place])
+                reaching.append(timeline.ended[place])
             place -= 1
         reaching.reverse()
-        early = [
-            operation
-            for operation in reaching
-            if end_of(operation) <= end and changes(operation.action)
-        ]
-        late = [
-            operation
-            for operation in (*reaching, *line.ended[first:until])
-            if end_of(operation) > end
-        ]
-        late += [operation for operation in line.open if operation.start < end]
-        return early, sorted(
-            (operation for operation in late if changes(operation.action)), key=_start
-        )
+        early = [op for op in reaching if end_of(op) <= end and changes(op.action)]
+        late = [op for op in (*reaching, *timeline.ended[first:until]) if end_of(op) > end]
+        late += [op for op in timeline.open if op.start < end]
+        return early, sorted((op for op in late if changes(op.action)), key=_start)
 
     def _roots(self, window: _Window, around: Sequence[Placed]) -> list[Frozen]:
         """Return the values that the register may hold when a window begins."""
-        line = self._line
+        timeline = self._timeline
         if window.begin == 0:
-            return [line.initial]
-        if line.appended < window.begin:
+            return [timeline.initial]
+        if timeline.appended < window.begin:
             return [Tail()]
-        looked_for: dict[Frozen, None] = {}
+        needed: dict[Frozen, None] = {}
         for operation in (*self._inside(window), *around):
             match operation.action:
                 case Read(value=value) | Swap(old=value) | NotSwap(old=value):
-                    looked_for[value] = None
-        return self._possible(looked_for, window.begin)
+                    needed[value] = None
+        return self._possible(needed, window.begin)
 
-    def _possible(self, looked_for: dict[Frozen, None], begin: int) -> list[Frozen]:
-        line = self._line
+    def _possible(self, needed: dict[Frozen, None], begin: int) -> list[Frozen]:
+        timeline = self._timeline
         roots = [
             value
-            for value in looked_for
-            if value == line.initial or line.written.get(value, begin) < begin
+            for value in needed
+            if value == timeline.initial or timeline.written.get(value, begin) < begin
         ]
         # all values that no operation in the window looks for are equivalent: keep one
-        for value, since in ((line.initial, -1), *line.written.items()):
+        for value, since in ((timeline.initial, -1), *timeline.written.items()):
             if since >= begin:
                 break
-            if value not in looked_for:
+            if value not in needed:
                 return [*roots, value]
         return roots
 
 
-def shortest_window(line: Timeline, furthest: int, steps: int) -> Piece:
+def shortest_window(timeline: Timeline, furthest: int, steps: int) -> FailingWindow:
     """Return the shortest failing window of a timeline that has no valid order.
 
     The operations that end before `furthest` are known to have one.
     """
-    windows = _Windows(line, steps)
+    windows = _Windows(timeline, steps)
     first = _first_end(windows, furthest)
     inside = windows.ending_by(first)
     best = _narrow(windows, inside, first)
     found = windows.last(best, inside, first)
     for end, place in windows.ends_after(first):
         insort(inside, place)
-        while best > 1 and not windows.boxed:
+        while best > 1 and not windows.reached_limit:
             shorter = windows.last(best - 1, inside, end)
             if not windows.fails(shorter):
                 break
             best, found = best - 1, shorter
-    shortest = not windows.boxed
+    shortest = not windows.reached_limit
     tight = windows.tightened(found)
-    return windows.piece(tight if windows.fails(tight) else found, shortest=shortest)
+    return windows.failing_window(tight if windows.fails(tight) else found, shortest=shortest)
 
 
 def _first_end(windows: _Windows, furthest: int) -> int:
@@ -216,15 +207,7 @@ def _first(count: int, fails: Callable[[int], bool]) -> int:
     passes, found = -1, 0
     while found < count - 1 and not fails(found):
         passes, found = found, 2 * found + 1
-    found = min(found, count - 1)
-    while found - passes > 1:
-        middle = (passes + found) // 2
-        if fails(middle):
-            found = middle
-        else:
-            passes = middle
-    return found
+    return bisect_left(range(count), True, passes + 1, min(found, count - 1), key=fails)
 
 
-def _start(operation: Placed) -> int:
-    return operation.start
+_start = attrgetter("start")

@@ -61,11 +61,11 @@ class RunOutcome:
 
     def like(self, failure: Failure) -> Failure:
         """Return this run's version of a failure, or the failure itself if this run lacks it."""
-        return next((one for one in self.failures if one.is_like(failure)), failure)
+        return next((own for own in self.failures if own.is_like(failure)), failure)
 
     def fails_like(self, failure: Failure) -> bool:
         """True if this run has the same failure."""
-        return any(one.is_like(failure) for one in self.failures)
+        return any(own.is_like(failure) for own in self.failures)
 
     def to_hunt_outcome(self) -> Outcome:
         """Convert to the type that hunts of managers alone use, too."""

@@ -85,76 +85,76 @@ OperatorCommand = Callable[[Draft, DrawnService], list[tuple[int, Data]]]
 # ── services ─────────────────────────────────────────────────────────────────────────────────
 
 
-def _image(dice: Dice, one: DrawnService) -> str:
-    one.content["image"] = image = dice.one(("good:1", "good:2", *IMAGES))
+def _image(dice: Dice, service: DrawnService) -> str:
+    service.content["image"] = image = dice.one(("good:1", "good:2", *IMAGES))
     return f"--image {image}"
 
 
-def _variable(dice: Dice, one: DrawnService) -> str:
+def _variable(dice: Dice, service: DrawnService) -> str:
     return f"--env-add STEP={dice.number(1, 99)}"
 
 
-def _force(dice: Dice, one: DrawnService) -> str:
+def _force(dice: Dice, service: DrawnService) -> str:
     return "--force"
 
 
-def _label(dice: Dice, one: DrawnService) -> str:
+def _label(dice: Dice, service: DrawnService) -> str:
     return f"--label-add step={dice.number(1, 99)}"
 
 
-def _constraint(dice: Dice, one: DrawnService) -> str:
-    present = one.placement.get("constraints", [])
+def _constraint(dice: Dice, service: DrawnService) -> str:
+    present = service.placement.get("constraints", [])
     if present and dice.one_in(2):
         return f"--constraint-rm {dice.one(present)}"
     added = dice.one(CONSTRAINTS)
-    one.placement["constraints"] = [*present, *([] if added in present else [added])]
+    service.placement["constraints"] = [*present, *([] if added in present else [added])]
     return f"--constraint-add {added}"
 
 
-def _reservation(dice: Dice, one: DrawnService) -> str:
-    one.deploy["resources"] = {}
+def _reservation(dice: Dice, service: DrawnService) -> str:
+    service.deploy["resources"] = {}
     return dice.one(("--reserve-cpu 1", "--reserve-memory 1G", "--reserve-cpu 0"))
 
 
-def _port(dice: Dice, one: DrawnService) -> str:
-    number = 8100 + one.number
-    one.content["ports"] = [{"mode": "host"}]
+def _port(dice: Dice, service: DrawnService) -> str:
+    number = 8100 + service.number
+    service.content["ports"] = [{"mode": "host"}]
     mode = dice.one(("host", "ingress"))
     return f"--publish-add published={number},target=81,mode={mode}"
 
 
-def _mount(dice: Dice, one: DrawnService) -> str:
+def _mount(dice: Dice, service: DrawnService) -> str:
     return f"--mount-add type=volume,source={dice.one(VOLUMES)},target=/more"
 
 
-def _secret(dice: Dice, one: DrawnService) -> str:
-    present = one.content.get("secrets", [])
+def _secret(dice: Dice, service: DrawnService) -> str:
+    present = service.content.get("secrets", [])
     name = dice.one(SECRETS)
-    one.content["secrets"] = [text for text in SECRETS if (text in present) != (text == name)]
+    service.content["secrets"] = [text for text in SECRETS if (text in present) != (text == name)]
     return f"--secret-{'rm' if name in present else 'add'} {name}"
 
 
-def _network(dice: Dice, one: DrawnService) -> str:
-    one.is_in_mesh = not one.is_in_mesh
-    return f"--network-{'add' if one.is_in_mesh else 'rm'} {MESH}"
+def _network(dice: Dice, service: DrawnService) -> str:
+    service.is_in_mesh = not service.is_in_mesh
+    return f"--network-{'add' if service.is_in_mesh else 'rm'} {MESH}"
 
 
-def _restart(dice: Dice, one: DrawnService) -> str:
-    one.deploy["restart_policy"] = {"max_attempts": 1}
+def _restart(dice: Dice, service: DrawnService) -> str:
+    service.deploy["restart_policy"] = {"max_attempts": 1}
     return dice.one(
         ("--restart-delay 1s", "--restart-max-attempts 2", "--restart-condition on-failure")
     )
 
 
-def _update_settings(dice: Dice, one: DrawnService) -> str:
+def _update_settings(dice: Dice, service: DrawnService) -> str:
     return dice.one(
         ("--update-parallelism 2", "--update-delay 1s", "--update-order start-first",
          "--update-monitor 3s", "--update-max-failure-ratio 0.4")
     )  # fmt: skip
 
 
-def _max_replicas(dice: Dice, one: DrawnService) -> str:
-    one.placement["max_replicas_per_node"] = 1
+def _max_replicas(dice: Dice, service: DrawnService) -> str:
+    service.placement["max_replicas_per_node"] = 1
     return f"--replicas-max-per-node {dice.number(0, 2)}"
 
 
@@ -165,39 +165,41 @@ CHANGES = (
 """Flags of `docker service update`; each also records its effect on the service."""
 
 
-def _update(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+def _update(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
     chosen = draft.dice.some(CHANGES, draft.dice.weighted(((1, 3), (2, 2), (3, 1))))
-    one.is_updated = True
-    flags = dict.fromkeys(change(draft.dice, one) for change in chosen)
-    return [(0, {"docker": f"service update {' '.join(flags)} {one.name}"})]
+    service.is_updated = True
+    flags = dict.fromkeys(change(draft.dice, service) for change in chosen)
+    return [(0, {"docker": f"service update {' '.join(flags)} {service.name}"})]
 
 
-def _scale(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
-    if one.mode != "replicated":
+def _scale(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+    if service.mode != "replicated":
         return []
-    one.is_scaled = True
-    return [(0, {"scale": {one.name: draft.dice.number(0, 7)}})]
+    service.is_scaled = True
+    return [(0, {"scale": {service.name: draft.dice.number(0, 7)}})]
 
 
-def _roll_back(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
-    one.converges = False  # there may be any earlier spec
-    return [(0, {"rollback": one.name})]
+def _roll_back(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+    service.converges = False  # there may be any earlier spec
+    return [(0, {"rollback": service.name})]
 
 
-def _exit(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+def _exit(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
     place = (
-        draft.dice.one(draft.nodes) if one.mode.startswith("global") else draft.dice.number(1, 3)
+        draft.dice.one(draft.nodes)
+        if service.mode.startswith("global")
+        else draft.dice.number(1, 3)
     )
-    target = f"{one.name}.{place}"
+    target = f"{service.name}.{place}"
     return [(0, {"container": {"target": target, "exit": draft.dice.number(0, 1)}})]
 
 
-def _remove(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
-    draft.services.remove(one)
-    return [(0, {"docker": f"service rm {one.name}"})]
+def _remove(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+    draft.services.remove(service)
+    return [(0, {"docker": f"service rm {service.name}"})]
 
 
-def _create(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+def _create(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
     """Return a command that creates a job, which a stack file can't describe."""
     dice = draft.dice
     image = dice.one(("brief:1", "flaky:1"))
@@ -209,7 +211,7 @@ def _create(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
     return [(0, {"docker": line})]
 
 
-def _cluster_volume(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+def _cluster_volume(draft: Draft, _: DrawnService) -> list[tuple[int, Data]]:
     """Return a service with a cluster volume, which may be shared, drained and left."""
     dice, name = draft.dice, f"disk{draft.dice.number(1, 99)}"
     scope = dice.one(("single", "multi"))
@@ -231,24 +233,26 @@ def _cluster_volume(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
 # ── nodes ────────────────────────────────────────────────────────────────────────────────────
 
 
-def _drain(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
-    how = draft.dice.one(("drain", "drain", "pause_node"))
-    return [(0, {how: draft.dice.one(draft.nodes), "for": f"{draft.dice.number(1, MAX_SECONDS)}s"})]
+def _drain(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+    verb = draft.dice.one(("drain", "drain", "pause_node"))
+    return [
+        (0, {verb: draft.dice.one(draft.nodes), "for": f"{draft.dice.number(1, MAX_SECONDS)}s"})
+    ]
 
 
-def _relabel(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+def _relabel(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
     node = draft.dice.one(draft.nodes[draft.managers :: 2])
     lose = {"label": {"target": node, "remove": "disk"}}
     regain = {"command": f"node update --label-add disk=ssd {node}", "retry": "1s"}
     return [(0, lose), (draft.dice.number(1, MAX_SECONDS), {"docker": regain})]
 
 
-def _new_role(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+def _new_role(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
     node = draft.dice.one(draft.nodes[draft.managers :])
     return [(0, {"promote": node}), (draft.dice.number(2, MAX_SECONDS), {"demote": node})]
 
 
-def _join_node(draft: Draft, one: DrawnService) -> list[tuple[int, Data]]:
+def _join_node(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
     leave = (draft.dice.number(2, MAX_SECONDS), {"leave": "newcomer"})
     remove = (MAX_SECONDS + 1, {"docker": "node rm --force newcomer"})
     return [(0, {"join": "newcomer"}), *draft.dice.one(((leave, remove), (remove,), ()))]

@@ -163,8 +163,8 @@ class _Passes:
         """Let expectations hold to the end: an event that ends a window may never fire."""
         if shrinker.result.like(self._failure).at is None:
             return
-        for position, one in enumerate(shrinker.best.expect):
-            longer = with_open_window(one)
+        for position, expectation in enumerate(shrinker.best.expect):
+            longer = with_open_window(expectation)
             if longer is not None:
                 expect = shrinker.best.expect
                 _expecting(shrinker, (*expect[:position], longer, *expect[position + 1 :]))
@@ -195,7 +195,9 @@ class _Passes:
         data["cluster"] = counts | data.get("cluster", {})
         if self._control.needs_faults:
             return simpler(data)
-        return ({**data, "events": one} for one in simpler(data.get("events", ()), "events"))
+        return (
+            {**data, "events": variant} for variant in simpler(data.get("events", ()), "events")
+        )
 
     def _failed(self, scenario: Scenario) -> tuple[Expectation, ...]:
         """Return the expectations that belong to this failure; none if an invariant was
@@ -205,7 +207,9 @@ class _Passes:
         expected = scenario.expect
         names = expectation_names(expected)
         return tuple(
-            one for one, name in zip(expected, names, strict=True) if name == self._failure.name
+            expectation
+            for expectation, name in zip(expected, names, strict=True)
+            if name == self._failure.name
         )
 
 
@@ -217,8 +221,10 @@ def _named(expectations: Sequence[Expectation]) -> tuple[Expectation, ...]:
     """Write down the names that would change if other expectations were left out."""
     names = expectation_names(expectations)
     return tuple(
-        one if expectation_names([one]) == (name,) else one.model_copy(update={"name": name})
-        for one, name in zip(expectations, names, strict=True)
+        expectation
+        if expectation_names([expectation]) == (name,)
+        else expectation.model_copy(update={"name": name})
+        for expectation, name in zip(expectations, names, strict=True)
     )
 
 
@@ -262,7 +268,7 @@ def simpler(part: Any, key: str = "") -> Iterator[Any]:
     match part:
         case dict() if key == "events":
             for name in [name for name in part if name in ("at", "for", *FAULTS)]:
-                yield from ({**part, name: one} for one in simpler(part[name], name))
+                yield from ({**part, name: variant} for variant in simpler(part[name], name))
         case dict():
             if key == "cluster" and part.get("network") != "perfect":
                 yield {**part, "network": "perfect"}
@@ -270,15 +276,17 @@ def simpler(part: Any, key: str = "") -> Iterator[Any]:
                 yield {**part, "lose": "nothing"}
             for name in part:
                 if name not in _KEPT:
-                    yield {one: value for one, value in part.items() if one != name}
+                    yield {other: value for other, value in part.items() if other != name}
             for name, value in part.items():
                 if name != "expect":
-                    yield from ({**part, name: one} for one in simpler(value, name))
+                    yield from ({**part, name: variant} for variant in simpler(value, name))
         case list() | tuple():
             for at, item in enumerate(part):
                 if len(part) > 1 and key != "events":
                     yield [*part[:at], *part[at + 1 :]]
-                yield from ([*part[:at], one, *part[at + 1 :]] for one in simpler(item, key))
+                yield from (
+                    [*part[:at], variant, *part[at + 1 :]] for variant in simpler(item, key)
+                )
         case int() if key in ("managers", "workers", "replicas"):
             yield from dict.fromkeys(n for n in (0, 1, 2, part // 2, part - 1) if 0 <= n < part)
         case str() if key in ("at", "for"):
