@@ -24,7 +24,7 @@ from simswarm.model.specs import (
 )
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.state.events import stack_deployment
-from simswarm.scenario.model import actions
+from simswarm.scenario.model import actions, service_actions
 
 MemberT = TypeVar("MemberT", bound=IntEnum)
 
@@ -142,13 +142,13 @@ def service_change(action: actions.Update) -> ServiceChange:
     return ServiceChange(given(settings), lists, replicas=action.replicas, force=action.force)
 
 
-def _resources(path: str, amount: actions.Resources | None) -> dict[str, Any]:
+def _resources(path: str, amount: service_actions.Resources | None) -> dict[str, Any]:
     if amount is None:
         return {}
     return {f"{path}.nano_cpus": amount.cpus, f"{path}.memory_bytes": amount.memory}
 
 
-def _policy(path: str, config: actions.UpdateConfig | None) -> dict[str, Any]:
+def _policy(path: str, config: service_actions.UpdateConfig | None) -> dict[str, Any]:
     if config is None:
         return {}
     return {
