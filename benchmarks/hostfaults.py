@@ -107,7 +107,7 @@ class Outcome:
                 yield f"{self.verdict} although {', '.join(self.unobserved)} was not observed"
             if (self.verdict == "fail") is not self.case.breaks:
                 yield f"{self.verdict}, but a healthy machine gives the opposite"
-        elif not any(arguments in self.cause for arguments in CAUSES[self.case.fault]):
+        elif not any(phrase in self.cause for phrase in CAUSES[self.case.fault]):
             yield f"{self.verdict} without naming the cause: {self.cause or 'no reason given'}"
 
 

@@ -127,7 +127,9 @@ def _down_after(subject: str) -> Reader:
 
 def _elected(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
     won = [
-        first for first in records if first.kind == "raft.role" and first.get("role") == "leader"
+        record
+        for record in records
+        if record.kind == "raft.role" and record.get("role") == "leader"
     ]
     if won[-1].get("term") == won[0].get("term") + 1:  # otherwise the first vote was refused
         yield won[-1].t / 1e9 - start
@@ -272,10 +274,10 @@ def page(rows: Sequence[dict[str, object]], seeds: int, split: str) -> str:
         if "quantiles" not in row:
             continue
         quantiles = row["quantiles"]
-        rule = " | ".join(f"{first['rule']:.2f}" for first in quantiles)
+        rule = " | ".join(f"{cell['rule']:.2f}" for cell in quantiles)
         runs = " | ".join(
-            f"{first['runs']:.2f} ({first['interval'][0]:.2f}–{first['interval'][1]:.2f})"
-            for first in quantiles
+            f"{cell['runs']:.2f} ({cell['interval'][0]:.2f}–{cell['interval'][1]:.2f})"
+            for cell in quantiles
         )
         lines.append(f"| {row['timer']} | | rule | {rule} | | |")
         lines.append(f"| | {row['values']} | runs | {runs} | {row['p_value']:.2f} | {verdict} |")

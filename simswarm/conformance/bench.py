@@ -169,7 +169,7 @@ class Case:
 
     bench: Bench
     services: dict[str, Service] = field(default_factory=dict)
-    given: set[str] = field(default_factory=set)
+    defined: set[str] = field(default_factory=set)
     """Ids of tasks that the case defines; the component created all others."""
 
     def load(self, case: Json) -> None:
@@ -178,7 +178,7 @@ class Case:
         self.services = {item["id"]: objects.service(item) for item in case.get("services") or ()}
         nodes = [objects.node(item) for item in case.get("nodes") or ()]
         tasks = [objects.task(item, self.services, start) for item in case.get("tasks") or ()]
-        self.given = {task.id for task in tasks}
+        self.defined = {task.id for task in tasks}
         self.bench.load(*nodes, *self.services.values(), *tasks)
 
     def step(self, operations: list[Json]) -> None:
@@ -189,11 +189,11 @@ class Case:
 
         def write(tx: Tx) -> None:
             for operation in operations:
-                self._operate(tx, operation)
+                self.operate(tx, operation)
 
         self.bench.change(write)
 
-    def _operate(self, tx: Tx, operation: Json) -> None:
+    def operate(self, tx: Tx, operation: Json) -> None:
         match operation["op"]:
             case "create_node" | "update_node":
                 _put(tx, objects.node(operation["node"]))
@@ -203,7 +203,7 @@ class Case:
                 _put(tx, service)
             case "create_task":
                 task = objects.task(operation["task"], self.services, tx.now.wall)
-                self.given.add(task.id)
+                self.defined.add(task.id)
                 tx.create(replace(task, meta=Meta(created_at=task.meta.created_at)))
             case "delete_node" | "delete_service" | "delete_task" as op:
                 if tx.get(DELETES[op], operation["id"]) is not None:
@@ -216,7 +216,7 @@ class Case:
                 _set_states(tx, operation)
             case "live_tasks_state" | "ending_tasks_state":
                 for task in tx.find(Task):
-                    if _is_meant(task, operation):
+                    if _is_selected(task, operation):
                         _report(tx, task, objects.state(operation["state"]))
 
 
@@ -240,7 +240,7 @@ def _set_states(tx: Tx, operation: Json) -> None:
     tx.update(task)
 
 
-def _is_meant(task: Task, operation: Json) -> bool:
+def _is_selected(task: Task, operation: Json) -> bool:
     if task.status.state > TaskState.RUNNING:
         return False
     if operation["op"] == "ending_tasks_state":

@@ -74,7 +74,7 @@ def _snapshot(case: Case, *, with_texts: bool) -> Json:
     tasks: list[dict[str, Any]] = []
     for task in case.bench.tasks():
         known: dict[str, Any] = {
-            "id": task.id if task.id in case.given else "new",
+            "id": task.id if task.id in case.defined else "new",
             "service_id": task.service_id,
             "slot": task.slot,
             "node_id": task.node_id,

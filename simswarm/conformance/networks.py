@@ -4,12 +4,13 @@ step."""
 from __future__ import annotations
 
 from functools import partial
+from operator import methodcaller
 from typing import Any
 
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.values import replace
 from simswarm.conformance import objects
-from simswarm.conformance.bench import Bench
+from simswarm.conformance.bench import Bench, Case
 from simswarm.conformance.objects import Json
 from simswarm.manager.allocator.allocator import Allocator
 from simswarm.manager.orchestrator.tasks import new_task
@@ -26,11 +27,11 @@ def allocator(case: Json) -> Json:
     """Run the allocator: create the networks one by one, then carry out the steps."""
     bench = Bench()
     networks = [_network(item) for item in case.get("networks") or ()]
-    bench.load(*(attachment for attachment in networks if attachment.spec.ingress))
+    bench.load(*(network for network in networks if network.spec.ingress))
     bench.start(Allocator(bench.lead()))
     for network in networks:
         if not network.spec.ingress:
-            bench.change(partial(_create, network))
+            bench.change(methodcaller("create", network))
     bench.run(_QUIET)
     after = [_snapshot(bench)]
     for step in case.get("steps") or ():
@@ -47,10 +48,6 @@ def _network(item: Json) -> Network:
     driver = Driver(item["driver"]) if item.get("driver") else None
     ingress = bool(item.get("ingress"))
     return Network(item["id"], NetworkSpec(item["id"], driver, addresses=plan, ingress=ingress))
-
-
-def _create(network: Network, tx: Tx) -> None:
-    tx.create(network)
 
 
 def _operate(bench: Bench, step: Json, tx: Tx) -> None:
@@ -70,14 +67,8 @@ def _operate(bench: Bench, step: Json, tx: Tx) -> None:
                 raise InvalidSpec(f"no service {step['service']['id']!r}")
             new = new_task(tx, service, bench.entropy, slot=1)
             tx.create(replace(new, id=step["id"]))
-        case "task_state":
-            task = tx.get(Task, step["id"])
-            if task is not None:
-                state = objects.state(step["state"])
-                tx.update(replace(task, status=replace(task.status, state=state)))
-        case "delete_task":
-            if tx.get(Task, step["id"]) is not None:
-                tx.delete(Task, step["id"])
+        case "task_state" | "delete_task":
+            Case(bench).operate(tx, step)
 
 
 def _service(step: Json) -> Service:
@@ -90,9 +81,7 @@ def _service(step: Json) -> Service:
 def _snapshot(bench: Bench) -> Json:
     store = bench.store
     return {
-        "networks": {
-            attachment.id: _network_facts(attachment) for attachment in store.find(Network)
-        },
+        "networks": {network.id: _network_facts(network) for network in store.find(Network)},
         "services": {service.id: _service_facts(service) for service in store.find(Service)},
         "tasks": {task.id: _task_facts(task) for task in store.find(Task)},
     }

@@ -204,15 +204,15 @@ def mode(item: Json) -> specs.ServiceMode:
 
 def task(item: Json, services: Mapping[str, Service], start: int) -> Task:
     """Read a task. The case gives times as seconds before `start`."""
-    of = services.get(item.get("service_id", ""))
+    owner = services.get(item.get("service_id", ""))
     own_ports = ports(item.get("ports"))
-    asked = of.spec.endpoint if of is not None else None
+    endpoint_spec = owner.spec.endpoint if owner is not None else None
     if own_ports:
-        asked = specs.EndpointSpec(specs.EndpointMode.VIP, own_ports)
-    if item.get("spec") is not None or of is None:
+        endpoint_spec = specs.EndpointSpec(specs.EndpointMode.VIP, own_ports)
+    if item.get("spec") is not None or owner is None:
         spec = task_spec(item.get("spec"))
     else:
-        spec = of.spec.task
+        spec = owner.spec.task
 
     def moment(key: str) -> int:
         return 0 if item.get(key) is None else start - round(item[key] * SECOND)
@@ -221,7 +221,7 @@ def task(item: Json, services: Mapping[str, Service], start: int) -> Task:
         id=item["id"],
         spec=spec,
         service_id=item.get("service_id", ""),
-        service_name=of.spec.name if of is not None else "",
+        service_name=owner.spec.name if owner is not None else "",
         status=TaskStatus(
             state(item.get("state") or "new"),
             moment("status_ago"),
@@ -234,7 +234,7 @@ def task(item: Json, services: Mapping[str, Service], start: int) -> Task:
         node_id=item.get("node_id") or "",
         meta=Meta(created_at=moment("created_ago")),
         spec_version=item.get("spec_version"),
-        endpoint=None if asked is None else Endpoint(asked, asked.ports),
+        endpoint=None if endpoint_spec is None else Endpoint(endpoint_spec, endpoint_spec.ports),
         generic=generic(item.get("assigned_generic")),
         job_iteration=item.get("job_iteration"),
         networks=tuple(

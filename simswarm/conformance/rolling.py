@@ -42,7 +42,7 @@ class Recorder:
         self.messages: list[str] = []
         self.slots: dict[int, list[str]] = {}
         self.created = 0
-        self.most = 0
+        self.most_at_once = 0
         self._labels: dict[str, str] = {}
         self._counts: Counter[int] = Counter()
         self._first: dict[int, str] = {}
@@ -77,7 +77,7 @@ class Recorder:
             if task.slot not in self._first:
                 self._first[task.slot] = task.id
                 self._open[task.slot] = None
-                self.most = max(self.most, len(self._open))
+                self.most_at_once = max(self.most_at_once, len(self._open))
         elif isinstance(change, Updated):
             label, old = self._labels.get(task.id, "old"), change.old
             assert isinstance(old, Task)
@@ -92,7 +92,7 @@ class Recorder:
         """Return the record in the form of a recorded answer."""
         return {
             "messages": self.messages,
-            "most_slots_at_once": self.most,
+            "most_slots_at_once": self.most_at_once,
             "slot_sequences": sorted(sequence for sequence in self.slots.values() if sequence),
             "update_states": self.states,
         }

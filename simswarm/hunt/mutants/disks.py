@@ -10,14 +10,12 @@ presentation/pillai; etcd server/storage/wal.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from typing import Any
 
 from simswarm.base import records
-from simswarm.base.effects import Effect, Input, Write, WriteMode
+from simswarm.base.effects import Write, WriteMode
 from simswarm.base.errors import StorageCorrupt
 from simswarm.base.records import HEADER, Recovered, recover
-from simswarm.base.time import MILLISECOND
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
 from simswarm.hunt.nemesis import Nemesis
 from simswarm.raft import Entry, HardState, Role, leader
@@ -25,9 +23,8 @@ from simswarm.raft.log import Log
 from simswarm.raft.messages import AppendEntriesReply
 from simswarm.raft.raft import Raft
 from simswarm.raft.rawnode import RawNode
-from simswarm.raftmember import wal as log_files
 from simswarm.raftmember.consensus import Consensus
-from simswarm.raftmember.wal import SegmentHeader, WriteAheadLog
+from simswarm.raftmember.wal import WriteAheadLog
 from simswarm.sim.driver import Host
 from simswarm.sim.machine.disk import Disk
 from simswarm.sim.machine.files import File
@@ -38,28 +35,24 @@ EARLY = (
     "committed entries are durable",
     "one vote per term",
 )
+UNCHECKED = {"raft.raft.Raft.check_invariants": lambda *_: None}
+"""Switches Raft's own assertions off, so that the hunt's checks have to find a bug."""
 WRONG_STATES = ("applied entries match the log", "linearizable", "state machine safety")
 
 
-@patched_bug(
+@bug(
     "D01",
     "a leader counts itself before its disk",
     caught_by=EARLY,
     changes="raft.leader.append",
+    also={**UNCHECKED, "raft.leader.on_persisted": lambda _, raft: leader.maybe_commit(raft)},
     rule="THESIS 10.2.1: a leader counts its own entry once it is durable",
     report="https://github.com/etcd-io/etcd/issues/14370",
 )
-def _leader_counts_itself_early(patch: Patch) -> None:
-    append = leader.append
-
-    def mutant(raft: Raft, *args: Any) -> int:
-        index = append(raft, *args)
-        raft.progress[raft.id].match = index
-        return index
-
-    patch.attribute(leader, "append", mutant)
-    patch.attribute(leader, "on_persisted", leader.maybe_commit)
-    patch.attribute(Raft, "check_invariants", lambda _: None)
+def _leader_counts_itself_early(original: Any, raft: Raft, *args: Any) -> int:
+    index: int = original(raft, *args)
+    raft.progress[raft.id].match = index
+    return index
 
 
 bug(
@@ -73,26 +66,21 @@ bug(
 )(lambda _, raft, message: raft.send(message))
 
 
-@patched_bug(
+@bug(
     "D04",
     "a late write marks the entries that replaced its own as durable",
     caught_by=(*EARLY, "state machine safety"),
     changes="raft.log.Log._truncate",
+    also=UNCHECKED,
     rule="a completed write makes only its own entries durable",
     report="https://github.com/etcd-io/raft/blob/main/testdata/"
     "async_storage_writes_append_aba_race.txt",
 )
-def _late_write_counts_for_new_entries(patch: Patch) -> None:
-    truncate: Any = Log._truncate
-
-    def mutant(log: Log, index: int) -> None:
-        under_way = [(write, write.proves) for write in log._writes]
-        truncate(log, index)
-        for write, proves in under_way:
-            write.proves = proves
-
-    patch.attribute(Log, "_truncate", mutant)
-    patch.attribute(Raft, "check_invariants", lambda _: None)
+def _late_write_counts_for_new_entries(original: Any, log: Log, index: int) -> None:
+    under_way = [(write, write.proves) for write in log._writes]
+    original(log, index)
+    for write, proves in under_way:
+        write.proves = proves
 
 
 @bug(
@@ -146,30 +134,23 @@ bug(
 )(lambda _, raft, source, index: raft.send(AppendEntriesReply(raft.term, raft.id, source, index)))
 
 
-@patched_bug(
+def _take_within_log(original: Any, log: Log) -> Any:
+    log.submitted_index = min(log.submitted_index, log.last_index)
+    return original(log)
+
+
+@bug(
     "D15",
     "entries that replace others are not written",
     caught_by=(*EARLY, "log matching", "state machine safety"),
     changes="raft.log.Log._truncate",
+    also={**UNCHECKED, "raft.log.Log.take_unwritten": _take_within_log},
     rule="a write at an index replaces all stored entries from there on",
 )
-def _replaced_entries_are_not_written(patch: Patch) -> None:
-    truncate: Any = Log._truncate
-
-    def mutant(log: Log, index: int) -> None:
-        handed = log.submitted_index
-        truncate(log, index)
-        log.submitted_index = log.persisted = handed
-
-    take: Any = Log.take_unwritten
-
-    def take_beyond(log: Log) -> Any:
-        log.submitted_index = min(log.submitted_index, log.last_index)
-        return take(log)
-
-    patch.attribute(Log, "_truncate", mutant)
-    patch.attribute(Log, "take_unwritten", take_beyond)
-    patch.attribute(Raft, "check_invariants", lambda _: None)
+def _replaced_entries_are_not_written(original: Any, log: Log, index: int) -> None:
+    submitted = log.submitted_index
+    original(log, index)
+    log.submitted_index = log.persisted = submitted
 
 
 UNREADABLE = ("no impossible state (StorageCorrupt)",)
@@ -252,31 +233,25 @@ def _empty_disk_comes_back(original: Any, nemesis: Nemesis, *args: object) -> No
         del nemesis.lost[name]
 
 
-@patched_bug(
+@bug(
     "M10",
     "a removed member starts again with an empty disk under its old id",
     caught_by=LOST,
-    changes="hunt.nemesis.Nemesis.on_step, hunt.operator.Operator",
+    changes="hunt.nemesis.Nemesis.on_step",
     rule="a removed member needs a new id to join again",
     report="https://github.com/moby/swarmkit/issues/1991",
 )
-def _removed_member_restarts_empty(patch: Patch) -> None:
-    on_step = Nemesis.on_step
-
-    def start_anew(nemesis: Nemesis, name: str) -> None:
+def _removed_member_restarts_empty(original: Any, nemesis: Nemesis, host: Host, *args: Any) -> None:
+    def restart_empty(name: str) -> None:
         nemesis.operator._removed.pop(int(name[1:]), None)
         nemesis.world.restart(name)
         nemesis.world.crash(name, "disk")
         nemesis.world.restart(name)
 
-    def mutant(nemesis: Nemesis, host: Host, input: Input, effects: list[Effect]) -> None:
-        before = len(nemesis.removed)
-        on_step(nemesis, host, input, effects)
-        if len(nemesis.removed) > before:
-            delay = nemesis.plan.max_election_timeout * MILLISECOND
-            nemesis.world.env.call_in(delay, partial(start_anew, nemesis), host.name)
-
-    patch.attribute(Nemesis, "on_step", mutant)
+    before = len(nemesis.removed)
+    original(nemesis, host, *args)
+    if len(nemesis.removed) > before:
+        nemesis._later(nemesis.plan.max_election_timeout, restart_empty, host.name)
 
 
 @patched_bug(
@@ -322,32 +297,25 @@ bug(
 )(lambda _, wal: wal._under_way[0].token if wal._under_way else 0)
 
 
-@patched_bug(
+def _trust_header(original: Any, reader: Any, segment: Any, encrypter: Any) -> None:
+    reader._hard = segment.head.hard_state
+    original(reader, segment, encrypter)
+
+
+@bug(
     "D18",
     "a new segment forgets term and vote",
     caught_by=LOST,
     changes="raftmember.wal.WriteAheadLog._begin",
+    also={"raftmember.wal._Reader.take": _trust_header},
     rule="a segment begins with term and vote, because older segments are deleted",
     report="https://github.com/etcd-io/etcd/blob/main/server/storage/wal/wal.go",
 )
-def _segment_forgets_the_vote(patch: Patch) -> None:
-    begin: Any = WriteAheadLog._begin
-    take: Any = log_files._Reader.take
-
-    def mutant(wal: WriteAheadLog, *args: Any, **named: Any) -> Any:
-        hard, wal._hard = wal._hard, None
-        try:
-            return begin(wal, *args, **named)
-        finally:
-            wal._hard = hard
-
-    def trusting(reader: Any, segment: Any, encrypter: Any) -> None:
-        head: SegmentHeader = segment.head
-        reader._hard = head.hard_state
-        take(reader, segment, encrypter)
-
-    patch.attribute(WriteAheadLog, "_begin", mutant)
-    patch.attribute(log_files._Reader, "take", trusting)
+def _segment_forgets_the_vote(original: Any, wal: WriteAheadLog, *args: Any, **named: Any) -> Any:
+    hard, wal._hard = wal._hard, None
+    record = original(wal, *args, **named)
+    wal._hard = hard
+    return record
 
 
 bug(

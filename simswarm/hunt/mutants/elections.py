@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug, then_set
-from simswarm.raft import Entry, Role, candidate, follower, leader, quorum
+from simswarm.raft import Entry, Role, candidate, leader, quorum
 from simswarm.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
@@ -119,31 +119,21 @@ def _election_timeout_is_constant(original: Any, raft: Raft, term: int) -> None:
     raft.election_timeout = raft.config.election_ticks
 
 
-@patched_bug(
+@bug(
     "E18",
     "a member that doesn't know yet that it is a voter refuses its vote",
     caught_by=NO_LEADER_ELECTED,
-    changes="raft.follower.on_vote_request",
+    changes="raft.follower.on_vote_request, raft.candidate.on_pre_vote",
     rule="members vote whatever they know of the membership",
     report="https://github.com/etcd-io/raft/blob/main/testdata/campaign_learner_must_vote.txt",
 )
-def _learner_refuses(patch: Patch) -> None:
-    asked, asked_before = follower.on_vote_request, candidate.on_pre_vote
-
-    def mutant(raft: Raft, message: RequestVote) -> None:
-        if raft.is_voter:
-            asked(raft, message)
-        else:
-            _refuse_vote(raft, message)
-
-    def mutant_before(raft: Raft, message: PreVote) -> None:
-        if raft.is_voter:
-            asked_before(raft, message)
-        else:
-            raft.send(PreVoteReply(raft.term, raft.id, message.source, False))
-
-    patch.attribute(follower, "on_vote_request", mutant)
-    patch.attribute(candidate, "on_pre_vote", mutant_before)
+def _learner_refuses(original: Any, raft: Raft, message: RequestVote | PreVote) -> None:
+    if raft.is_voter:
+        original(raft, message)
+    elif isinstance(message, RequestVote):
+        _refuse_vote(raft, message)
+    else:
+        raft.send(PreVoteReply(raft.term, raft.id, message.source, False))
 
 
 bug(
@@ -333,27 +323,23 @@ def _pre_votes_count_as_votes(patch: Patch) -> None:
     patch.item(RULES[Role.CANDIDATE], PreVoteReply, mutant)
 
 
-@patched_bug(
+def _count_all_votes(_: Any, votes: Mapping[int, bool], voters: tuple[int, ...]) -> VoteResult:
+    yes = sum(votes.values())
+    return quorum.vote_result(yes, min(len(votes) - yes, len(voters)), len(voters))
+
+
+@bug(
     "E17",
     "learners are asked for votes, and counted",
     caught_by=WRONG_MAJORITY,
-    changes="raft.raft.Raft.adopt, raft.quorum._tally",
+    changes="raft.raft.Raft.adopt",
+    also={"raft.quorum._tally": _count_all_votes},
     rule="THESIS 4.2.1: non-voting members don't vote",
     report="https://github.com/etcd-io/etcd/pull/10864",
 )
-def _everybody_votes(patch: Patch) -> None:
-    adopt = Raft.adopt
-
-    def mutant(raft: Raft, membership: Membership) -> None:
-        adopt(raft, membership)
-        raft.voter_peers = raft.peers
-
-    def tally(votes: Mapping[int, bool], voters: tuple[int, ...]) -> VoteResult:
-        yes = sum(votes.values())
-        return quorum.vote_result(yes, min(len(votes) - yes, len(voters)), len(voters))
-
-    patch.attribute(Raft, "adopt", mutant)
-    patch.attribute(quorum, "_tally", tally)
+def _everybody_votes(original: Any, raft: Raft, membership: Membership) -> None:
+    original(raft, membership)
+    raft.voter_peers = raft.peers
 
 
 bug(
@@ -362,7 +348,6 @@ bug(
     caught_by=WRONG_LEADERS,
     changes="raft.log.Log.is_up_to_date",
     rule="PAPER 5.4.1",
-    report="",
     rare=True,
 )(lambda *_: True)
 

@@ -14,7 +14,7 @@ from typing import Any
 
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.values import replace
-from simswarm.hunt.mutants.patch import Patch, bug, patched_bug, then_set
+from simswarm.hunt.mutants.patch import bug, then_set
 from simswarm.raft import Entry, Role, quorum, reconfigure
 from simswarm.raft import membership as members
 from simswarm.raft.membership import ConfChange
@@ -104,25 +104,16 @@ bug(
 )(lambda *_: True)
 
 
-@patched_bug(
+@bug(
     "M05",
     "while joint, the new half alone decides",
     caught_by=SPLIT,
-    changes="raft.quorum.tally, raft.raft.Raft.track_members",
+    changes="raft.quorum.tally",
+    also={"raft.raft.Raft.track_members": then_set(outgoing_voting=())},
     rule="THESIS 4.3: separate majorities from both configurations",
 )
-def _new_half_decides(patch: Patch) -> None:
-    track_members = Raft.track_members
-
-    def tally(votes: Mapping[int, bool], membership: Membership) -> VoteResult:
-        return quorum._tally(votes, membership.voters)
-
-    def mutant(raft: Raft) -> None:
-        track_members(raft)
-        raft.outgoing_voting = ()
-
-    patch.attribute(quorum, "tally", tally)
-    patch.attribute(Raft, "track_members", mutant)
+def _new_half_decides(_: Any, votes: Mapping[int, bool], membership: Membership) -> VoteResult:
+    return quorum._tally(votes, membership.voters)
 
 
 @bug(
@@ -170,33 +161,29 @@ def _removed_members_disrupt(original: Any, raft: Raft, message: RaftMessage) ->
     return bool(original(raft, message))
 
 
-@patched_bug(
+def _accept_repeated_change(original: Any, raft: Raft, before: Membership, entry: Entry) -> Any:
+    try:
+        return members.change(before, members.decode_change(entry.data))
+    except InvalidSpec:
+        return before if raft.role is Role.LEADER else original(raft, before, entry)
+
+
+@bug(
     "M11",
     "a leader applies a membership change as soon as it is in its log",
     caught_by=(*SPLIT, ASSERTS),
     changes="raft.reconfigure.propose",
+    also={"raft.reconfigure.outcome": _accept_repeated_change},
     rule="a change takes effect when it is applied: an uncommitted one can be truncated",
     report="https://datafuselabs.github.io/openraft/effective-membership.html",
 )
-def _change_at_once(patch: Patch) -> None:
-    propose, outcome = reconfigure.propose, reconfigure.outcome
-
-    def mutant(raft: Raft, wanted: ConfChange) -> int | None:
-        before = raft.membership
-        index = propose(raft, wanted)
-        if index is not None:
-            raft.adopt(members.change(before, wanted))
-            raft.track_members()
-        return index
-
-    def known(raft: Raft, before: Membership, entry: Entry) -> Membership | None:
-        try:
-            return members.change(before, members.decode_change(entry.data))
-        except InvalidSpec:
-            return before if raft.role is Role.LEADER else outcome(raft, before, entry)
-
-    patch.attribute(reconfigure, "propose", mutant)
-    patch.attribute(reconfigure, "outcome", known)
+def _change_at_once(original: Any, raft: Raft, wanted: ConfChange) -> Any:
+    before = raft.membership
+    index = original(raft, wanted)
+    if index is not None:
+        raft.adopt(members.change(before, wanted))
+        raft.track_members()
+    return index
 
 
 @bug(

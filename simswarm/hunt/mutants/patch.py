@@ -182,14 +182,23 @@ def patched_bug(
     return take
 
 
-def bug(id: str, mutation: str, *, changes: str, **fields: Any) -> Callable[[Any], Any]:
+def bug(
+    id: str,
+    mutation: str,
+    *,
+    changes: str,
+    also: Mapping[str, Callable[..., Any]] | None = None,
+    **fields: Any,
+) -> Callable[[Any], Any]:
     """Define a bug that replaces the function named by `changes` (or several, separated by commas)
-    by the decorated one, which gets the original as its first argument."""
+    by the decorated one, which gets the original as its first argument. `also` replaces further
+    functions in the same way, each by its own."""
 
     def take(wrong: Callable[..., Any]) -> Callable[..., Any]:
         def plant(patch: Patch) -> None:
-            for place in changes.split(", "):
-                _replace_function(patch, wrong, *place.rsplit(".", 1))
+            replacements = {**dict.fromkeys(changes.split(", "), wrong), **(also or {})}
+            for place, replacement in replacements.items():
+                _replace_function(patch, replacement, *place.rsplit(".", 1))
 
         patched_bug(id, mutation, changes=changes, **fields)(plant)
         return wrong

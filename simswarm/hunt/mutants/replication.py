@@ -223,12 +223,7 @@ def _acknowledge_own_last(_: Any, raft: Raft, source: int, index: int) -> None:
 @bug(
     "R06",
     "entries of earlier terms are committed by counting",
-    caught_by=(
-        "commits need a current-term entry",
-        "leader completeness",
-        "state machine safety",
-        "committed entries are durable",
-    ),
+    caught_by=WRONG_COMMITS,
     changes="raft.leader.maybe_commit",
     rule="PAPER 5.4.2, fig. 8",
     report="https://github.com/etcd-io/raft/blob/main/log.go",

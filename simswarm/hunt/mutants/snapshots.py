@@ -63,6 +63,14 @@ LARGEST = 256
 """Bytes of snapshot data that the bug N11 lets through."""
 
 
+def _install(raft: Raft, message: InstallSnapshot) -> None:
+    snapshot = raft.snapshot = raft.pending_snapshot = message.snapshot
+    raft.log.restore(snapshot)
+    raft.adopt(snapshot.membership)
+    raft.rare_output_due = True
+    follower._acknowledge(raft, message.source, snapshot.index)
+
+
 @bug(
     "N01",
     "a snapshot discards the whole log, even the entries after it",
@@ -75,11 +83,7 @@ def _snapshot_drops_what_follows(original: Any, raft: Raft, message: InstallSnap
     log, snapshot = raft.log, message.snapshot
     if log.committed < snapshot.index and log.term_at(snapshot.index) == snapshot.term:
         follower.hear_leader(raft, message.source)
-        log.restore(snapshot)
-        raft.adopt(snapshot.membership)
-        raft.snapshot = raft.pending_snapshot = snapshot
-        raft.rare_output_due = True
-        follower._acknowledge(raft, message.source, snapshot.index)
+        _install(raft, message)
     else:
         original(raft, message)
 
@@ -183,11 +187,7 @@ def _old_snapshot_is_taken(original: Any, raft: Raft, message: InstallSnapshot) 
         log.committed = log.applied = min(log.applied, snapshot.index)
         log.persisted = min(log.persisted, snapshot.index)
         log.committed -= 1
-        log.restore(snapshot)
-        raft.adopt(snapshot.membership)
-        raft.snapshot = raft.pending_snapshot = snapshot
-        raft.rare_output_due = True
-        follower._acknowledge(raft, message.source, snapshot.index)
+        _install(raft, message)
     else:
         original(raft, message)
 
