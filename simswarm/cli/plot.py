@@ -84,7 +84,24 @@ def _ecdf(folder: Path, metric: str | None, by: str | None) -> tuple[str, Drawin
     for line in quantile_rows(samples):
         shown = {key: value for key, value in line.items() if key != "sample"}
         say(f"  {line['sample']}: " + "  ".join(f"{key} {_short(v)}" for key, v in shown.items()))
-    return name, ecdf(f"{folder.name}: {name}", "seconds", samples)
+    title, limits = _axis(folder, rows, name)
+    return name, ecdf(f"{folder.name}: {name}", title, samples, limits)
+
+
+def _axis(folder: Path, rows: list[dict[str, str]], measure: str) -> tuple[str, list[float]]:
+    """Return the title of a measure's axis, and its limit unless the grid changes expectations."""
+    from simswarm.campaign.axes import axis_of
+    from simswarm.scenario.loading.load import load_locked
+    from simswarm.scenario.text.errors import ScenarioErrors
+    from simswarm.scenario.text.files import read_text
+
+    try:
+        title, limit = axis_of(load_locked(read_text(folder / "scenario.lock.yaml")[0]), measure)
+    except ScenarioErrors:
+        say("  the sweep's scenario can't be read, so unit and limit are unknown")
+        return measure, []
+    varies = any(column.startswith("expect.") for column in rows[0])
+    return title, [] if limit is None or varies else [limit]
 
 
 def _group(row: dict[str, str], columns: list[str], by: str | None) -> str:
@@ -113,16 +130,10 @@ def _topology(source: Path) -> Drawing:
 
 def _of_run(bundle: Path, kind: str) -> Drawing:
     from simswarm.cli.bundles import open_bundle, trusting
-    from simswarm.report.timeline import exposure, failed_requests, roles, running_tasks
+    from simswarm.report.plots import PLOTS
 
     kept = open_bundle(str(bundle))
     with trusting(kept):
         records = list(kept.records())
         end = float(kept.result["simulated_seconds"])
-        draw = {
-            "tasks": running_tasks,
-            "roles": roles,
-            "requests": failed_requests,
-            "exposure": exposure,
-        }[kind]
-        return draw(records, end)
+        return PLOTS[kind](records, end)

@@ -50,8 +50,8 @@ class Drawing:
         return image.getvalue()
 
 
-def new_figure(title: str, *, height: float = 4.0) -> tuple[Figure, Axes]:
-    """Return an empty figure of 8 × `height` inches with one set of axes."""
+def new_figure(title: str, *, height: float = 4.0, panels: int = 1) -> tuple[Figure, Axes]:
+    """Return an empty figure of 8 × `height` inches and the first of its stacked panels."""
     with needed_by("simswarm.report"):
         import matplotlib as mpl
         from matplotlib.backends.backend_agg import FigureCanvasAgg
@@ -60,9 +60,11 @@ def new_figure(title: str, *, height: float = 4.0) -> tuple[Figure, Axes]:
     mpl.rcParams["svg.hashsalt"] = "simswarm"
     figure = Figure(figsize=(8.0, height), layout="constrained")
     FigureCanvasAgg(figure)
-    axes = figure.add_subplot()
+    figure.subplots(panels, sharex=True)
+    for panel in figure.axes:
+        panel.spines[["top", "right"]].set_visible(False)
+    axes = figure.axes[0]
     axes.set_title(title, loc="left", fontsize=11)
-    axes.spines[["top", "right"]].set_visible(False)
     return figure, axes
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from math import sqrt
 from statistics import NormalDist
@@ -68,9 +68,11 @@ def share_interval(count: int, total: int, confidence: float = 0.95) -> tuple[fl
 SHARES = (0.01, 0.1, 0.5, 0.9, 0.99)
 
 
-def ecdf(title: str, unit: str, samples: Mapping[str, Sample]) -> Drawing:
+def ecdf(
+    title: str, unit: str, samples: Mapping[str, Sample], limits: Sequence[float] = ()
+) -> Drawing:
     """Plot one curve per sample; `samples` maps the text of the legend to data, in the order of the
-    curves.
+    curves. `unit` is the title of the horizontal axis, on which `limits` are marked.
 
     Raises:
         ValueError: there is nothing to draw.
@@ -86,16 +88,23 @@ def ecdf(title: str, unit: str, samples: Mapping[str, Sample]) -> Drawing:
         colour, dash = line_style(number)
         never = f", {len(sample.waited)} never" if sample.waited else ""
         words = f"{name} ({sample.size} runs{never})"
-        axes.step(instants, shares, where="post", color=colour, linestyle=dash, label=words)
+        # later curves are thinner, so that equal ones don't hide each other
+        width = 1.4 + 1.6 * (len(samples) - 1 - number) / len(samples)
+        corners = [instants[0], *instants], [0, *shares]
+        axes.step(
+            *corners, where="post", color=colour, linestyle=dash, linewidth=width, label=words
+        )
         rows += [
             {"sample": name, "seconds": float(instant), "share": float(share)}
             for instant, share in zip(instants, shares, strict=True)
         ]
+    for limit in limits:
+        axes.axvline(limit, color="black", linestyle="--", linewidth=1, label=f"limit {limit:g}")
     axes.set_xlabel(unit)
-    axes.set_ylabel("share of runs")
+    axes.set_ylabel("share of runs with at most this value")
     axes.set_ylim(0, 1.02)
     axes.grid(alpha=0.3)
-    axes.legend(frameon=False, fontsize=9, loc="lower right")
+    axes.legend(edgecolor="none", framealpha=0.9, fontsize=9, loc="lower right")
     return Drawing(figure, ("sample", "seconds", "share"), rows)
 
 

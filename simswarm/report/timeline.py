@@ -11,16 +11,21 @@ Not here: reading bundles (`runner/results/bundle.py`).
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice, pairwise
+from math import inf
+from textwrap import wrap
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing, line_style, new_figure
+from simswarm.report.story import one_line
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
 
 Record = Mapping[str, Any]
 ENDINGS = {
@@ -30,6 +35,14 @@ ENDINGS = {
     "network.link": "network.heal",
 }
 ROLES = {"follower": COLOURS[5], "candidate": COLOURS[4], "leader": COLOURS[0]}
+VERSIONS = (COLOURS[0], COLOURS[2], COLOURS[3], COLOURS[4])
+HATCHES = ("", "///", "...")
+MAX_PANELS = 10
+MAX_LISTED = 40
+"""Number of events that are listed below a figure; all are marked."""
+_CHANGES = re.compile(r"\b(service|node) (update|scale|rollback|rm|promote|demote)\b")
+_Counts = list[tuple[float, Counter[str]]]
+"""Times, each with the running containers of a service by image."""
 
 
 @dataclass(frozen=True)
@@ -43,23 +56,59 @@ class Span:
 
 
 def running_tasks(records: Sequence[Record], end: float) -> Drawing:
-    """Plot the running containers of each service, with faults shaded."""
-    figure, axes = new_figure("Running tasks")
-    _shade(axes, faults(records, end))
-    rows: list[dict[str, Cell]] = []
-    for number, (service, steps) in enumerate(_running_by_service(records).items()):
-        instants = [instant for instant, _ in steps] + [end]
-        counts = [count for _, count in steps] + [steps[-1][1]]
-        colour, dash = line_style(number)
-        axes.step(instants, counts, where="post", color=colour, linestyle=dash, label=service)
-        rows += [{"service": service, "seconds": t, "running": n} for t, n in steps]
-    axes.set_xlabel("seconds since the swarm was up")
-    axes.set_ylabel("running containers")
-    axes.set_xlim(0, end)
-    axes.set_ylim(bottom=0)
-    if rows:
-        axes.legend(frameon=False, fontsize=9, ncols=6, loc="lower right", bbox_to_anchor=(1, 1))
-    return Drawing(figure, ("service", "seconds", "running"), rows)
+    """Plot the running containers of each service in a panel of its own, stacked by image."""
+    services = _running_by_service(records)
+    busiest = sorted(services, key=lambda service: -len(services[service]))[:MAX_PANELS]
+    title = "Running tasks"
+    if len(busiest) < len(services):
+        title += f" of the {len(busiest)} services with most changes, out of {len(services)}"
+    panels = max(len(busiest), 1)
+    figure, _ = new_figure(title, height=1.8 + 1.1 * panels, panels=panels)
+    for axes, service in zip(figure.axes, sorted(busiest), strict=False):
+        _draw_service(axes, service, services[service], end)
+    figure.supylabel("running containers", fontsize=10)
+    mark_events(figure, records, end)
+    rows: list[dict[str, Cell]] = [
+        {
+            "service": service,
+            "seconds": t,
+            "running": counts.total(),
+            "images": " ".join(f"{image}={count}" for image, count in counts.items()),
+        }
+        for service, steps in services.items()
+        for t, counts in steps
+    ]
+    return Drawing(figure, ("service", "seconds", "running", "images"), rows)
+
+
+def _draw_service(axes: Axes, service: str, steps: _Counts, end: float) -> None:
+    instants, counts = zip(*[(0.0, Counter()), *steps, (end, steps[-1][1])], strict=True)
+    below = [0] * len(counts)
+    for number, image in enumerate(dict.fromkeys(image for step in counts for image in step)):
+        above = [low + step[image] for low, step in zip(below, counts, strict=True)]
+        axes.fill_between(
+            instants,
+            below,
+            above,
+            step="post",
+            facecolor=(VERSIONS[number % len(VERSIONS)], 0.55),
+            hatch=HATCHES[number % len(HATCHES)],
+            edgecolor="white",
+            linewidth=0,
+            label=image.partition("@")[0] or service,
+        )
+        below = above
+    axes.step(instants, below, where="post", color="black", linewidth=1)
+    axes.set_ylim(0, max(*below, 1) * 1.15)
+    axes.locator_params("y", integer=True, nbins=5)
+    axes.legend(
+        title=service,
+        alignment="left",
+        frameon=False,
+        fontsize=8,
+        loc="upper left",
+        bbox_to_anchor=(1, 1),
+    )
 
 
 def roles(records: Sequence[Record], end: float) -> Drawing:
@@ -67,21 +116,28 @@ def roles(records: Sequence[Record], end: float) -> Drawing:
     spans = role_spans(records, end)
     nodes = sorted({span.node: None for span in spans}, reverse=True)
     figure, axes = new_figure("Who led when", height=1.2 + 0.5 * max(len(nodes), 1))
-    _shade(axes, faults(records, end))
+    mark_events(figure, records, end)
     for span in spans:
         lane = nodes.index(span.node)
-        role = span.what.split(",")[0]
+        role = span.what.split(",")[0].removeprefix("pre")
         width = span.end - span.start
-        axes.barh(lane, width, left=span.start, height=0.6, color=ROLES[role])
-        if role == "leader" and width > end / 15:
-            axes.text(span.start + width / 2, lane, span.what, ha="center", va="center",
-                      color="white", fontsize=8)  # fmt: skip
+        axes.barh(
+            lane,
+            width,
+            left=span.start,
+            height=0.6,
+            color=ROLES[role],
+            edgecolor="white",
+            linewidth=0.5,
+        )
+        if width > end / 11:
+            term, colour = span.what.split(", ")[-1], "white" if role == "leader" else "black"
+            middle = span.start + width / 2
+            axes.text(middle, lane, term, ha="center", va="center", color=colour, fontsize=8)
     axes.set_yticks(range(len(nodes)), nodes)
-    axes.set_xlim(0, end)
-    axes.set_xlabel("seconds since the swarm was up")
     for role, colour in ROLES.items():
         axes.plot([], [], color=colour, linewidth=6, label=role)
-    axes.legend(frameon=False, fontsize=8, ncols=3, loc="lower right", bbox_to_anchor=(1, 1))
+    axes.legend(frameon=False, fontsize=8, loc="upper left", bbox_to_anchor=(1, 1))
     rows: list[dict[str, Cell]] = [
         {"node": span.node, "start": span.start, "end": span.end, "role": span.what}
         for span in spans
@@ -92,7 +148,7 @@ def roles(records: Sequence[Record], end: float) -> Drawing:
 def failed_requests(records: Sequence[Record], end: float) -> Drawing:
     """Plot the failed requests of each second by reason, with faults shaded."""
     figure, axes = new_figure("Failed requests")
-    _shade(axes, faults(records, end))
+    mark_events(figure, records, end)
     counts = Counter(
         (f"{one['service']}: {one['error']}", int(one["t"]))
         for one in records
@@ -107,12 +163,10 @@ def failed_requests(records: Sequence[Record], end: float) -> Drawing:
         colour, _ = line_style(number)
         axes.bar(seconds, heights, 1, bottoms, align="edge", color=colour, label=reason)
         below.update(dict(zip(seconds, heights, strict=True)))
-    axes.set_xlabel("seconds since the swarm was up")
     axes.set_ylabel("failed requests per second")
-    axes.set_xlim(0, end)
     axes.set_ylim(bottom=0)
     if reasons:
-        axes.legend(frameon=False, fontsize=9, ncols=3, loc="lower right", bbox_to_anchor=(1, 1))
+        axes.legend(frameon=False, fontsize=9, loc="upper left", bbox_to_anchor=(1, 1))
     rows: list[dict[str, Cell]] = [
         {"reason": reason, "second": second, "failed": count}
         for (reason, second), count in sorted(counts.items())
@@ -130,7 +184,8 @@ def faults(records: Sequence[Record], end: float) -> list[Span]:
                 record["t"]
                 for record in islice(records, number, None)
                 if record["kind"] == ending
-                and (ending == "network.heal" or record["node"] == begun["node"])
+                and record["node"] == begun["node"]
+                and record.get("fault") in (None, begun.get("fault"))
             )
             what = begun["kind"].split(".")[1]
             spans.append(Span(max(begun["t"], 0.0), next(ends, end), what, begun["node"]))
@@ -155,32 +210,82 @@ def role_spans(records: Iterable[Record], end: float) -> list[Span]:
     ]
 
 
-def _shade(axes: Axes, spans: Iterable[Span]) -> None:
-    for span in spans:
-        axes.axvspan(span.start, span.end, color=FAULT, alpha=0.08, linewidth=0)
-        axes.axvline(span.start, color=FAULT, linewidth=0.8)
-        axes.text(span.start, 1.0, f" {span.what} {span.node}", fontsize=7, color=FAULT,
-                  rotation=90, va="top", transform=axes.get_xaxis_transform())  # fmt: skip
+def mark_events(figure: Figure, records: Sequence[Record], end: float) -> None:
+    """Give a figure the time axis of a run: shade faults, number events, and list them below."""
+    spans, marks = faults(records, end), event_marks(records)
+    for axes in figure.axes:
+        axes.set_xlim(0, end or 1)
+        for span in spans:
+            axes.axvspan(span.start, span.end, color=FAULT, alpha=0.08, linewidth=0, zorder=0)
+        instants, whole_height = [t for t, _ in marks], axes.get_xaxis_transform()
+        axes.vlines(instants, 0, 1, "0.3", "dotted", linewidth=0.9, transform=whole_height)
+    figure.axes[-1].set_xlabel("seconds since the swarm was up")
+    if not marks:
+        return
+    # Events that are too close for a label each share one: 3–5.
+    labels: dict[float, str] = {}
+    start, first = -inf, 0
+    for number, (t, _) in enumerate(marks, 1):
+        if t - start > end / 16:
+            start, first = t, number
+        labels[start] = f"{first}–{number}" if number > first else str(number)
+    top = figure.axes[0].secondary_xaxis("top")
+    top.set_xticks(list(labels), list(labels.values()), fontsize=8)
+    top.spines["top"].set_visible(False)
+    key = [f"({number}) {t:.1f} s: {text}" for number, (t, text) in enumerate(marks, 1)]
+    if len(key) > MAX_LISTED:
+        key[MAX_LISTED:] = [f"and {len(key) - MAX_LISTED} more"]
+    lines = wrap(
+        "    ".join(entry.replace(" ", "\N{NO-BREAK SPACE}") for entry in key),
+        120,
+        break_on_hyphens=False,
+    )
+    text = "\n".join(lines).replace("\N{NO-BREAK SPACE}", " ")
+    figure.supxlabel(text, x=0.01, ha="left", fontsize=8, parse_math=False)
+    figure.set_figheight(figure.get_figheight() + 0.2 + 0.14 * len(lines))
 
 
-def _running_by_service(records: Iterable[Record]) -> dict[str, list[tuple[float, int]]]:
-    """Return for each service the (time, count) steps of its running containers."""
-    running: dict[tuple[str, str], str] = {}
-    steps: dict[str, list[tuple[float, int]]] = {}
+def event_marks(records: Iterable[Record]) -> list[tuple[float, str]]:
+    """Return the time and text of each event, and of faults and commands that had none:
+    those of a hunt, or of a `Cluster`'s docker commands."""
+    marks: list[tuple[float, str]] = []
+    last_event = -inf
     for record in records:
-        touched: Iterable[str] = ()
+        t, kind = record["t"], record["kind"]
+        if kind == "event":
+            last_event = t
+            marks.append((t, one_line(record["text"])))
+        elif kind in ENDINGS and t > last_event:
+            marks.append((t, f"{kind.partition('.')[2]} {record['node']}".strip()))
+        elif kind == "call" and _CHANGES.search(record["method"]) and not record["event"]:
+            began = t - record["duration"]
+            if began > last_event + 1e-6:
+                marks.append((began, one_line(record["method"])))
+    return sorted(marks, key=lambda mark: mark[0])
+
+
+def _running_by_service(records: Iterable[Record]) -> dict[str, _Counts]:
+    running: dict[tuple[str, str], Record] = {}
+    steps: dict[str, _Counts] = {}
+
+    def count(container: Record, change: int, t: float) -> None:
+        known = steps.setdefault(container["service"], [])
+        counts = Counter({container.get("image", ""): change})
+        if known:
+            counts = (known.pop() if known[-1][0] == t else known[-1])[1] + counts
+        known.append((t, counts))
+
+    for record in records:
+        t, key = max(record["t"], 0.0), (record["node"], record.get("task", ""))
         if record["kind"] == "engine.container":
-            key, touched = (record["node"], record["task"]), [record["service"]]
-            if record["action"] == "start":
-                running[key] = record["service"]
-            elif record["action"] in ("die", "kill", "remove"):
-                running.pop(key, None)
-        elif record["kind"] == "process.crash":
-            gone = [key for key in running if key[0] == record["node"]]
-            touched = dict.fromkeys([running.pop(key) for key in gone])
-        for service in touched:
-            count = sum(one == service for one in running.values())
-            steps.setdefault(service, []).append((max(record["t"], 0.0), count))
+            if record["action"] == "start" and key not in running:
+                running[key] = record
+                count(record, 1, t)
+            elif record["action"] in ("die", "remove") and key in running:
+                count(running.pop(key), -1, t)
+        elif record["kind"] == "process.crash" and record.get("containers") is None:
+            for lost in [known for known in running if known[0] == record["node"]]:
+                count(running.pop(lost), -1, t)
     return dict(sorted(steps.items()))
 
 
@@ -220,7 +325,7 @@ def known_spans(records: Iterable[Record], end: float) -> list[Knowledge]:
     return sorted(spans)
 
 
-def exposure(records: Iterable[Record], end: float) -> Drawing:
+def exposure(records: Sequence[Record], end: float) -> Drawing:
     """Plot secrets and nodes over time."""
     spans = known_spans(records, end)
     lanes = sorted({(span.name, span.node): None for span in spans}, reverse=True)
@@ -231,8 +336,7 @@ def exposure(records: Iterable[Record], end: float) -> Drawing:
         lane = lanes.index((span.name, span.node))
         axes.barh(lane, span.end - span.start, left=span.start, height=0.6, color=colour)
     axes.set_yticks(range(len(lanes)), [f"{name} on {node}" for name, node in lanes])
-    axes.set_xlim(0, end)
-    axes.set_xlabel("seconds since the swarm was up")
+    mark_events(figure, records, end)
     columns = ("secret", "node", "start", "end", "service")
     rows: list[dict[str, Cell]] = [dict(zip(columns, one, strict=True)) for one in spans]
     return Drawing(figure, columns, rows)

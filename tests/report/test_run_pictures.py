@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simswarm.report.figure import read_csv
-from simswarm.report.timeline import Span, faults, role_spans, roles, running_tasks
+from simswarm.report.timeline import Span, event_marks, faults, role_spans, roles, running_tasks
 
 
 def record(t, node, kind, **fields):
@@ -57,3 +57,44 @@ def test_the_lanes_show_every_manager(tmp_path):
     png, _, csv = drawing.save(tmp_path / "roles")
     assert {row["node"] for row in read_csv(csv)} == {"m1", "m2"}
     assert png.stat().st_size > 5000
+
+
+def test_each_service_has_a_panel_that_shows_its_images():
+    records = [
+        container(1.0, "w1", "a", "start") | {"image": "web:1"},
+        container(1.0, "w1", "d", "start") | {"image": "db:1", "service": "db"},
+        container(5.0, "w1", "b", "start") | {"image": "web:2"},
+        container(6.0, "w1", "a", "die"),
+        record(7.0, "w1", "process.crash", containers="keep"),
+    ]
+    drawing = running_tasks(records, 10.0)
+    legends = [axes.get_legend_handles_labels()[1] for axes in drawing.figure.axes]
+    assert legends == [["db:1"], ["web:1", "web:2"]]
+    images = [row["images"] for row in drawing.rows if row["service"] == "web"]
+    assert images == ["web:1=1", "web:1=1 web:2=1", "web:2=1"]
+
+
+def test_every_event_is_marked_once():
+    call = {"duration": 0.5, "event": None}
+    records = [
+        record(1.0, "", "event", text="drain w1"),
+        record(1.5, "m1", "call", method="node update --availability drain w1", **call),
+        record(2.0, "", "event", text="crash w2 $a_$"),
+        record(2.0, "w2", "process.crash"),
+        record(3.5, "m1", "call", method="service ls", **call),
+        record(4.5, "m1", "call", method="service scale web=2", **call),
+        record(5.0, "m2", "process.pause"),
+    ]
+    assert [t for t, _ in event_marks(records)] == [1.0, 2.0, 4.0, 5.0]
+    drawing = running_tasks(records, 10.0)
+    assert "(1) 1.0 s: drain w1" in drawing.figure.get_supxlabel()
+    assert drawing._repr_png_().startswith(b"\x89PNG")
+
+
+def test_a_network_fault_outlasts_the_end_of_another():
+    records = [
+        record(1.0, "", "network.link", fault=1),
+        record(2.0, "", "network.partition", fault=2),
+        record(3.0, "", "network.heal", fault=2),
+    ]
+    assert [span.end for span in faults(records, 9.0)] == [9.0, 3.0]

@@ -49,15 +49,16 @@ def build_checkers(
     found = []
     for one, name in zip(expectations, model.expectation_names(expectations), strict=True):
         kind = CHECKERS.get(one.kind, Bounded)
-        timing = (getattr(one.check, "after", None), getattr(one.check, "within", None))
-        if (
-            kind is Bounded
-            and getattr(one.check, "during", None) is None
-            and timing != (None, None)
-        ):
+        if kind is Bounded and not is_held(one.check):
             kind = Reached
         found.append(kind(view, resolver, one, name))
     return found
+
+
+def is_held(check: model.Check) -> bool:
+    """True if a count must stay within its bounds, False if it must reach them in time."""
+    timing = (getattr(check, "after", None), getattr(check, "within", None))
+    return getattr(check, "during", None) is not None or timing == (None, None)
 
 
 # ── readings ─────────────────────────────────────────────────────────────────────────────────
