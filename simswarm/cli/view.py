@@ -41,6 +41,7 @@ def view(
     set: SET = None,
 ) -> None:
     """Show a run as one HTML file that works offline."""
+    from simswarm.base.errors import InvalidSpec
     from simswarm.viewer import raft_page, swarm_page
 
     moment = None if at is None else span_of(at, "--at")
@@ -58,15 +59,15 @@ def view(
         raise Refused("the steps of Raft are shown for one run, and without --predict")
     if window is not None and not raft:
         raise Refused("--between selects steps of Raft: add --raft, or use --at")
-    with trusting(*bundles):
-        recordings = [_read(bundle) for bundle in bundles]
-    if raft and not recordings[0].has_raft_steps:
-        recordings = [_with_full_trace(bundles[0], recordings[0])]
-    with trusting(*bundles):
-        if raft:
-            page = raft_page(recordings[0], between=window, at=moment)
-        else:
-            page = swarm_page(*recordings, at=moment, predict=predict)
+    recordings = [_with_full_trace(bundle) if raft else _read(bundle) for bundle in bundles]
+    try:
+        with trusting(*bundles):
+            if raft:
+                page = raft_page(recordings[0], between=window, at=moment)
+            else:
+                page = swarm_page(*recordings, at=moment, predict=predict)
+    except InvalidSpec as error:
+        raise Refused(error.message) from None
     stem = "-vs-".join(bundle.path.stem for bundle in bundles) + ("-raft" if raft else "")
     path = page.save(save or bundles[0].path.with_name(f"{stem}.html"))
     put_result({"page": str(path)}, lambda: put(str(path)))
@@ -113,12 +114,16 @@ def _read(bundle: Bundle) -> Recording:
     from simswarm.scenario.loading.load import load_locked
     from simswarm.viewer import Recording
 
-    command = bundle.meta.get("command") or f"simswarm replay {shlex.quote(bundle.path.name)}"
-    return Recording(load_locked(bundle.lock), bundle.result, bundle.trace(), command)
+    with trusting(bundle):
+        return Recording(load_locked(bundle.lock), bundle.result, bundle.trace(), _command(bundle))
 
 
-def _with_full_trace(bundle: Bundle, recording: Recording) -> Recording:
-    """Run a bundle's scenario again, to record every message.
+def _command(bundle: Bundle) -> str:
+    return bundle.meta.get("command") or f"simswarm replay {shlex.quote(bundle.path.name)}"
+
+
+def _with_full_trace(bundle: Bundle) -> Recording:
+    """Read a bundle; run its scenario again if the trace lacks the steps of Raft.
 
     Raises:
         Refused: that doesn't give the same run.
@@ -127,10 +132,12 @@ def _with_full_trace(bundle: Bundle, recording: Recording) -> Recording:
 
     if bundle.meta.get("live"):
         raise Refused(f"{bundle.path} is a live run, which can't be repeated to record its steps")
-    say("running it again to record every message")
     if "hunt" in bundle.result:
         again: Run = run_hunt(bundle.lock)
+    elif (recording := _read(bundle)).has_raft_steps:
+        return recording
     else:
+        say("running it again to record every message")
         again = perform(recording.scenario.model_copy(update={"x_trace": "full"}), None, None)
     if again.digest != bundle.result.get("digest"):
         version = bundle.meta.get("simswarm")
@@ -138,7 +145,7 @@ def _with_full_trace(bundle: Bundle, recording: Recording) -> Recording:
             f"{bundle.path} was made by simswarm {version} and runs differently now: "
             "view its scenario instead"
         )
-    return replace(recording, records=again.recording().records)
+    return replace(again.recording(), command=_command(bundle))
 
 
 def _has_display() -> bool:

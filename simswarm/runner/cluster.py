@@ -303,8 +303,6 @@ class Cluster:
         for name in _node_names(tuple(dict(event.action).values())):
             if name in nodes or self._view.topology.forwards(name):
                 continue
-            if event.verb == "heal" and name in (e.get("id") for e in self.trace.records("event")):
-                continue
             (nearest,) = get_close_matches(name, [*nodes, *WORDS], n=1, cutoff=0)
             known = ", ".join(nodes if len(nodes) <= 12 else (*nodes[:10], "…", nodes[-1]))
             raise NotFound(f"there is no node '{name}'; did you mean '{nearest}'? Nodes: {known}")

@@ -37,10 +37,10 @@ class LogTap:
         self._logs: dict[str, _RecordedLog] = {}
 
     def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
-        self._record_changes(host)
+        self._record_changes(host, "Boot")
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        self._record_changes(host)
+        self._record_changes(host, type(given).__name__)
 
     def on_crash(self, host: Host) -> None:
         self._logs.pop(host.name, None)
@@ -48,7 +48,7 @@ class LogTap:
     def on_record(self, record: TraceRecord) -> None:
         """Ignore records."""
 
-    def _record_changes(self, host: Host) -> None:
+    def _record_changes(self, host: Host, cause: str) -> None:
         member = _raft_member(host.node)
         if member is None:
             return
@@ -79,6 +79,7 @@ class LogTap:
             ("compacted", log.compacted_index),
             ("role", raft.role.name.lower()),
             ("term", raft.term),
+            ("input", cause),
         )
         self._recorder.record(host.name, "raft.log", fields)
 

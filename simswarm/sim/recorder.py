@@ -32,6 +32,7 @@ FULL_ONLY = frozenset(
         "raft.commit",
         "raft.apply",
         "raft.log",
+        "client.answer",
     }
 )
 """Kinds that only a full trace contains: one or more for every message or log entry."""

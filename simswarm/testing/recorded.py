@@ -102,7 +102,6 @@ class RecordedCluster(Cluster):
         except Exception:
             # a refused event can't be in a scenario either
             del self.events[at:]
-            self._acts -= 1
             raise
 
     def _note(self, **action: Any) -> None:

@@ -5,7 +5,9 @@
 const HUES = [205, 155, 310, 255, 85, 180, 345, 120];
 const MAX_CARDS = 24; // with more nodes, each is a tile in a grid
 const MAX_CHIPS = 60; // tasks that one card names
-const MAX_ROWS = 400; // steps in the document at one time
+const MAX_WAITING = 8; // tasks that are named for one reason to wait
+const MAX_ROWS = 300; // more steps than this are drawn only near the selected one, and on scrolling
+const NEAR_ROWS = 12;
 const LOG_ENTRIES = 12; // entries in one line of a log
 const PLAY_TICKS = 600; // a whole run plays in this many ticks
 const TICK_MS = 50;
@@ -125,11 +127,14 @@ const STATUSES = {
   abandoned: "gone and given up",
 };
 const seconds = (t) => `${(t / 1000).toFixed(1)} s`;
+const taskClass = (task) => `task ${task.status}${task.version?.newer ? " newer" : ""}`;
+const beliefAbout = (node) => (node.status ? `managers think: ${node.status}` : "not in the swarm");
+const faultsOf = (node) => [node.outage && `✕ ${node.outage}`, node.links, node.disk, node.remark].filter(Boolean);
 
 /** The sentence, cards and story of one run. */
 class RunView {
   constructor(run, label, parting, seek) {
-    Object.assign(this, { run, label, dense: run.nodes.length > MAX_CARDS, inspected: 0 });
+    Object.assign(this, { run, label, dense: run.nodes.length > MAX_CARDS });
     this.hues = new Map(run.services.map(([name], number) => [name, hue(number)]));
     this.versions = imageVersions(run.tasks);
     this.moment = html("div", { class: "moment", "aria-live": "polite" });
@@ -148,10 +153,11 @@ class RunView {
     const legend = Object.entries(STATUSES).map(([status, words]) =>
       html("li", {}, html("span", `task ${status}`, "task"), ` ${words}`));
     this.element = html("div", this.dense ? "run dense" : "run", this.moment,
-      html("div", "stage", html("h2", "spoken", "Nodes"), this.services, this.queue,
-        this.dense && html("div", "inspected", this.inspector),
+      html("div", "stage", html("h2", "spoken", "Nodes"), this.services,
         html("ul", { class: "nodes", "aria-label": `${label}nodes` }, this.cards),
-        html("ul", { class: "legend", "aria-label": "legend" }, legend)),
+        html("div", "pinned", this.dense && this.inspector, this.queue),
+        html("ul", { class: "legend", "aria-label": "legend" }, legend,
+          this.dense && html("li", {}, "striped: the next version. Select a node to see its tasks."))),
       this.story);
   }
 
@@ -164,14 +170,14 @@ class RunView {
       if (!state) continue;
       const versions = this.versions.get(service);
       const version = versions.since <= now || !predict ? versions.names.get(image) : undefined;
-      tasks.push({ service, slot, image, version, ...state });
+      tasks.push({ service, slot, image, version, status: state.status, node: state.node, detail: state.detail });
     }
     const placed = groupBy(tasks, (task) => (task.status === "waiting" ? null : task.node));
     this.nodes = run.nodes.map(([name, track]) => {
       const state = stateOf(track);
       return state && { name, ...state, tasks: placed.get(name) ?? [] };
     });
-    this.nodes.forEach((node, number) => this.drawCard(this.cards[number], node, this.dense));
+    this.nodes.forEach((node, n) => (this.dense ? this.drawTile(this.cards[n], node) : this.drawCard(this.cards[n], node)));
     this.inspect(this.inspected);
     this.drawQueue(placed.get(null) ?? []);
     const byService = groupBy(tasks, (task) => task.service);
@@ -183,43 +189,59 @@ class RunView {
 
   inspect(number) {
     this.inspected = number;
-    if (this.dense) this.drawCard(this.inspector, this.nodes[number], false);
+    if (this.dense) this.drawCard(this.inspector, this.nodes[number] ?? null);
   }
 
-  drawCard(card, node, small) {
+  /** Prepare a node's element. Return false if it is hidden or shows this content already. */
+  needsDrawing(element, node) {
     const content = JSON.stringify(node);
-    if (this.drawn.get(card) === content) return;
-    this.drawn.set(card, content);
-    card.hidden = !node;
-    if (!node) return;
-    const { name, outage, role, status, availability } = node;
-    const belief = status ? `managers think: ${status}` : "not in the swarm";
-    const mistaken = status && Boolean(outage) === (status === "ready");
-    const unremarkable = small && status === "ready";
-    const faults = [outage && `✕ ${outage}`, node.links, node.disk, node.remark].filter(Boolean);
-    const badge = role ? roleBadge(node) : html("span", "muted", node.kind);
-    card.className = `node${outage ? " off" : ""}${role === "leader" ? " leads" : ""}`;
-    setChildren(card,
-      html("div", "name", html("h3", {}, name), small ? role === "leader" && "★" : badge),
-      faults.map((fault) => html("p", "alarm", fault)),
-      html("p", unremarkable ? "spoken" : mistaken ? "alarm" : "muted", belief),
-      availability && availability !== "active" && html("b", "badge undecided", availability),
-      this.chips(node.tasks, small));
+    if (this.drawn.get(element) === content) return false;
+    this.drawn.set(element, content);
+    element.hidden = !node;
+    element.className = `node${node?.outage ? " off" : ""}${node?.role === "leader" ? " leads" : ""}`;
+    return Boolean(node);
   }
 
-  chips(tasks, small) {
+  drawCard(card, node) {
+    if (!this.needsDrawing(card, node)) return;
+    const { name, outage, role, status, availability } = node;
+    const mistaken = status && Boolean(outage) === (status === "ready");
+    setChildren(card,
+      html("div", "name", html("h3", {}, name), role ? roleBadge(node) : html("span", "muted", node.kind)),
+      faultsOf(node).map((fault) => html("p", "alarm", fault)),
+      html("p", mistaken ? "alarm" : "muted", beliefAbout(node)),
+      availability && availability !== "active" && html("b", "badge undecided", availability),
+      this.chips(node.tasks, MAX_CHIPS));
+  }
+
+  /** Draw a node small: its tasks are a bar with one part for each status and version. */
+  drawTile(tile, node) {
+    const parts = [...groupBy(node?.tasks ?? [], taskClass)].map(([kind, group]) => [kind, group.length]).sort();
+    if (!this.needsDrawing(tile, node && { ...node, tasks: parts })) return;
+    const unusual = [...faultsOf(node), node.status, node.availability]
+      .filter((word) => word && word !== "ready" && word !== "active");
+    const counts = parts.map(([kind, count]) => kind.replace("task", count));
+    tile.title = [...faultsOf(node), beliefAbout(node), ...counts].join("; ");
+    // Elements are kept: creating hundreds of them for each seek would take too long.
+    if (!tile.firstChild) tile.append(html("b"), html("p", "alarm"), html("div", "bar"));
+    const [name, note, bar] = tile.children;
+    for (const [element, text] of [[name, node.name + (node.role === "leader" ? " ★" : "")], [note, unusual.join(", ")]]) {
+      if (element.textContent !== text) element.textContent = text;
+    }
+    while (bar.children.length > parts.length) bar.lastChild.remove();
+    parts.forEach(([kind, count], n) =>
+      fill(bar.children[n] ?? bar.appendChild(html("span")), { class: kind, style: { width: `${5 * count}px` } }));
+  }
+
+  chips(tasks, limit) {
     // If not all fit, those that need attention come first.
-    const more = tasks.length - MAX_CHIPS;
+    const more = tasks.length - limit;
     if (more > 0) tasks = [...tasks].sort((a, b) => (a.status === "running") - (b.status === "running"));
-    const chips = tasks.slice(0, MAX_CHIPS).map((task) => {
+    const chips = tasks.slice(0, limit).map((task) => {
       const name = `${task.service}.${task.slot ?? task.node}`;
-      const attributes = {
-        class: `task ${task.status}${task.version?.newer ? " newer" : ""}`,
-        style: this.hues.get(task.service),
-        role: "img",
-        title: `${name} (${task.image}): ${STATUSES[task.status] ?? task.status}; ${task.detail}`,
-      };
-      return html("span", attributes, !small && [name, task.version && html("b", {}, task.version.name)]);
+      const title = `${name} (${task.image}): ${STATUSES[task.status] ?? task.status}; ${task.detail}`;
+      return html("span", { class: taskClass(task), style: this.hues.get(task.service), role: "img", title },
+        name, task.version && [" ", html("b", {}, task.version.name)]);
     });
     return html("div", "tasks", chips, more > 0 && `and ${more} more`);
   }
@@ -228,7 +250,7 @@ class RunView {
     this.queue.hidden = !tasks.length;
     setChildren(this.queue, html("h3", {}, "Waiting, nowhere yet"),
       [...groupBy(tasks, (task) => task.detail)].map(([reason, group]) =>
-        [this.chips(group, false), html("p", {}, reason)]));
+        html("div", {}, this.chips(group, MAX_WAITING), html("p", {}, reason))));
   }
 
   service(name, service, tasks = []) {
@@ -253,9 +275,9 @@ class RunView {
     const last = lastUpTo(story, now);
     const since = story[last]?.[0];
     const newest = story.slice(Math.max(last - 1, 0), last + 1).filter(([t]) => t === since);
-    const age = now - since >= 100 && html("small", "muted", `${seconds(now - since)} later`);
-    setChildren(this.moment, html("b", "clock", seconds(now), age), html("div", {},
-      html("p", "sentence", newest.map(words).join("; ")),
+    const age = now - since >= 100 && html("small", "muted", ` (at ${seconds(since)})`);
+    setChildren(this.moment, html("b", "clock", seconds(now)), html("div", {},
+      html("p", "sentence", newest.map(words).join("; "), age),
       html("p", {}, now > end && `This run ended at ${seconds(end)}. `, summary)));
     this.current?.removeAttribute("aria-current");
     this.current = this.lines[last];
@@ -277,13 +299,13 @@ class RunView {
     const area = (track) => `M0 0${past(track).map(([t, n]) => `H${x(t)}V${-n}`).join("")}H${x(until)}V0`;
     const peak = (track) => track.reduce((most, [, count]) => Math.max(most, count), 1) * 1.05;
     const marks = past(run.story).map(([t]) => `M${x(t)} 0v-.6`).join("");
-    const lanes = [lane("story", "", chart("lines of the story", 1, { marks }))];
+    const lanes = [!this.label && lane("story", "", chart("lines of the story", 1, { marks }))];
     for (const [name, track] of run.nodes) {
       const states = past(track).map(([t, state]) => [t, run.states[state]]);
       if (states.some(([, state]) => state.role)) lanes.push(lane(name, "", roleBars(states, until, end)));
     }
     if (run.tasks.length) {
-      const paths = { believed: area(run.believed), running: area(run.running) };
+      const paths = { believed: area(run.believed) + area(run.running), running: area(run.running) };
       const title = "running tasks; the band above them: believed to run, but gone";
       lanes.push(lane("tasks", "tall", chart(title, peak(past(run.believed)), paths)));
     }
@@ -462,12 +484,13 @@ class ProtocolPage {
     const table = html("table", { role: "grid", "aria-label": "steps", style },
       html("thead", {}, html("tr", {}, html("th", {}, "seconds"), [...this.heads.values()], html("th", {}, "step"))),
       this.body);
-    this.panel = html("div", "steps", html("div", "sheet", table, this.arrows));
+    this.panel = html("div", { class: "steps", onscroll: () => this.extendRowsSoon() },
+      html("div", "sheet", table, this.arrows));
     this.state = html("section", { class: "state", tabindex: 0, "aria-label": "state after the selected step" });
     document.body.append(html("main", {}, this.panel, this.state),
       html("footer", "controls", [...this.buttons.values()],
         omitted > 0 && `${omitted} more steps don't fit on this page.`));
-    new ResizeObserver(() => this.drawArrows()).observe(table);
+    addEventListener("resize", () => this.drawArrows());
     followLinks((link) => {
       const atTime = steps[Math.max(0, lastUpTo(steps, parseFloat(link.get("t")), (step) => step.t))];
       const linked = link.has("t") ? atTime : steps[parseInt([...link.keys()][0]) - first];
@@ -507,31 +530,58 @@ class ProtocolPage {
     previous?.removeAttribute("tabindex");
     const isFirst = !this.current;
     this.current = step;
-    step.opened = true;
-    if (!this.rows.has(step.number)) this.drawRows();
-    const row = this.rows.get(step.number);
-    row.setAttribute("aria-selected", true);
-    row.tabIndex = 0;
-    if (takesFocus && !isFirst) row.focus({ preventScroll: true });
+    const origin = this.steps[step.origin?.[0] - this.first];
+    if (origin && !this.isVisible(origin)) this.rows.clear();
+    for (const shown of [step, origin]) if (shown) shown.opened = true;
+    if (!this.rows.has(step.number)) this.drawRows(step, NEAR_ROWS);
     this.buttons.get("a").setAttribute("aria-pressed", this.unfolded);
     this.drawState(step);
-    this.drawArrows();
-    reveal(this.panel, row);
+    this.markSelection(takesFocus && !isFirst);
+    reveal(this.panel, this.rows.get(step.number));
+    this.extendRowsSoon();
   }
 
-  /** Draw the visible steps around the selected one, and one row for each gap. */
-  drawRows() {
+  /** Draw the visible steps, or `reach` on each side of one if there are many; a gap is one row. */
+  drawRows(centre, reach) {
     const visible = this.steps.filter((step) => this.isVisible(step));
-    const start = clamp(visible.indexOf(this.current) - MAX_ROWS / 2, 0, visible.length - MAX_ROWS);
+    const count = visible.length > MAX_ROWS ? 2 * reach : visible.length;
+    const start = clamp(visible.indexOf(centre) - reach, 0, visible.length - count);
+    const drawn = visible.slice(start, start + count);
+    this.edges = [start > 0 && drawn[0], start + count < visible.length && drawn.at(-1)];
     const rows = [];
     let next = 0;
     this.rows.clear();
-    for (const step of visible.slice(start, start + MAX_ROWS)) {
+    for (const step of drawn) {
       this.rows.set(step.number, this.stepRow(step));
       rows.push(this.foldRow(this.steps.slice(next, step.number - this.first)), this.rows.get(step.number));
       next = step.number - this.first + 1;
     }
     setChildren(this.body, rows, this.foldRow(this.steps.slice(next)));
+  }
+
+  /** Draw further steps if the first or last one that is drawn has come into view. */
+  extendRows() {
+    const { scrollTop, scrollHeight, clientHeight } = this.panel;
+    const edge = (scrollTop < 200 && this.edges[0]) || (scrollHeight - scrollTop - clientHeight < 200 && this.edges[1]);
+    if (!edge) return;
+    const offset = this.rows.get(edge.number).offsetTop - scrollTop;
+    const hadFocus = this.panel.contains(document.activeElement);
+    this.drawRows(edge, MAX_ROWS / 3);
+    this.markSelection(hadFocus);
+    this.panel.scrollTop = this.rows.get(edge.number).offsetTop - offset;
+  }
+
+  extendRowsSoon() {
+    clearTimeout(this.timer);
+    this.timer = setTimeout(() => this.extendRows(), 150);
+  }
+
+  markSelection(takesFocus) {
+    const row = this.rows.get(this.current.number);
+    row?.setAttribute("aria-selected", true);
+    row?.setAttribute("tabindex", 0);
+    if (takesFocus) row?.focus({ preventScroll: true });
+    this.drawArrows();
   }
 
   lifelines(step, dot) {
@@ -561,13 +611,14 @@ class ProtocolPage {
   drawArrows() {
     const x = (node) => this.heads.get(node).offsetLeft + this.heads.get(node).offsetWidth / 2;
     const y = (number) => this.rows.get(number).offsetTop + this.rows.get(number).offsetHeight / 2;
+    const [topmost] = this.rows.keys();
     const paths = [];
     for (const number of this.rows.keys()) {
       const step = this.steps[number - this.first];
       const [origin, sender] = step.origin ?? [];
-      if (this.rows.has(origin)) {
+      if (this.rows.has(origin) || origin < topmost) {
         const current = [number, origin].includes(this.current.number);
-        const d = `M${x(sender)} ${y(origin)}L${x(step.node)} ${y(number)}`;
+        const d = `M${x(sender)} ${origin < topmost ? 0 : y(origin)}L${x(step.node)} ${y(number)}`;
         paths.push(svg("path", { class: `${current ? "current" : ""} ${step.duplicate ? "duplicate" : ""}`, d }));
       }
       for (const [target, , arrival, dropped] of step.sent ?? []) {

@@ -68,7 +68,7 @@ class Page:
 
     def _repr_html_(self) -> str:
         return (
-            '<iframe title="simswarm" sandbox="allow-scripts" width="100%" height="760" '
+            '<iframe title="simswarm" sandbox="allow-scripts" width="100%" height="820" '
             f'style="border:1px solid #8886;border-radius:8px" '
             f'srcdoc="{escape(self.html)}"></iframe>'
         )

@@ -1,7 +1,7 @@
 """Reads the steps of simswarm's own Raft from a full trace.
 
 A step consists of the records of one member at one instant; each delivered message starts a new
-one. The trace doesn't name timers and disk writes, so other steps are named after their effects.
+one. Steps that neither touch a Raft message nor change the member leave no record.
 """
 
 from __future__ import annotations
@@ -13,13 +13,19 @@ from dataclasses import replace
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import Instant
 from simswarm.base.trace import TraceRecord
-from simswarm.report.story import SENTENCES, crash_words
+from simswarm.report.story import SENTENCES, crash_words, one_line
 from simswarm.viewer.page import Page
 from simswarm.viewer.protocol import protocol_page
 from simswarm.viewer.recording import Recording
 from simswarm.viewer.steps import DOWN, NodeState, Sent, Step
 from simswarm.viewer.tracks import natural_order
 
+_INPUTS = {
+    "TimerFired": "handles a timer",
+    "Written": "finishes a write to its disk",
+    "Deliver": "reads a message",
+    "Call": "handles a client's request",
+}
 _VOTES = ("RequestVote", "RequestVoteReply", "PreVote", "PreVoteReply")
 """Messages that are never folded: a refused vote changes nothing, and explains much."""
 
@@ -61,6 +67,11 @@ def raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
                 state = states[node] = replace(states[node], role=DOWN)
             steps.append(Step(first.t, node, text, state, fault=True))
             continue
+        if first.kind == "client.answer":
+            request = f"client {first.get('client')}: {first.get('request')}"
+            answer = one_line(first.get("output"))
+            steps.append(Step(first.t, node, f"answers {request} → {answer}", notable=True))
+            continue
         before = states[node]
         for record in group:
             states[node] = _apply(states[node], record)
@@ -71,7 +82,7 @@ def raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
             for send in sends
         )
         received = first.get("id") if first.kind == "net.delivered" else None
-        text = _text(first) if first.kind == "net.delivered" else _cause(before, after, sends)
+        text = _text(first) if first.kind == "net.delivered" else _cause(before, after, group)
         notable = any(record.get("message") in _VOTES for record in group)
         state = None if after is before else after
         steps.append(Step(first.t, node, text, state, received, sent, notable=notable))
@@ -79,18 +90,18 @@ def raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
 
 
 def _groups(records: Sequence[TraceRecord]) -> Iterator[list[TraceRecord]]:
-    """Yield the records of each step, and each fault alone."""
+    """Yield the records of each step, and each fault and answer alone."""
     group: list[TraceRecord] = []
     for record in records:
         is_message = record.kind in ("net.sent", "net.delivered") and record.get("summary")
-        is_fault = bool(_fault(record))
-        if not (is_message or is_fault or record.kind == "raft.log"):
+        stands_alone = record.kind == "client.answer" or bool(_fault(record))
+        if not (is_message or stands_alone or record.kind == "raft.log"):
             continue
-        starts_step = is_fault or record.kind == "net.delivered"
+        starts_step = stands_alone or record.kind == "net.delivered"
         if group and (starts_step or (record.t, record.node) != (group[0].t, group[0].node)):
             yield group
             group = []
-        if is_fault:
+        if stands_alone:
             yield [record]
         else:
             group.append(record)
@@ -126,14 +137,16 @@ def _text(message: TraceRecord) -> str:
     return f"{message.get('message')}: {message.get('summary')}"
 
 
-def _cause(before: NodeState, after: NodeState, sends: Sequence[TraceRecord]) -> str:
+def _cause(before: NodeState, after: NodeState, group: Sequence[TraceRecord]) -> str:
     """Name a step in which no Raft message arrived."""
+    inputs = [record.get("input") for record in group if record.kind == "raft.log"]
+    if not inputs:
+        return f"sends {', '.join(dict.fromkeys(record.get('message') for record in group))}"
     if before.role == DOWN:
         return "boots"
-    if after.role.endswith("candidate") and (after.role, after.term) != (before.role, before.term):
-        return "starts an election"
-    if after.role == before.role == "leader" and after.last_index > before.last_index:
+    has_new_role = (after.role, after.term) != (before.role, before.term)
+    if inputs[0] == "TimerFired" and has_new_role:
+        return "reaches its election timeout"
+    if not has_new_role and after.role == "leader" and after.last_index > before.last_index:
         return "takes a proposal"
-    if sends:
-        return f"sends {', '.join(dict.fromkeys(send.get('message') for send in sends))}"
-    return "a timer fires or a write ends"
+    return _INPUTS.get(inputs[0], f"handles {inputs[0]}")

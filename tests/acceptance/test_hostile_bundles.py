@@ -21,7 +21,15 @@ cluster: {managers: 1, workers: 1}
 until: 4s
 stack: {services: {web: {image: "n:1", deploy: {replicas: 2}}}}
 """
-COMMANDS = ("replay", "replay --to 2s", "trace", "plot", "plot --kind roles", "diff")
+COMMANDS = (
+    "replay",
+    "replay --to 2s",
+    "trace",
+    "plot",
+    "plot --kind roles",
+    "diff",
+    "view --save page.html",
+)
 
 
 @pytest.fixture(scope="module")
@@ -148,7 +156,10 @@ def test_results_of_another_shape_are_no_bug(codes, good, value):
     result = parts_of(good, "result.json")
     for field in result:
         other = json.dumps({**result, field: value}).encode()
-        assert 4 not in codes(only=("diff",), **{"result.json": other}).values(), field
+        assert (
+            4
+            not in codes(only=("diff", "view --save page.html"), **{"result.json": other}).values()
+        ), field
 
 
 def test_flipped_bytes_never_end_in_a_bug(codes, good):
