@@ -22,7 +22,7 @@ include_patterns += [
     "simswarm/gossip/README.md",
 ]
 CONTENTS = {
-    "Use": "scenario-format networks pages docker-cli conditions testing hunting lab "
+    "Use": "scenario-format networks pages docker-cli conditions testing hunting lab lab-programs "
     "histories live api",
     "Trust": "model-card invariants hunted-members formal security sources /results/*",
     "Develop": "/ARCHITECTURE /simswarm/raft/README /simswarm/gossip/README /CONTRIBUTING "

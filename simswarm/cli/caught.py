@@ -17,6 +17,8 @@ from simswarm.cli.state import put, say
 
 if TYPE_CHECKING:
     from simswarm.hunt.target import Counterexample, OnText
+    from simswarm.runner.results.run import Run
+    from simswarm.viewer import Recording
 
 
 @contextmanager
@@ -61,17 +63,32 @@ def remark(caught: Counterexample, name: str) -> str:
     return "".join(f"# {line}\n" for line in lines)
 
 
-def tell(caught: Counterexample, path: Path) -> None:
-    """Print the story of the smallest failing run, and which of its faults are necessary."""
+def save_page(path: Path) -> tuple[Run, Recording]:
+    """Run a counterexample's file, and write its page beside it."""
+    from simswarm.cli.show import run_command
     from simswarm.hunt.api import run as play
+    from simswarm.viewer import raft_page, swarm_page
 
     done = play(str(path))
+    done.command = run_command(path)
+    recording = done.recording()
+    has_steps = "hunt" in done.result and recording.has_raft_steps
+    (raft_page(recording) if has_steps else swarm_page(recording)).save(path.with_suffix(".html"))
+    return done, recording
+
+
+def tell(caught: Counterexample, path: Path) -> None:
+    """Print the story of the smallest failing run and its necessary faults, and save its page."""
+    done, recording = save_page(path)
     if caught.finding is not None:
         from simswarm.cli import hunt_file
         from simswarm.hunt.result import HuntRun
+        from simswarm.viewer.narrative import Transcript, narrate
+        from simswarm.viewer.raft_trace import raft_steps
 
         assert isinstance(done, HuntRun), "managers alone"
-        hunt_file.tell(done, caught.necessary)
+        steps = narrate(Transcript(raft_steps(recording.records)), caught.message)
+        hunt_file.tell(done, caught.necessary, ["what the members did", *steps, ""])
     else:
         from simswarm.cli import show
         from simswarm.report.story import Story
@@ -88,6 +105,7 @@ def tell(caught: Counterexample, path: Path) -> None:
     )
     from simswarm.cli.show import run_command
 
+    put(f"page   {path.with_suffix('.html')}")
     put(f"again  {run_command(path)}")
 
 

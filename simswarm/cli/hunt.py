@@ -338,14 +338,18 @@ def _done(figures: Figures) -> str:
 
 
 def _report(search: Search, caught: list[tuple[Counterexample, Path]]) -> NoReturn:
-    from simswarm.cli.caught import fields, tell
+    from simswarm.cli.caught import fields, save_page, tell
 
     if caught:
         search.done.end("violated")
     elif search.is_over:
         search.done.end("held")
     if state.format != "text":
-        found = [fields(catch, path) for catch, path in caught]
+        for _, path in caught:
+            save_page(path)
+        found = [
+            fields(catch, path) | {"page": str(path.with_suffix(".html"))} for catch, path in caught
+        ]
         if found:
             put_json(_json(search) | {"verdict": "violated"} | found[0] | {"found": found})
         else:

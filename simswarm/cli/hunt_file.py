@@ -57,9 +57,9 @@ def run(
     raise typer.Exit(VERDICTS[done.verdict])
 
 
-def tell(done: HuntRun, necessary: tuple[bool, ...] = ()) -> None:
+def tell(done: HuntRun, necessary: tuple[bool, ...] = (), steps: Sequence[str] = ()) -> None:
     """Print a hunt's story and verdict. `necessary`: for each fault, True if the violation needs
-    it."""
+    it. `steps`: lines to print after the story."""
     from simswarm.cli import show
 
     finding = done.finding
@@ -70,9 +70,8 @@ def tell(done: HuntRun, necessary: tuple[bool, ...] = ()) -> None:
     say()
     tell_faults(finding.plan, necessary)
     say()
-    for line in done.story():
+    for line in (*done.story(), "", *steps):
         say(line)
-    say()
     if done.why_undecided:
         line = f"  {show.WORDS['undecided']}  {done.why_undecided}"
         if state.format == "text":

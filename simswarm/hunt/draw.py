@@ -8,7 +8,7 @@
 A subset finds bugs that a mixture of all kinds hides, because one fault often undoes the effect
 of another (Groce et al., Swarm Testing, 2012). The random numbers come from a seed or from
 hypothesis. The lowest number always means the harmless choice (no fault, three members, a perfect
-network), so that hypothesis shrinks towards a run without faults (`lab/plans.py`).
+network), so that hypothesis shrinks towards a run without faults (`lab/strategies.py`).
 
 Invariants:
     I1. Every plan drawn is valid.

@@ -9,7 +9,7 @@ Not here: the search itself (`shrinker.py`), whole swarms (`swarm/simplification
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from operator import attrgetter
 from typing import TypeAlias
 
@@ -36,8 +36,12 @@ def plan_shrinker(
     budget: int = BUDGET,
     play: Callable[[Plan], Outcome] = play,
     on_best: Callable[[Plan, Outcome, int], None] | None = None,
+    sizes: Container[int] | None = None,
 ) -> PlanShrinker:
-    """Return a shrinker for a plan that violates an invariant; `play` runs a plan."""
+    """Return a shrinker for a plan that violates an invariant.
+
+    `play` runs a plan; `sizes` are the numbers of members that it may have (default: any).
+    """
     assert outcome.violated, "only a failing run can be shrunk"
 
     def fails(smaller: Plan) -> tuple[Plan, Outcome] | None:
@@ -51,7 +55,7 @@ def plan_shrinker(
         FAULTS,
         (_end_early, Shrinker.leave_out, _simplify_settings, _simplify_faults),
         fails,
-        allowed=_is_valid,
+        allowed=lambda smaller: (sizes is None or smaller.members in sizes) and _is_valid(smaller),
         final=_simplify_noise,
         budget=budget,
         on_best=on_best,

@@ -11,8 +11,8 @@ from __future__ import annotations
 
 import signal
 import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
 
 from simswarm.hunt.found import InvariantViolated
 from simswarm.hunt.plan import Plan
@@ -55,20 +55,25 @@ class WorkLimit:
             raise InvariantViolated("no endless loop", message)
 
 
-@contextmanager
-def watchdog(limit: float = LIMIT) -> Iterator[None]:
+def watchdog(limit: float = LIMIT) -> AbstractContextManager[None]:
     """Limit the processor time of a block, in seconds.
 
     Raises:
         InvariantViolated: the block has used more.
     """
+    # repeat the signal: Python ignores an exception that is raised in a `__del__`
+    return every_cpu_interval(_raise_timeout, limit, REPEAT_AFTER)
+
+
+@contextmanager
+def every_cpu_interval(call: Callable[[], None], first: float, interval: float) -> Iterator[None]:
+    """Interrupt a block with `call` after `first` seconds of processor time, and then regularly."""
     in_main_thread = threading.current_thread() is threading.main_thread()
     if not in_main_thread or not hasattr(signal, "setitimer"):
         yield
         return
-    before = signal.signal(signal.SIGVTALRM, _raise_timeout)
-    # repeat the signal: Python ignores an exception that is raised in a `__del__`
-    signal.setitimer(signal.ITIMER_VIRTUAL, limit, REPEAT_AFTER)
+    before = signal.signal(signal.SIGVTALRM, lambda signum, frame: call())
+    signal.setitimer(signal.ITIMER_VIRTUAL, first, interval)
     try:
         yield
     finally:
@@ -76,5 +81,5 @@ def watchdog(limit: float = LIMIT) -> Iterator[None]:
         signal.signal(signal.SIGVTALRM, before)
 
 
-def _raise_timeout(signum: int, frame: object) -> None:
+def _raise_timeout() -> None:
     raise InvariantViolated("no endless loop", "one step took as long as thousands of hunts")

@@ -9,17 +9,13 @@
     print(lab.hunt(MyNode, members=3, seeds=200))
 
 Reading order: `vocabulary` (the inputs and effects of a node), `adapter` (their translation for the
-simulator), `watching` (the checks), `run` (one run), `plans`, `search`, `report`. `students` holds
-three Rafts with one mistake each, and an adapter for them.
+simulator), `watching` (the checks), `run` (one run), `planning`, `search`, `recorder`, `report`.
+`programs` runs members as processes, and `grading` grades hand-ins. `students` holds three Rafts
+with one mistake each, and an adapter for them.
 """
 
-from typing import Any
-
-from simswarm.base.extras import needed_by
-
-with needed_by("simswarm.lab"):
-    from simswarm.lab.plans import plans as plans
-    from simswarm.lab.plans import read_plan as read_plan
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
 
 from simswarm.hunt.kv_state_machine import Command as Command
 from simswarm.hunt.plan import BadClock as BadClock
@@ -36,13 +32,7 @@ from simswarm.hunt.plan import PowerLoss as PowerLoss
 from simswarm.hunt.plan import Replay as Replay
 from simswarm.hunt.plan import Reset as Reset
 from simswarm.hunt.plan import Slow as Slow
-from simswarm.hunt.run import Outcome as Outcome
 from simswarm.lab.registers import Registers as Registers
-from simswarm.lab.report import Counterexample as Counterexample
-from simswarm.lab.report import Report as Report
-from simswarm.lab.run import play as play
-from simswarm.lab.search import hunt as hunt
-from simswarm.lab.search import shrink as shrink
 from simswarm.lab.vocabulary import Answer as Answer
 from simswarm.lab.vocabulary import Effect as Effect
 from simswarm.lab.vocabulary import Input as Input
@@ -60,6 +50,29 @@ from simswarm.lab.vocabulary import Timeout as Timeout
 from simswarm.lab.vocabulary import Timer as Timer
 from simswarm.lab.vocabulary import View as View
 
+if TYPE_CHECKING:
+    from simswarm.hunt.run import Outcome as Outcome
+    from simswarm.lab.planning import read_plan as read_plan
+    from simswarm.lab.programs import program as program
+    from simswarm.lab.report import Counterexample as Counterexample
+    from simswarm.lab.report import Report as Report
+    from simswarm.lab.run import play as play
+    from simswarm.lab.search import hunt as hunt
+    from simswarm.lab.search import shrink as shrink
+    from simswarm.lab.strategies import plans as plans
+
+_HOMES = {
+    "Outcome": "simswarm.hunt.run",
+    "read_plan": "simswarm.lab.planning",
+    "program": "simswarm.lab.programs",
+    "Counterexample": "simswarm.lab.report",
+    "Report": "simswarm.lab.report",
+    "play": "simswarm.lab.run",
+    "hunt": "simswarm.lab.search",
+    "shrink": "simswarm.lab.search",
+    "plans": "simswarm.lab.strategies",
+}
+"""Names that are loaded on first use: the process of a hand-in doesn't need the simulator."""
 _FORMER_NAMES = {
     "Ask": "Request",
     "Catch": "Counterexample",
@@ -74,5 +87,11 @@ _FORMER_NAMES = {
 
 def __getattr__(name: str) -> Any:
     if name in _FORMER_NAMES:
-        return globals()[_FORMER_NAMES[name]]
+        return getattr(import_module(__name__), _FORMER_NAMES[name])
+    if name in _HOMES:
+        return getattr(import_module(_HOMES[name]), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+
+def __dir__() -> list[str]:
+    return sorted([*globals(), *_HOMES])

@@ -11,9 +11,7 @@ Not here: the types of inputs and effects (`vocabulary.py`), their execution (`s
 
 from __future__ import annotations
 
-import traceback
 from collections.abc import Mapping
-from pathlib import Path
 from random import Random
 
 from simswarm.base import effects
@@ -24,6 +22,7 @@ from simswarm.base.time import MILLISECOND, Now
 from simswarm.hunt.found import InvariantViolated
 from simswarm.hunt.kv_state_machine import Done, Redirect, command_of
 from simswarm.hunt.plan import Plan
+from simswarm.lab.tracebacks import describe_exception
 from simswarm.lab.vocabulary import (
     Answer,
     Effect,
@@ -82,7 +81,7 @@ class Adapter:
         """Give one input to the node, and request its effects."""
         try:
             requested = self.node.step(given, self._out.now.mono // MILLISECOND)
-        except Exception as error:
+        except (Exception, SystemExit) as error:
             raise failed(self.name, error) from error
         for effect in requested or ():
             self._request(effect)
@@ -94,7 +93,7 @@ class Adapter:
             return None
         try:
             view: View = make_view()
-        except Exception as error:
+        except (Exception, SystemExit) as error:
             raise failed(self.name, error) from error
         return view
 
@@ -184,21 +183,20 @@ class NodeBooter:
     ) -> tuple[Adapter, list[effects.Effect]]:
         """Create a member from its disk, and return it with the effects of its first input."""
         files = {name: recover(image, name).records for name, image in disk.items()}
-        random = Random(entropy.fork("node").integer(0, (1 << 64) - 1))
-        setup = Setup(config.name, self._plan.names, files, random, self._plan.max_election_timeout)
+        plan, seed = self._plan, entropy.fork("node").integer(0, (1 << 64) - 1)
+        setup = Setup(config.name, plan.names, files, Random(seed), plan.max_election_timeout, seed)
         out = effects.Outbox(codec.encode, now)
         adapter = Adapter(setup, _CHANNELS[self._plan.transport], out)
         try:
             adapter.node = self._make(setup)
-        except Exception as error:
+        except (Exception, SystemExit) as error:
             raise failed(config.name, error) from error
         adapter.give(Start())
         return adapter, out.drain()
 
 
-def failed(member: str, error: Exception) -> InvariantViolated:
+def failed(member: str, error: BaseException) -> InvariantViolated:
     """Return the violation that an exception in a node's code stands for."""
-    last: traceback.FrameSummary = traceback.extract_tb(error.__traceback__)[-1]
-    where = f"{Path(last.filename).name}, line {last.lineno}, in {last.name}"
-    what = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
-    return InvariantViolated("no exception", f"{member}: {what} ({where})")
+    if isinstance(error, InvariantViolated):
+        return InvariantViolated(error.invariant, f"{member}: {error.message}")
+    return InvariantViolated("no exception", f"{member}: {describe_exception(error)}")

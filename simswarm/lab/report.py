@@ -6,15 +6,18 @@ Not here: hunting (`search.py`).
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import zip_longest
 from pathlib import Path
 from textwrap import indent
 
+from simswarm.base.errors import InvalidSpec
 from simswarm.hunt.plan import Plan
-from simswarm.hunt.planfile import Finding, in_words, settings_in_words, write
-from simswarm.hunt.result import story
+from simswarm.hunt.planfile import Finding, in_words, write
 from simswarm.hunt.run import HELD, NOT_RECOVERABLE, UNKNOWN, Outcome
+from simswarm.viewer import Heading, Page, Step, protocol_page
+from simswarm.viewer.narrative import Transcript, narrate
 
 
 @dataclass
@@ -28,11 +31,13 @@ class Counterexample:
     outcome: Outcome
     """The result of the smallest plan, with its trace."""
     necessary: tuple[bool, ...]
-    """For each fault of the smallest plan, True if the violation needs it."""
+    """For each fault of the smallest plan, True if the violation needs it. Empty if shrinking
+    ended early."""
     is_deterministic: bool = True
     """True if a second run of the plan gave the same result."""
     seed: int = -1
-    """The seed that generated it; -1: written by hand."""
+    """The seed that generated it; -1: written by hand, or secret."""
+    transcript: Transcript = field(default_factory=Transcript, repr=False)
 
 
 @dataclass
@@ -40,7 +45,7 @@ class Report:
     """The result of a hunt."""
 
     node: str
-    members: int
+    members: int | Sequence[int]
     profile: str
     runs: int = 0
     simulated: int = 0
@@ -49,6 +54,7 @@ class Report:
     counters: Counter[str] = field(default_factory=Counter)
     """Number of elections, operations and faults of each kind in all runs."""
     counterexample: Counterexample | None = None
+    promises: str = "all"
 
     def take(self, outcome: Outcome) -> None:
         """Add the result of one run."""
@@ -91,8 +97,25 @@ class Report:
             yield f"{self.node}: nothing found in {self.runs} runs ({seconds})"
             rest = [f"{self.verdicts[one]} {one}" for one in (HELD, NOT_RECOVERABLE, UNKNOWN)]
             yield "  " + ", ".join(rest)
+            yield from self._exercised()
             return
         yield from self._failure(self.counterexample)
+
+    def _exercised(self) -> Iterator[str]:
+        """Tell how much a hunt without findings has tested, and how to test more."""
+        count = self.counters
+        answered = f"{count['answers']:,} of {count['operations']:,} commands answered"
+        yield f"  exercised: {count['faults']:,} faults, {answered}"
+        if count["views"]:
+            names = ("elections", "leader changes", "commits", "entries replaced")
+            yield "             " + ", ".join(f"{count[name]:,} {name}" for name in names)
+        else:
+            yield "  not checked: elections and logs, because the node has no view()"
+        if self.promises == "safety":
+            yield "  not checked: progress, because only safety is promised"
+        more = f"seeds={10 * self.runs}" + (", members=5" if self.members == 3 else "")
+        more += "" if self.profile == "swarm" else ', profile="swarm"'
+        yield f"  this is no proof; to test more, try {more}"
 
     def _failure(self, found: Counterexample) -> Iterator[str]:
         outcome = found.outcome
@@ -102,27 +125,60 @@ class Report:
             yield "  but a second run of this plan gave another result: the node uses another"
             yield "  source of randomness than setup.random, reads a clock, or iterates over a set"
             return
-        where = f"seed {found.seed}, run {self.runs}" if found.seed >= 0 else "one plan"
+        where = f"seed {found.seed}, run {self.runs}" if found.seed >= 0 else f"run {self.runs}"
         yield f"  {where}; shrunk: {_count(found.original)} became {_count(found.plan)}"
-        yield f"  {settings_in_words(found.plan)}"
-        for fault, needed in zip(found.plan.faults, found.necessary, strict=False):
-            yield f"    {in_words(fault, found.plan)}" + ("" if needed else "  (not needed)")
-        yield "what happened"
-        yield from story(outcome)
+        yield f"  {_settings(found.plan)}"
+        for fault, needed in zip_longest(found.plan.faults, found.necessary):
+            yield f"    {in_words(fault, found.plan)}" + "  (not needed)" * (needed is False)
+        if steps := found.transcript.steps:
+            yield f"what happened (the page of this report shows all {len(steps):,} steps)"
+            yield from narrate(found.transcript, outcome.message)
         yield "as a test"
         yield from (f"  {line}".rstrip() for line in self.as_test().splitlines())
+
+    def view(self) -> Page:
+        """Return the counterexample as a page with a column per node and a row per step.
+
+        Raises:
+            InvalidSpec: nothing was found.
+        """
+        found = self.counterexample
+        if found is None:
+            raise InvalidSpec(f"lab: nothing was found in {self.runs} runs, so there is no page")
+        heading = Heading(
+            self.node,
+            verdict="fail",
+            summary=f"{found.outcome.invariant}: {found.outcome.message}",
+            notes=[
+                _settings(found.plan),
+                *(in_words(fault, found.plan) for fault in found.plan.faults),
+            ],
+        )
+        unrecorded = Step(
+            found.outcome.at, "", "the steps of this run weren't recorded", fault=True
+        )
+        return protocol_page(heading, found.plan.names, found.transcript.steps or [unrecorded])
+
+    def save_page(self, path: str | Path) -> Path:
+        """Write the page of `view` to an HTML file that works offline."""
+        return self.view().save(path)
+
+    def _expression(self) -> str:
+        """Return the node as Python: the name of its class, or the call of `lab.program`."""
+        return self.node if self.node.endswith(")") else self.node.rsplit(".", 1)[-1]
 
     def as_test(self) -> str:
         """Return a Python test that runs the smallest plan."""
         if self.counterexample is None:
             return ""
-        name = self.node.rsplit(".", 1)[-1]
+        name = self._expression()
         plan = indent(write(Finding(self.counterexample.plan, name="lab")), " " * 8)
+        promises = "" if self.promises == "all" else f', promises="{self.promises}"'
         return (
             f"from simswarm import lab\n\n\n"
             f"def test_{_words(self.counterexample.outcome.invariant)}():\n"
             f'    plan = lab.read_plan("""\n{plan}    """)\n'
-            f"    outcome = lab.play({name}, plan)\n"
+            f"    outcome = lab.play({name}, plan{promises})\n"
             f"    assert not outcome.violated, outcome.message\n"
         )
 
@@ -133,13 +189,23 @@ class Report:
             path: The file.
             module: The module of the node's class, such as `mypackage.raft`.
         """
-        name = self.node.rsplit(".", 1)[-1]
+        name = self._expression()
         target = Path(path)
-        text = self.as_test().replace(
-            "from simswarm import lab\n", f"from {module} import {name}\nfrom simswarm import lab\n"
-        )
+        text = self.as_test()
+        if text and name.isidentifier():
+            text = f"from {module} import {name}\n{text}"
         target.write_text(text, encoding="utf-8")
         return target
+
+
+def _settings(plan: Plan) -> str:
+    """Describe the clients and the network of a plan."""
+    clients = "1 client" if plan.clients == 1 else f"{plan.clients or 'no'} clients"
+    network = {"perfect": "a perfect network", "lan": "a LAN", "slow": "a slow, lossy network"}
+    transport = "ordered streams"
+    if plan.transport == "datagram":
+        transport = "datagrams, which aren't sent again if they are lost"
+    return f"{clients}; {network[plan.network]}; messages over {transport}"
 
 
 def _count(plan: Plan) -> str:

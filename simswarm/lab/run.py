@@ -15,9 +15,12 @@ Not here: many runs (`search.py`), hunts of our own Raft (`hunt/run.py`).
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import Literal, get_args
 
 from simswarm.base.entropy import Entropy
+from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import MILLISECOND, SECOND
 from simswarm.check.history import Operation
 from simswarm.hunt.clients import Clients, check_linearizable
@@ -28,12 +31,16 @@ from simswarm.hunt.plan import Plan
 from simswarm.hunt.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY, Probe, check_stable, read_all
 from simswarm.hunt.run import HELD, NOT_RECOVERABLE, UNKNOWN, Outcome, Trial
 from simswarm.lab.adapter import NodeBooter
+from simswarm.lab.hangs import watch_steps
 from simswarm.lab.vocabulary import MakeNode
 from simswarm.lab.watching import LabInspector, ViewChecker
 from simswarm.model.config import Member, NodeConfig
 from simswarm.model.specs import NodeRole
 from simswarm.sim.world import World
 
+Promises = Literal["all", "safety"]
+"""With `safety`, a group may stop answering after a fault, but must never answer wrongly."""
+LIVENESS = ("progress", "members catch up")
 CLIENTS_TOLD_APART = 9
 """Pieces end in `CLIENT.NUMBER `: with one digit for the client none is part of another."""
 
@@ -59,11 +66,15 @@ def _fitting(history: Sequence[Operation]) -> None:
             continue
         if one.op == CAS and not isinstance(one.output, bool):
             raise InvariantViolated(
-                "answers", f"a cas is answered by true or false, not {one.output!r}"
+                "answers",
+                f"a cas is answered by true or false, not {one.output!r} "
+                f"(client {one.client}, new value {one.input[1]!r})",
             )
         if one.op == READ and not isinstance(one.output, str | None):
             raise InvariantViolated(
-                "answers", f"a read is answered by a text or None, not {one.output!r}"
+                "answers",
+                f"a read is answered by a text or None, not {one.output!r} "
+                f"(client {one.client} read {one.key})",
             )
 
 
@@ -104,6 +115,8 @@ def _reads(history: Sequence[Operation]) -> list[Operation]:
     return [one for one in history if one.op == READ and one.end is not None]
 
 
+STEPS_PER_MILLISECOND = 3
+"""A member's allowance over the longest possible run; a usual node takes a hundredth of it."""
 STABLE_TIMEOUTS = 8
 """Maximum election timeouts for which a leader must last."""
 _LOOK = 100 * MILLISECOND
@@ -111,29 +124,42 @@ _LOOKS_A_WRITE = 10
 """Number of checks after which another write is sent, while the members still differ."""
 
 
-def play(node: MakeNode, plan: Plan, *, keep_trace: bool = False) -> Outcome:
+def play(
+    node: MakeNode, plan: Plan, *, keep_trace: bool = False, promises: Promises = "all"
+) -> Outcome:
     """Run a plan on a user's nodes.
 
     Args:
         node: Makes a member from a `Setup`: usually your class.
         plan: Who takes part and what happens; `hunt` draws many.
         keep_trace: Keep the records of faults, for a story.
+        promises: `safety` doesn't require that the group recovers.
 
     Raises:
         InvalidSpec: the plan can't be played, or your node asks for what there is not.
     """
     plan.validate()
-    return LabTrial(node, plan).outcome(keep_trace=keep_trace)
+    if promises not in get_args(Promises):
+        raise InvalidSpec(f"lab: promises is 'all' or 'safety', not {promises!r}")
+    return LabTrial(node, plan, promises).outcome(keep_trace=keep_trace)
+
+
+def _step_limit(plan: Plan) -> int:
+    """Return the number of steps after which a run counts as endless."""
+    longest = plan.fault_phase + 3 * RECOVERY_TIMEOUTS * plan.max_election_timeout
+    milliseconds = longest + STREAM_RECOVERY // MILLISECOND
+    return plan.max_steps or STEPS_PER_MILLISECOND * milliseconds * plan.members
 
 
 class LabTrial(Trial):
     """One run."""
 
-    def __init__(self, node: MakeNode, plan: Plan) -> None:
+    def __init__(self, node: MakeNode, plan: Plan, promises: Promises) -> None:
         super().__init__(plan, NodeBooter(node, plan).boot)
+        self._promises = promises
         self._guesses = 0
         world = self.world
-        self.watch = ViewChecker()
+        self.watch = ViewChecker(world, _step_limit(plan))
         self.inspector = LabInspector()
         self.nemesis = Nemesis(world, plan, self.inspector)
         world.observers.extend((self.watch, self.nemesis))
@@ -144,26 +170,53 @@ class LabTrial(Trial):
 
     def play(self) -> str:
         """Run the phase with faults, then the recovery of a majority; return the verdict."""
+        with watch_steps(lambda: self.world.steps):
+            verdict = self._run()
+        return verdict if self._judge() else UNKNOWN
+
+    def _run(self) -> str:
         plan = self.plan
         self.suffer()
         core = self.core()
-        self.nemesis.quiet(core)
+        self.heal(core)
         if not self.can_recover(core):
-            return NOT_RECOVERABLE if self._judge() else UNKNOWN
-        self._recover(core)
-        read_all(self.world, self.clients, core, self._leader)
-        if plan.stable:
+            return NOT_RECOVERABLE
+        with self._unless_safety_only():
+            self._recover(core)
+        with self._unless_safety_only():
+            read_all(self.world, self.clients, core, self._leader)
+        if plan.stable and self._promises == "all":
             # without views nobody knows the leader
             leads = self._leads if self.watch.counters["views"] else lambda: ("", 0)
             check_stable(
                 self.world, leads, STABLE_TIMEOUTS * plan.max_election_timeout * MILLISECOND
             )
-        return HELD if self._judge() else UNKNOWN
+        return HELD
+
+    def heal(self, core: tuple[str, ...]) -> None:
+        """End the faults of the members that have to recover."""
+        self.nemesis.quiet(core)
+
+    @contextmanager
+    def _unless_safety_only(self) -> Iterator[None]:
+        """Ignore a lack of progress if only safety is promised."""
+        try:
+            yield
+        except InvariantViolated as violation:
+            if self._promises == "all" or violation.invariant not in LIVENESS:
+                raise
 
     def counters(self) -> dict[str, int]:
         """Counts for `Outcome.counters`."""
-        operations = {"operations": len(self.clients.history)}
-        return {**self.watch.counters, **self.nemesis.fired, **operations}
+        history = self.clients.history
+        return {
+            **self.watch.counters,
+            **self.nemesis.fired,
+            "faults": sum(self.nemesis.fired.values()),
+            "leader changes": max(0, self.watch.counters["elections"] - 1),
+            "operations": len(history),
+            "answers": sum(operation.end is not None for operation in history),
+        }
 
     def _judge(self) -> bool:
         self.clients.give_up()
@@ -186,7 +239,7 @@ class LabTrial(Trial):
             answered += 1
             if answered % _LOOKS_A_WRITE == 0:
                 probe = self._write(core, probe.command.number + 1)
-        span = f"{bound // SECOND} s after the core was healed"
+        span = f"{bound // SECOND} s after the faults of {', '.join(core)} ended"
         if not answered and probe.output is None:
             raise InvariantViolated("progress", f"no write is answered {span}")
         levels = ", ".join(f"{name} {self.watch.committed_of(name)}" for name in core)

@@ -38,6 +38,8 @@ class Setup(NamedTuple):
     """The only source of randomness that a node may use; it differs at every boot."""
     max_election_timeout: int
     """Milliseconds: the longest election timeout that the lab allows for."""
+    seed: int = 0
+    """The seed of `random`."""
 
     @property
     def others(self) -> tuple[str, ...]:
@@ -158,7 +160,8 @@ class View(NamedTuple):
 
 
 class Node(Protocol):
-    """A user's node. It may also have a method `view() -> View`."""
+    """A user's node. It may also have the methods `view() -> View`, for more checks, and
+    `describe(data: bytes) -> str`, which puts a message into words for reports."""
 
     def step(self, given: Input, now: int) -> Sequence[Effect]:
         """React to one input."""

@@ -5,8 +5,9 @@
     of one with a view  election safety, log matching, leader completeness, state machine safety
                                                                     (`check/raft_safety.py`)
                         terms and commits never decrease until the node restarts
+                        commits need a current-term entry; committed entries are durable
 
-Source: PAPER figure 3.
+Source: PAPER figures 3 and 8.
 """
 
 from __future__ import annotations
@@ -19,34 +20,44 @@ from simswarm.base.trace import TraceRecord
 from simswarm.check.raft_safety import WAL, EntryHead, LogBegins, RaftSafety
 from simswarm.hunt.found import InvariantViolated, announced
 from simswarm.hunt.member_inspector import MemberInspector
+from simswarm.hunt.watchdog import MAX_PENDING
 from simswarm.lab.adapter import Adapter
 from simswarm.lab.vocabulary import View
 from simswarm.sim.driver import Host
 from simswarm.sim.world import World
 
+ENDLESS = "no endless loop"
 NOTHING = View(0, False, [], 0)
 
 
 class ViewChecker:
-    """Checks the views of all nodes against the rules of Raft."""
+    """Checks the views of all nodes against the rules of Raft, and that the run ends."""
 
-    def __init__(self) -> None:
+    def __init__(self, world: World, step_limit: int) -> None:
+        self._world, self._step_limit = world, step_limit
         self._safety = RaftSafety(int)
         for invariant in self._safety.invariants:
             invariant.announce = announced
         self._contents: dict[Any, bytes] = {}
         """A number for each entry, in place of its record."""
         self._seen: dict[str, View] = {}
-        self.counters: dict[str, int] = {"elections": 0, "commits": 0, "views": 0}
+        self.counters = dict.fromkeys(("elections", "commits", "views", "entries replaced"), 0)
 
     def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
         """A member has booted."""
+        had_view = self._seen.get(host.name, NOTHING) is not NOTHING
         self._seen[host.name] = NOTHING
         self._safety.booted(host.name, ())
         self._check_view(host)
+        if had_view:
+            self._check_majority(f"{host.name} has restarted from its disk")
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
         """A member has taken a step."""
+        steps, pending = self._world.steps, self._world.env.waiting
+        if steps > self._step_limit or pending > MAX_PENDING:
+            message = f"the run doesn't end: {steps:,} steps so far, {pending:,} events are pending"
+            raise InvariantViolated(ENDLESS, f"{message}; look for a flood of messages or timers")
         self._check_view(host)
 
     def on_record(self, record: TraceRecord) -> None:
@@ -84,6 +95,7 @@ class ViewChecker:
         if view.first != before.first or view.log != before.log:
             self._follow_log(name, before, view)
         safety.follow(name, view.committed, view.term, leads=view.leads)
+        _check_counting(name, before, view)
         self.counters["commits"], self.counters["elections"] = safety.committed, safety.elections()
 
     def _follow_log(self, name: str, before: View, view: View) -> None:
@@ -104,6 +116,30 @@ class ViewChecker:
         numbers = self._contents
         records += [numbers.setdefault(tuple(one), b"%d" % len(numbers)) for one in new]
         safety.wrote(name, Write(WAL, mode, tuple(records), 0), heads)
+        if not grows and first == before.first:
+            kept = sum(entry == earlier for entry, earlier in zip(log, old, strict=False))
+            self.counters["entries replaced"] += len(old) - kept
+            self._check_majority(f"{name} has removed entries from its log")
+
+    def _check_majority(self, cause: str) -> None:
+        """Check that a majority still has all committed entries."""
+        index = self._safety.committed
+        holders = [name for name in self._seen if self._safety.agrees(name, index)]
+        if 2 * len(holders) <= len(self._seen):
+            left = f"only on {', '.join(holders)}" if holders else "on no member"
+            message = f"{cause}, and the committed entry {index} is now {left}"
+            raise InvariantViolated("committed entries are durable", message)
+
+
+def _check_counting(name: str, before: View, view: View) -> None:
+    """Check that a leader raises its commit index only to entries of its own term (PAPER 5.4.2)."""
+    stays_leader = view.leads and before.leads and view.term == before.term
+    if stays_leader and view.committed > max(before.committed, view.first - 1):
+        term, _ = view.log[view.committed - view.first]
+        if term != view.term:
+            message = f"{name} leads term {view.term} and commits entry {view.committed} of term "
+            message += f"{term} by counting replicas; that is safe only for entries of its own term"
+            raise InvariantViolated("commits need a current-term entry", f"{message} (figure 8)")
 
 
 class LabInspector(MemberInspector):
@@ -144,7 +180,7 @@ class LabInspector(MemberInspector):
         targets = [effect.target for effect in effects if type(effect) is Send]
         writes = any(type(effect) is Write for effect in effects)
         found = ["append"] if writes else []
-        before = self._before.get(name)
+        before = self._before.get(name, view)
         if view is None or before is None:
             found += ["vote"] if len(targets) == 1 and writes else []
             found += ["campaign"] if len(targets) > 1 and writes else []

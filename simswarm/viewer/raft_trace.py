@@ -61,7 +61,7 @@ def raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
         [record for record in records if record.node in states or not record.node]
     ):
         first, node = group[0], group[0].node
-        if text := _fault(first):
+        if text := describe_fault(first):
             state = None
             if first.kind in ("process.crash", "node.manager", "node.left"):
                 state = states[node] = replace(states[node], role=DOWN)
@@ -94,7 +94,7 @@ def _groups(records: Sequence[TraceRecord]) -> Iterator[list[TraceRecord]]:
     group: list[TraceRecord] = []
     for record in records:
         is_message = record.kind in ("net.sent", "net.delivered") and record.get("summary")
-        stands_alone = record.kind == "client.answer" or bool(_fault(record))
+        stands_alone = record.kind == "client.answer" or bool(describe_fault(record))
         if not (is_message or stands_alone or record.kind == "raft.log"):
             continue
         starts_step = stands_alone or record.kind == "net.delivered"
@@ -109,7 +109,7 @@ def _groups(records: Sequence[TraceRecord]) -> Iterator[list[TraceRecord]]:
         yield group
 
 
-def _fault(record: TraceRecord) -> str:
+def describe_fault(record: TraceRecord) -> str:
     """Describe a fault or the end of a member; empty for other records."""
     match record.kind:
         case "process.crash":

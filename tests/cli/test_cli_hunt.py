@@ -229,3 +229,13 @@ def test_help_names_every_profile(capsys):
     assert run(["hunt", "--help"]) == 0
     words = capsys.readouterr().out.replace("│", " ").replace(",", " ").replace(";", " ").split()
     assert {*PROFILES, *OF_SWARMS} <= set(words)
+
+
+def test_a_counterexample_comes_with_its_steps_and_a_page(capsys, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert run(["hunt", "--mutant", "R02", "--jobs", "1"]) == 1
+    out, told = capsys.readouterr()
+    (page,) = tmp_path.rglob("*.html")
+    assert "=> becomes leader" in told
+    assert page.name in out
+    assert "RequestVote" in page.read_text()

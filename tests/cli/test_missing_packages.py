@@ -82,7 +82,7 @@ def test_a_command_names_the_extra_it_misses(line, package, extra, tmp_path):
 
 
 @pytest.mark.parametrize(
-    "code", ["from simswarm import lab", "from simswarm.testing import SwarmMachine"]
+    "code", ["from simswarm import lab; lab.plans", "from simswarm.testing import SwarmMachine"]
 )
 def test_a_module_names_the_extra_it_misses(code, tmp_path):
     done = python(code, ("hypothesis",), tmp_path)

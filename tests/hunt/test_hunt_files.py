@@ -35,7 +35,7 @@ from simswarm.hunt.planfile import Finding, check, read, write
 from simswarm.hunt.result import INVARIANTS
 from simswarm.hunt.run import play
 from simswarm.hunt.verify import difference, played_elsewhere
-from simswarm.lab.plans import hunt_plans
+from simswarm.lab.strategies import hunt_plans
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import check as check_scenario
 from simswarm.scenario.text.errors import ScenarioErrors

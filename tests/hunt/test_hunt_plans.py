@@ -10,7 +10,7 @@ from simswarm.base.errors import InvalidSpec
 from simswarm.base.values import replace
 from simswarm.hunt.draw import PROFILES, plan_of
 from simswarm.hunt.plan import Crash, CrashOnEvent, Link, Partition, Plan
-from simswarm.lab.plans import hunt_plans
+from simswarm.lab.strategies import hunt_plans
 
 
 @settings(max_examples=60, deadline=None)

@@ -32,6 +32,7 @@ def test_the_glue_on_the_page_is_the_glue_that_is_used():
 def test_the_page_names_everything_that_a_node_meets():
     for kind in (*lab.Input.__args__, *lab.Effect.__args__):
         assert f"`{kind.__name__}(" in PAGE
+    assert "hunting.md#faults-as-events" in PAGE
     for name in (
         "Crash",
         "CrashOnEvent",
@@ -42,5 +43,4 @@ def test_the_page_names_everything_that_a_node_meets():
         "Late",
         "Reset",
     ):
-        assert f"`{name}`" in PAGE
         assert hasattr(lab, name)

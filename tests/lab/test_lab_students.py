@@ -15,8 +15,8 @@ from simswarm.lab.students import VERSIONS, glue, glued
 
 MISTAKES = {
     "ada": {"election safety"},
-    "ben": {"leader completeness", "state machine safety", "progress", "members catch up"},
-    "cleo": {"leader completeness", "state machine safety", "progress", "members catch up"},
+    "ben": {"committed entries are durable", "progress", "members catch up"},
+    "cleo": {"committed entries are durable", "progress", "members catch up"},
 }
 STUDENTS = sorted(MISTAKES)
 FOLDER = Path(inspect.getfile(glue)).parent
@@ -35,6 +35,11 @@ def test_a_students_mistake_is_found(reports, name):
     report = reports[name]
     assert report.invariant in MISTAKES[name]
     assert report.runs <= 100
+
+
+@pytest.mark.parametrize("name", STUDENTS)
+def test_a_students_mistake_is_found_in_the_first_hundred_seeds(name):
+    assert lab.hunt(glued(VERSIONS[name]), seeds=100, budget=0).invariant in MISTAKES[name]
 
 
 @pytest.mark.parametrize("name", STUDENTS)
@@ -118,7 +123,7 @@ def test_another_process_with_another_hash_seed_finds_the_same():
     answers = [
         subprocess.run(
             [sys.executable, "-c", code],
-            env={"PYTHONHASHSEED": seed, "PATH": ""},
+            env={"PYTHONHASHSEED": seed, "PATH": "", "PYTHONPATH": str(FOLDER.parents[2])},
             capture_output=True,
             text=True,
             check=True,

@@ -5,18 +5,17 @@ Not here: the random choice of faults (`hunt/draw.py`).
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
 from pathlib import Path
 from textwrap import dedent
 from typing import Any, NamedTuple
 
 import msgspec
-from hypothesis import strategies as st
 
+from simswarm.base.entropy import Entropy
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.values import replace
-from simswarm.hunt.draw import draw_plan, plan_of
+from simswarm.hunt.chooser import PlanChooser
+from simswarm.hunt.draw import plan_of
 from simswarm.hunt.plan import (
     ANY,
     BadClock,
@@ -36,7 +35,10 @@ from simswarm.hunt.plan import (
     Slow,
 )
 from simswarm.hunt.planfile import in_words, read
+from simswarm.lab.sequences import SEQUENCES
 
+MIXED_PLANS = 4
+"""Number of seeds with a random mix of faults after each round of `SEQUENCES`."""
 ELECTION_TICKS = 4
 MAX_ELECTION_TIMEOUT = 400
 """Milliseconds."""
@@ -60,27 +62,13 @@ class PlanOptions(NamedTuple):
     its paper's section 5 for that (PreVote, CheckQuorum)."""
 
 
-@st.composite
-def hunt_plans(draw: Callable[..., int], profile: str = "swarm") -> Plan:
-    """Return a hypothesis strategy for the plans that `simswarm hunt` generates."""
-    return draw_plan(lambda low, high: draw(st.integers(low, high)), profile)
-
-
-def plans(
-    members: int = 3,
-    *,
-    profile: str = "swarm",
-    max_election_timeout: int = MAX_ELECTION_TIMEOUT,
-    stable_leader: bool = False,
-) -> st.SearchStrategy[Plan]:
-    """Return a hypothesis strategy for plans: `@given(lab.plans(members=3))`."""
-    options = PlanOptions(members, profile, max_election_timeout, stable_leader)
-    return hunt_plans(profile).map(partial(fit, options=options))
-
-
 def plan_for_seed(seed: int, options: PlanOptions) -> Plan:
     """Return the plan that belongs to a seed."""
-    return fit(plan_of(seed, options.profile), options)
+    plan = fit(plan_of(seed, options.profile), options)
+    turn = seed % (len(SEQUENCES) + MIXED_PLANS)
+    if options.profile != "swarm" or options.members == 1 or turn >= len(SEQUENCES):
+        return plan
+    return SEQUENCES[turn](PlanChooser(Entropy(seed, "/lab").integer, plan))
 
 
 def fit(plan: Plan, options: PlanOptions) -> Plan:

@@ -1,0 +1,150 @@
+"""Starts a command with limits, and isolated on Linux: `python -I -S launcher.py SETTINGS`.
+
+    launcher ──> process 1 of new namespaces ──> the command, without privileges
+
+The command gets no network and sees only its own processes. Its root is a read-only tmpfs with
+read-only views of the `visible` paths, the hand-in at `/handin`, and a small `/tmp`. Under root it
+runs as a user of its own; otherwise a user namespace takes that place.
+
+Invariants:
+    I1. If a step of the isolation fails, the command doesn't start.
+    I2. Nothing outlives the launcher: process 1 dies with it, and the kernel then kills the rest.
+    I3. The command can't create a user namespace to regain privileges: the kernel refuses that
+        after `chroot`.
+
+This file runs as a script and imports only the standard library. Source: namespaces(7), mount(2).
+"""
+
+from __future__ import annotations
+
+import ctypes
+import json
+import os
+import resource
+import signal
+import sys
+from contextlib import suppress
+from typing import Any, NoReturn
+
+NEW_MOUNTS, NEW_IPC, NEW_USER, NEW_PIDS, NEW_NETWORK = (1 << bit for bit in (17, 27, 28, 29, 30))
+READ_ONLY, NO_SUID, NO_DEVICES, NO_EXEC, REMOUNT = 1, 2, 4, 8, 32
+BIND, RECURSIVE, PRIVATE = 1 << 12, 1 << 14, 1 << 18
+SET_PARENT_DEATH_SIGNAL, SET_NO_NEW_PRIVILEGES = 1, 38
+NOBODY = 65534
+FIRST_USER = 2_000_000_000
+"""Added to the launcher's process id, it gives a user id that nobody else has."""
+DISK_BYTES = 8 << 20
+OPEN_FILES = 64
+DEVICES = ("/dev/null", "/dev/zero", "/dev/random", "/dev/urandom")
+
+
+def launch(settings: dict[str, Any]) -> NoReturn:
+    """Become the command of `settings`, which `sandbox.py` writes."""
+    if sys.platform == "linux":
+        _prctl(SET_PARENT_DEATH_SIGNAL, signal.SIGKILL)
+    with suppress(OSError):
+        _write("/proc/self/oom_score_adj", "1000")
+    limits = {
+        resource.RLIMIT_CORE: 0,
+        resource.RLIMIT_FSIZE: DISK_BYTES,
+        resource.RLIMIT_NOFILE: OPEN_FILES,
+    }
+    if sys.platform == "linux":
+        limits[getattr(resource, settings["memory_limit"])] = settings["memory"]
+    if settings["isolated"]:
+        _isolate(settings["root"], settings["handin"], settings["visible"])
+        limits[resource.RLIMIT_NPROC] = settings["processes"]
+    else:
+        os.chdir(settings["handin"])
+    for limit, value in limits.items():
+        resource.setrlimit(limit, (value, value))
+    os.execv(settings["command"][0], settings["command"])
+
+
+def _isolate(root: str, handin: str, visible: list[str]) -> None:
+    """Return in a new, isolated process."""
+    user, group, own_user = os.geteuid(), os.getegid(), FIRST_USER + os.getpid()
+    _call("unshare", NEW_MOUNTS | NEW_IPC | NEW_PIDS | NEW_NETWORK | (NEW_USER if user else 0))
+    if user:
+        _write("/proc/self/setgroups", "deny")
+        _write("/proc/self/uid_map", f"{NOBODY} {user} 1")
+        _write("/proc/self/gid_map", f"{NOBODY} {group} 1")
+    _continue_in_child()
+    _prctl(SET_PARENT_DEATH_SIGNAL, signal.SIGKILL)
+    # System V objects take memory that no other limit counts; the settings are per namespace
+    for name, value in (("shmmni", "0"), ("msgmni", "0"), ("sem", "0 0 0 0")):
+        with suppress(OSError):
+            _write(f"/proc/sys/kernel/{name}", value)
+    _build_root(root, handin, visible)
+    os.chroot(root)
+    os.chdir("/handin")
+    _continue_in_child()
+    os.setsid()
+    if not user:
+        os.setgroups([])
+        os.setgid(own_user)
+        os.setuid(own_user)
+    _prctl(SET_NO_NEW_PRIVILEGES, 1)
+
+
+def _continue_in_child() -> None:
+    """Fork; the parent waits, and ends with the child's exit code."""
+    if child := os.fork():
+        code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+        os._exit(code if code >= 0 else 128 - code)
+
+
+def _build_root(root: str, handin: str, visible: list[str]) -> None:
+    os.umask(0o022)
+    _mount("none", "/", RECURSIVE | PRIVATE)
+    _mount("tmpfs", root, NO_SUID, "mode=755,size=1m")
+    for folder in ("tmp", "proc"):
+        os.mkdir(f"{root}/{folder}")
+    _mount("tmpfs", f"{root}/tmp", NO_SUID | NO_DEVICES, f"size={DISK_BYTES},nr_inodes=1000")
+    with suppress(PermissionError):  # some containers forbid it, and few programs need it
+        _mount("proc", f"{root}/proc", READ_ONLY | NO_SUID | NO_DEVICES | NO_EXEC)
+    for path in (*visible, *DEVICES):
+        _show(path, root + path)
+    _show(handin, f"{root}/handin")
+    _mount("none", root, REMOUNT | BIND | READ_ONLY | NO_SUID)
+
+
+def _show(source: str, target: str) -> None:
+    """Mount a read-only view of a file or folder."""
+    if os.path.isdir(source):
+        os.makedirs(target, exist_ok=True)
+    else:
+        os.makedirs(os.path.dirname(target), exist_ok=True)
+        _write(target, "")
+    _mount(source, target, BIND)
+    # a user namespace may not clear the flags of the original mount
+    locked = os.statvfs(source).f_flag & (NO_DEVICES | NO_EXEC)
+    _mount("none", target, REMOUNT | BIND | READ_ONLY | NO_SUID | locked)
+
+
+def _mount(source: str, target: str, flags: int, options: str = "") -> None:
+    """Mount `source`: a path to bind, or the type of a new file system."""
+    name = os.fsencode(source)
+    _call("mount", name, os.fsencode(target), name, ctypes.c_ulong(flags), options.encode())
+
+
+def _prctl(option: int, value: int) -> None:
+    _call("prctl", option, *map(ctypes.c_ulong, (value, 0, 0, 0)))
+
+
+def _call(function: str, *arguments: object) -> None:
+    if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments):
+        number = ctypes.get_errno()
+        raise OSError(number, f"{function}: {os.strerror(number)}")
+
+
+def _write(path: str, text: str) -> None:
+    with open(path, "a", encoding="ascii") as file:
+        file.write(text)
+
+
+if __name__ == "__main__":
+    try:
+        launch(json.loads(sys.argv[1]))
+    except OSError as error:
+        sys.exit(f"can't start: {error}")
