@@ -20,7 +20,7 @@ from simswarm.base.effects import Field
 from simswarm.base.time import Instant
 
 
-class TraceRecord(msgspec.Struct, frozen=True):
+class TraceRecord(msgspec.Struct, frozen=True, gc=False):
     """One observation."""
 
     t: Instant

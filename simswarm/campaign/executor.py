@@ -1,6 +1,6 @@
 """Runs functions in processes of this machine, or on the workers of a Dask cluster.
 
-    local   a pool of new processes, so that nothing of this process affects a run
+    local   a pool of processes, forked from one that has imported simswarm and run nothing
     dask    `--scheduler ADDRESS`: all workers of that scheduler
 
 Both are a `concurrent.futures.Executor`, and sweeps and hunts use them in the same way. They pass
@@ -22,6 +22,7 @@ import gc
 import multiprocessing
 import os
 import signal
+import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, CancelledError, Executor, Future, ProcessPoolExecutor
@@ -139,13 +140,16 @@ def _carry_out(
         return function(*given, **named)
 
 
-def open_workers(kind: str, scheduler: str | None, count: int | None) -> Workers:
+def open_workers(
+    kind: str, scheduler: str | None, count: int | None, *, fork: bool = False
+) -> Workers:
     """Start or connect to workers.
 
     Args:
         kind: `local` or `dask`.
         scheduler: the address of a Dask scheduler.
         count: the number of local processes; default: one per core.
+        fork: see `process_pool`.
 
     Raises:
         FailedPrecondition: no workers are available; the message says what to do.
@@ -155,7 +159,7 @@ def open_workers(kind: str, scheduler: str | None, count: int | None) -> Workers
     if kind == "local":
         if scheduler is not None:
             raise FailedPrecondition("--scheduler goes with --executor dask")
-        return process_pool(count)
+        return process_pool(count, fork=fork)
     if scheduler is None:
         raise FailedPrecondition("--executor dask needs --scheduler, such as tcp://10.0.0.1:8786")
     return dask_cluster(scheduler)
@@ -164,10 +168,18 @@ def open_workers(kind: str, scheduler: str | None, count: int | None) -> Workers
 # ── this machine ─────────────────────────────────────────────────────────────────────────────
 
 
-def process_pool(count: int | None = None) -> Workers:
-    """Return a pool of new processes; None: one per core."""
+def process_pool(count: int | None = None, *, fork: bool = False) -> Workers:
+    """Return a pool of new processes; None: one per core.
+
+    `fork`: this process has changed nothing that affects a run, so workers may be copies of it.
+    That saves importing simswarm a second time (about 1 CPU s).
+    """
     count = count or os.cpu_count() or 1
-    # workers are forked from a process that has imported simswarm and run nothing
+    if fork and sys.platform == "linux" and threading.active_count() == 1:
+        gc.freeze()  # a collection in a worker would copy every page
+        pool = ProcessPoolExecutor(count, multiprocessing.get_context("fork"), _begin)
+        pool.submit(identity)  # forks all workers now, before a progress bar starts its thread
+        return Workers(pool, count)
     method = "forkserver" if "forkserver" in multiprocessing.get_all_start_methods() else "spawn"
     context = multiprocessing.get_context(method)
     context.set_forkserver_preload(["simswarm.campaign.job"])
@@ -179,6 +191,7 @@ def _begin() -> None:
     """Initialise a worker of this machine."""
     # Ctrl-C reaches every process of a terminal; only the first one handles it
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
     threading.Thread(target=_end_with_parent, daemon=True).start()
     collect_seldom()
 

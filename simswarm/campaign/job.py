@@ -14,6 +14,7 @@ import json
 import traceback
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -22,6 +23,7 @@ from simswarm.base.errors import ScenarioError, SimswarmError
 from simswarm.campaign.journal import Row
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.settings import parse_setting
 
 BUG = "bug"
@@ -44,9 +46,19 @@ class Job:
     """The folder for bundles of failed runs; None: the worker saves none."""
 
 
+@lru_cache(maxsize=64)
+def cell_scenario(text: str, cell: Cell) -> Scenario:
+    """Read a locked scenario with the settings of a cell, once for all seeds in this process.
+
+    Raises:
+        ScenarioError: the settings make it invalid, or it can't run yet.
+    """
+    return load_scenario(text, cell.settings, runnable=True)
+
+
 def run_job(job: Job) -> list[Row]:
     """Do all runs of a job and return their rows."""
-    scenario = load_scenario(job.text, job.cell.settings, runnable=True)
+    scenario = cell_scenario(job.text, job.cell)
     rows: list[Row] = []
     for seed in job.seeds:
         row: Row = {"cell": job.number, "seed": seed}
@@ -70,7 +82,7 @@ def run_job(job: Job) -> list[Row]:
 
 def save_bundle(job: Job, seed: int, folder: Path) -> None:
     """Repeat a run with all records, and save its bundle."""
-    scenario = load_scenario(job.text, job.cell.settings, runnable=True)
+    scenario = cell_scenario(job.text, job.cell)
     folder.mkdir(parents=True, exist_ok=True)
     play(scenario, seed=seed, views=True).save(folder / f"cell{job.number}-seed{seed}.swrun")
 

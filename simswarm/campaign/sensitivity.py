@@ -18,12 +18,13 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass
+from itertools import chain
 from statistics import median
 
 from simswarm.base.errors import ScenarioError
 from simswarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration
 from simswarm.campaign.executor import result_of
-from simswarm.campaign.job import Cell
+from simswarm.campaign.job import Cell, cell_scenario
 from simswarm.runner.runner import play
 from simswarm.runner.stack_plan import deployed_later
 from simswarm.scenario.grammar.durations import (
@@ -33,7 +34,6 @@ from simswarm.scenario.grammar.durations import (
     Uniform,
     write_distribution,
 )
-from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.images import ImageBehaviour
@@ -145,11 +145,21 @@ def inputs(scenario: Scenario) -> Iterator[Input]:
 class Sensitivity:
     """Runs a scenario with varied inputs and compares the verdicts."""
 
-    def __init__(self, scenario: Scenario, seeds: Sequence[int], pool: Executor) -> None:
+    def __init__(
+        self,
+        scenario: Scenario,
+        seeds: Sequence[int],
+        pool: Executor,
+        on_run: Callable[[int, int], None] | None = None,
+    ) -> None:
+        """`on_run` gets the numbers of finished and of planned runs. Each verdict that flips adds
+        to the latter."""
         self._text = lock(scenario)
         self._inputs = list(inputs(scenario))
         self._seeds = tuple(seeds)
-        self._pool = pool
+        self._pool, self._on_run = pool, on_run
+        cells = 1 + sum(len(FACTORS if given.middle else FROM_NOTHING) for given in self._inputs)
+        self._finished, self._planned = 0, cells * len(seeds)
         self.base = self._ask([Cell(())])[0] or Outcome({}, {}, {})
         """The results without changes."""
 
@@ -221,6 +231,7 @@ class Sensitivity:
             return None
         for _ in range(HALVINGS):
             between = round((same * other) ** 0.5) if same and other else (same + other) // 2
+            self._planned += len(self._seeds)
             asked = self._ask([given.cell(between)])[0]
             if between in (same, other) or asked is None:
                 break
@@ -236,6 +247,11 @@ class Sensitivity:
             [self._pool.submit(judge_run, self._text, cell, seed) for seed in self._seeds]
             for cell in cells
         ]
+        for order in chain(*orders):
+            result_of(order)
+            self._finished += 1
+            if self._on_run is not None:
+                self._on_run(self._finished, self._planned)
         return [_outcome([result_of(order) for order in row]) for row in orders]
 
 
@@ -246,7 +262,7 @@ def judge_run(text: str, cell: Cell, seed: int) -> Verdicts | None:
     """Run a cell once in a worker and return the result of each expectation; None if it can't
     run."""
     try:
-        scenario = load_scenario(text, cell.settings, runnable=True)
+        scenario = cell_scenario(text, cell)
     except ScenarioError:
         return None
     found: Verdicts = {}

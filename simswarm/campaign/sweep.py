@@ -23,11 +23,20 @@ from typing import Any
 
 from simswarm.base.errors import ScenarioError
 from simswarm.campaign.executor import result_of
-from simswarm.campaign.job import BUG, COUNTS, Cell, Job, cells, run_job, save_bundle, split_runs
+from simswarm.campaign.job import (
+    BUG,
+    COUNTS,
+    Cell,
+    Job,
+    cell_scenario,
+    cells,
+    run_job,
+    save_bundle,
+    split_runs,
+)
 from simswarm.campaign.journal import Journal, Row, run_parameters
 from simswarm.report.figure import write_csv
 from simswarm.report.sample import Sample, share_interval
-from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.expect import expectation_names
@@ -78,7 +87,7 @@ def plan(scenario: Scenario, seeds: Sequence[int] | None = None) -> Plan:
     found = tuple(cells(grid))
     text = lock(scenario)
     for cell in found:
-        load_scenario(text, cell.settings, runnable=True)
+        cell_scenario(text, cell)
     return Plan(scenario, found, chosen, _measures(scenario))
 
 
@@ -126,6 +135,7 @@ class Sweep:
         wanted = {(cell, seed) for cell in range(len(plan.cells)) for seed in plan.seeds}
         found = {(row["cell"], row["seed"]): row for row in self._journal.open(plan.parameters)}
         self.rows = [row for run, row in found.items() if run in wanted]
+        self.not_passed = sum(row["verdict"] != "pass" for row in self.rows)
 
     @property
     def left(self) -> int:
@@ -148,7 +158,7 @@ class Sweep:
             rows. remote: True if the workers have other disks: the bundles of failed runs are then
             made here.
         """
-        jobs = self._jobs(remote)
+        jobs = self._jobs(workers, remote)
         running: dict[Future[list[Row]], Job] = {}
         while True:
             for job in islice(jobs, workers + WAITING_JOBS - len(running)):
@@ -160,6 +170,7 @@ class Sweep:
                 job, rows = running.pop(future), result_of(future)
                 self._journal.add(rows)
                 self.rows += rows
+                self.not_passed += sum(row["verdict"] != "pass" for row in rows)
                 if on_rows is not None:
                     on_rows(rows)
                 if remote:
@@ -173,12 +184,16 @@ class Sweep:
             if not folder.is_dir() or len(list(folder.iterdir())) < FAILURES_KEPT:
                 save_bundle(job, row["seed"], folder)
 
-    def _jobs(self, remote: bool) -> Iterator[Job]:
+    def _jobs(self, workers: int, remote: bool) -> Iterator[Job]:
         done = {(row["cell"], row["seed"]) for row in self.rows}
         text, plan = lock(self.plan.scenario), self.plan
-        for cell, seeds in split_runs(len(plan.cells), plan.seeds, done, SEEDS_A_JOB):
-            failed = sum(row["verdict"] != "pass" for row in self.rows)
-            kept = None if remote or failed >= FAILURES_KEPT else str(self.folder / "failures")
+        size = max(1, min(SEEDS_A_JOB, self.left // (SEEDS_A_JOB * workers)))  # keep all busy
+        for cell, seeds in split_runs(len(plan.cells), plan.seeds, done, size):
+            kept = (
+                None
+                if remote or self.not_passed >= FAILURES_KEPT
+                else str(self.folder / "failures")
+            )
             yield Job(text, plan.cells[cell], cell, seeds, plan.measures, kept)
 
     def summary(self) -> list[CellSummary]:

@@ -29,7 +29,9 @@ def main() -> None:
     # pydantic would look through all installed packages for plugins of its own
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")
     from simswarm.cli.app import run
+    from simswarm.cli.state import state
 
+    state.owns_process = True
     code = run(sys.argv[1:])
     if "multiprocessing" in sys.modules:
         sys.exit(code)  # worker processes are waited for

@@ -5,6 +5,7 @@ Global flags may stand anywhere on the command line: `simswarm run x.yaml --form
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Callable, Sequence
 from itertools import pairwise
@@ -36,7 +37,8 @@ from simswarm.cli import (
     view,
 )
 from simswarm.cli import run as run_command
-from simswarm.cli.state import FORMATS, Format, state
+from simswarm.cli.state import FORMATS, Format, say, state
+from simswarm.scenario.shipped import shipped_scenarios
 
 COMMANDS: dict[str, Callable[..., None] | typer.Typer] = {
     "run": run_command.run,
@@ -167,6 +169,13 @@ def _format(words: Sequence[str]) -> Format:
     return found
 
 
+def _acknowledge(words: Sequence[str]) -> None:
+    """Answer a plain `run FILE` at once: the imports that it needs take about a second."""
+    match words:
+        case ["run", file, *_] if os.path.isfile(file) or file in shipped_scenarios():
+            say(f"reading {file}", style="dim")
+
+
 def run(words: Sequence[str]) -> int:
     """Carry out a command line and return its exit code."""
     if not __debug__:
@@ -176,6 +185,8 @@ def run(words: Sequence[str]) -> int:
     first = global_flags_first(words)
     # known before anything else is, so that a bad command line is answered in it too
     state.format = _format(first)
+    if state.owns_process:
+        _acknowledge(first)
     try:
         app(first, prog_name="simswarm")
     except SystemExit as end:

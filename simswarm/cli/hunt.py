@@ -7,6 +7,7 @@ Not here: making runs small and saving them (`cli/caught.py`), `simswarm run` fo
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -25,7 +26,7 @@ from simswarm.cli.exits import (
     guarded,
     sigterm_interrupts,
 )
-from simswarm.cli.progress import activity
+from simswarm.cli.progress import activity, time_left
 from simswarm.cli.run import settings
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
@@ -275,7 +276,7 @@ def _search(
     with sigterm_interrupts():
         try:
             if not search.is_over and not (search.figures.failed and not search.keep_going):
-                pool = open_workers(executor, scheduler, workers)
+                pool = open_workers(executor, scheduler, workers, fork=state.owns_process)
                 waits = False
                 try:
                     with _progress(search) as add:
@@ -405,9 +406,12 @@ def _progress(search: Search) -> Iterator[Callable[[Figures], None]]:
         elapsed = max(time.monotonic() - began, 1e-3)
         rate = (figures.runs - before) / elapsed
         seconds = (figures.simulated - simulated) / 1e9 / elapsed
+        left = (search.last - search.first + 1 - figures.runs) / rate if rate else math.inf
+        if search.budget is not None:
+            left = min(left, search.budget - elapsed)
         tell(
             f"{figures.runs:,} hunts, {rate:.0f}/s, {seconds:,.0f} simulated s/s, "
-            f"{len(figures.failed)} violations"
+            f"{len(figures.failed)} violations" + (f", {time_left(left)}" if rate else "")
         )
 
     with activity("hunting") as tell:

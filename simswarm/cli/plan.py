@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.exits import FAILED, OK, guarded
+from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_result
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variables
 
@@ -51,16 +52,18 @@ def plan(
 
     where = None if on is None else load_scenario(find_scenario(on), runnable=True)
     given, before = variables(env, env_file), variables(old_env, None)
-    found = plan_change(
-        _files(old),
-        _files(new),
-        prune=prune,
-        on=where,
-        seed=seed,
-        env=given,
-        old_env=before,
-        client=client,
-    )
+    with activity("planning") as tell:
+        found = plan_change(
+            _files(old),
+            _files(new),
+            prune=prune,
+            on=where,
+            seed=seed,
+            env=given,
+            old_env=before,
+            client=client,
+            progress=lambda now, _: tell(f"simulated {now / 1e9:.0f} s"),
+        )
     put_result(asdict(found), lambda: _show(found))
     raise typer.Exit(FAILED if found.failed or found.unsettled else OK)
 

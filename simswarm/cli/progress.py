@@ -41,18 +41,47 @@ def progress_bar(columns: Callable[[Any], Any], **task: Any) -> Iterator[Callabl
 
 @contextmanager
 def simulated_time() -> Iterator[Callable[[int, int], None]]:
-    """Show how far a run is. Yields a function of the simulated time and the expected end."""
+    """Show how far a run is. Yields a function of the simulated time and the expected end,
+    which is 0 while the swarm forms."""
 
     def columns(rich: Any) -> Any:
-        seconds = rich.TextColumn("{task.completed:.0f} of {task.total:.0f} s")
-        return rich.TextColumn("simulated"), rich.BarColumn(), seconds, rich.TimeElapsedColumn()
+        return rich.TextColumn("{task.description}"), rich.BarColumn(), rich.TimeElapsedColumn()
+
+    def update(now: int, end: int) -> None:
+        seconds = f"{now / 1e9:.1f}".removesuffix(".0")
+        line = f"simulated {seconds} of {end / 1e9:.0f} s" if end else "forming the swarm"
+        tell(f"  {line}", description=line, completed=now, total=max(end, 1))
 
     with progress_bar(columns, total=1) as tell:
-        yield lambda now, end: tell(
-            f"  simulated {now / 1e9:.0f} of {end / 1e9:.0f} s",
-            completed=now / 1e9,
-            total=max(end, 1) / 1e9,
-        )
+        yield update
+
+
+def time_left(seconds: float) -> str:
+    """Return `40 s left`, `12 min left` or `3.5 h left`."""
+    if seconds < 100:
+        return f"{max(seconds, 0):.0f} s left"
+    return f"{seconds / 60:.0f} min left" if seconds < 6000 else f"{seconds / 3600:.1f} h left"
+
+
+@contextmanager
+def counted_runs(before: int = 0) -> Iterator[Callable[..., None]]:
+    """Show finished runs, their rate and the time left. `before`: runs of an earlier call.
+
+    Yields a function of the numbers of finished and of all runs, and of further remarks.
+    """
+    began = time.monotonic()
+
+    def columns(rich: Any) -> Any:
+        return rich.BarColumn(), rich.TextColumn("{task.description}")
+
+    def update(done: int, total: int, *remarks: str) -> None:
+        rate = max(done - before, 1) / max(time.monotonic() - began, 1e-3)
+        speed = f"{rate:.1f} runs/s", time_left((total - done) / rate)
+        line = ", ".join((f"{done:,} of {total:,} runs", *remarks, *speed))
+        tell(line, completed=done, total=total, description=line)
+
+    with progress_bar(columns, total=None) as tell:
+        yield update
 
 
 @contextmanager

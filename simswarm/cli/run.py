@@ -204,12 +204,16 @@ def perform(
 
     show.header(scenario, scenario.seed if seed is None else seed, predict=predict)
     runner = ScenarioRunner(scenario, seed=seed, until=until, views=True)
+    is_formed = False
     try:
         with bug_of(scenario), simulated_time() as shown, interruptible(shown) as progress:
-            runner.form()
+            runner.form(progress)
+            is_formed = True
             runner.play(progress)
             return runner.finish()
     except Interrupted:
+        if not is_formed:  # the run hasn't begun, so there is nothing to keep
+            raise KeyboardInterrupt from None
         runner.interrupt()
         so_far = runner.finish()
         so_far.result["interrupted"] = True
@@ -222,7 +226,7 @@ def perform(
 
         name, text = f"{scenario.name}-{runner.seed}-bug.swrun", f"{type(error).__name__}: {error}"
         result = {"scenario": scenario.name, "seed": runner.seed, "digest": "", "verdict": None}
-        records = list(runner.world.trace)
+        records = runner.world.trace
         wreck = Run(scenario, runner.seed, scenario.until, result | {"error": text}, records)
         path = wreck.save(DEFAULT_FOLDER / name, error=text)
         raise Wrecked(error, str(path)) from error

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import guarded
+from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, settings
 from simswarm.cli.show import plural
 from simswarm.cli.state import put, put_result, say, state
@@ -41,8 +42,11 @@ def sensitivity(
     given = settings(set or []) | variable_settings(variables(env, env_file))
     scenario = load_scenario(find_scenario(file), given, runnable=True)
     chosen = read_seeds(seeds) or []
-    with open_workers(executor, scheduler, workers) as pool:
-        analysis = Sensitivity(scenario, chosen, pool)
+    with (
+        open_workers(executor, scheduler, workers, fork=state.owns_process) as pool,
+        counted_runs() as on_run,
+    ):
+        analysis = Sensitivity(scenario, chosen, pool, on_run)
         effects = analysis.effects(_log_input)
     rows = [_json(effect) for effect in effects]
     put_result(

@@ -22,6 +22,8 @@ class State:
 
     def __init__(self) -> None:
         self._console: Console | None = None
+        self.owns_process = False
+        """True in the program `simswarm`; False if another program calls the commands."""
         self.reset()
 
     def reset(self) -> None:

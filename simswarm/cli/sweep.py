@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,8 +10,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, Refused, guarded
-from simswarm.cli.progress import progress_bar
-from simswarm.cli.run import FILE, SET, settings
+from simswarm.cli.progress import counted_runs
+from simswarm.cli.run import FILE, SET, repeating, settings
+from simswarm.cli.show import run_command
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, variables
 
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from simswarm.campaign.sweep import CellSummary, Sweep
 
 SWEEPS = Path(".simswarm/sweeps")
+SEEDS_SHOWN = 20
 JOBS = Annotated[
     int | None, typer.Option("-j", "--jobs", help="Processes; default: one a core.", min=1)
 ]
@@ -66,7 +67,7 @@ def sweep(
         try:
             if running.left:
                 with (
-                    open_workers(executor, scheduler, workers) as pool,
+                    open_workers(executor, scheduler, workers, fork=state.owns_process) as pool,
                     _progress(running) as add,
                 ):
                     running.run(pool, pool.count, add, remote=pool.remote)
@@ -76,7 +77,7 @@ def sweep(
             running.write()
             raise
         written = running.write()
-    _report(running, written)
+    _report(running, written, repeating(file, set, env, env_file))
 
 
 def read_seeds(text: str | None) -> list[int] | None:
@@ -102,25 +103,39 @@ def _show_plan(running: Sweep) -> None:
 @contextmanager
 def _progress(running: Sweep) -> Iterator[Callable[[Sequence[Row]], None]]:
     """Show the runs done, their rate and the failures. Yields a function for new results."""
-    total, before, began = running.plan.total, len(running.rows), time.monotonic()
-
-    def columns(rich: Any) -> Any:
-        words = rich.TextColumn("{task.description}")
-        return rich.BarColumn(), rich.MofNCompleteColumn(), rich.TimeRemainingColumn(), words
-
-    def add(_: Sequence[Row]) -> None:
-        rows = running.rows
-        failed = sum(row["verdict"] != "pass" for row in rows)
-        rate = (len(rows) - before) / max(time.monotonic() - began, 1e-3)
-        words = f"{rate:.1f} runs/s, {failed} not passed"
-        line = f"{len(rows):,} of {total:,} runs, {failed} not passed"
-        tell(line, completed=len(rows), description=words)
-
-    with progress_bar(columns, total=total, completed=before) as tell:
-        yield add
+    with counted_runs(len(running.rows)) as update:
+        total = running.plan.total
+        yield lambda _: update(len(running.rows), total, f"{running.not_passed} not passed")
 
 
-def _report(running: Sweep, paths: list[Path]) -> None:
+def _failures(running: Sweep, asked: Sequence[str]) -> list[dict[str, Any]]:
+    """Return the seeds that didn't pass, by cell and verdict, with the command for the first."""
+    seeds: dict[tuple[int, str], list[int]] = {}
+    for row in running.table():
+        if row["verdict"] != "pass":
+            seeds.setdefault((row["cell"], row["verdict"]), []).append(row["seed"])
+    failures = []
+    for (number, verdict), found in seeds.items():
+        cell = running.plan.cells[number]
+        grid = [word for path, value in cell.values for word in ("--set", f"{path}={value}")]
+        command = run_command(*asked, *grid, "--seed", found[0])
+        failures.append({"cell": cell.words, "verdict": verdict, "seeds": found, "again": command})
+    return failures
+
+
+def _show_failures(failures: Sequence[dict[str, Any]], bundles: Path) -> None:
+    for failure in failures:
+        seeds = failure["seeds"]
+        more = f" and {len(seeds) - SEEDS_SHOWN:,} more" if len(seeds) > SEEDS_SHOWN else ""
+        shown = ", ".join(map(str, seeds[:SEEDS_SHOWN]))
+        say(f"{failure['verdict'].upper()}  seed{'s' * (len(seeds) > 1)} {shown}{more}")
+        say(f"  again  {failure['again']}")
+    if failures and bundles.is_dir():
+        say(f"bundles of the first of these runs are in {bundles}")
+
+
+def _report(running: Sweep, paths: list[Path], asked: Sequence[str]) -> None:
+    failures = _failures(running, asked)
     summaries = running.summary()
     verdicts: dict[str, int] = {}
     for summary in summaries:
@@ -130,7 +145,8 @@ def _report(running: Sweep, paths: list[Path]) -> None:
         for summary in summaries:
             _show_cell(summary)
     else:
-        put_json(_json(running, summaries, paths))
+        put_json(_json(running, summaries, paths) | {"failures": failures})
+    _show_failures(failures, running.folder / "failures")
     for row in running.table():
         if row["verdict"] == "bug":
             say(f"bug in simswarm at seed {row['seed']}: {row['error']}", style="bold red")

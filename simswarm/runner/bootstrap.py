@@ -141,7 +141,15 @@ def build_world(
 class SwarmBootstrap:
     """Brings one swarm up."""
 
-    def __init__(self, world: World, cluster: Cluster, facts: CommittedState) -> None:
+    def __init__(
+        self,
+        world: World,
+        cluster: Cluster,
+        facts: CommittedState,
+        on_wait: Callable[[], None] | None = None,
+    ) -> None:
+        """`on_wait` is called regularly while the swarm forms."""
+        self._on_wait = on_wait
         self._world = world
         self._end = world.now + LIMIT
         self._committed = facts
@@ -229,6 +237,8 @@ class SwarmBootstrap:
         while not done():
             if self._world.now > self._end:
                 raise FormationFailed(f"formation: {what} after {LIMIT // SECOND} s")
+            if self._on_wait is not None:
+                self._on_wait()
             self._world.run(self._world.now + SLICE)
 
     def _all_ready(self) -> bool:

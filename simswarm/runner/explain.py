@@ -8,6 +8,7 @@ pending task the decision is repeated at the given time.
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -101,7 +102,7 @@ def _replay_until(scenario: Scenario, at: Instant) -> ScenarioRunner:
     return runner
 
 
-def _changes(trace: list[TraceRecord], name: str, at: Instant) -> list[TraceRecord]:
+def _changes(trace: Sequence[TraceRecord], name: str, at: Instant) -> list[TraceRecord]:
     """Return all state changes so far of the newest task with this name."""
     changes = [one for one in trace if one.kind == "task.state" and one.t <= at]
     fitting = [change for change in changes if _is_named(change, name)]

@@ -89,7 +89,7 @@ class LiveRunner(ScenarioRunner):
             invariant for invariant in monitor.invariants if invariant not in monitor.inside
         )
 
-    def form(self) -> None:
+    def form(self, progress: Progress | None = None) -> None:
         """Bring the swarm up, or take it over, and begin: t = 0.
 
         Raises:
@@ -108,7 +108,7 @@ class LiveRunner(ScenarioRunner):
                         f"the live swarm '{self._live.state.name}' has services already "
                         f"({', '.join(services)}): begin with a new one"
                     )
-            super().form()
+            super().form(progress)
 
     def _take_over(self) -> None:
         live = self._live

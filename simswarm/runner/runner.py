@@ -62,6 +62,7 @@ from simswarm.sim.world import World
 GRACE: Duration = 60 * SECOND
 """The longest time that a run without a given end goes on after its last event."""
 SLICE: Duration = SECOND
+SHORT_SLICE: Duration = SLICE // 50
 VIEW_PERIOD: Duration = 10 * SECOND
 VIEWS_KEPT = 64
 REFUSALS = ("code = InvalidArgument", "code = Unimplemented")
@@ -109,14 +110,16 @@ class ScenarioRunner:
         self._refused = ""
         self._begun = time.perf_counter()
 
-    def form(self) -> None:
+    def form(self, progress: Progress | None = None) -> None:
         """Bring the swarm up, and begin: t = 0.
 
         Raises:
             FormationFailed: it does not come up.
         """
         scenario, world = self.scenario, self.world
-        bootstrap = SwarmBootstrap(world, scenario.cluster, self.simulation.view.committed)
+        # a small swarm is up at once, so that even the earliest Ctrl-C leaves a run to keep
+        on_wait = partial(progress, 0, 0) if progress is not None and self._is_large else None
+        bootstrap = SwarmBootstrap(world, scenario.cluster, self.simulation.view.committed, on_wait)
         bootstrap.run()
         bootstrap.create(scenario.cluster.existing)
         if scenario.cluster.formed:
@@ -185,11 +188,17 @@ class ScenarioRunner:
     def play(self, progress: Progress | None = None) -> None:
         """Play to the end."""
         while not self._is_over(known := self.known_end):
-            next_slice = (self.end // SLICE + 1) * SLICE
+            length = SHORT_SLICE if progress is not None and self._is_large else SLICE
+            next_slice = (self.end // length + 1) * length
             stop = min(known, next_slice) if self.end < known else next_slice
             if progress is not None:
                 progress(self.end, max(stop, known))
             self.advance(stop)
+
+    @property
+    def _is_large(self) -> bool:
+        """True if a simulated second can take longer than people wait for progress or Ctrl-C."""
+        return len(self.world.hosts) >= 100 or len(self.simulation.view.committed.times) >= 1000
 
     def run(self, progress: Progress | None = None) -> Run:
         """Play from the beginning to the end."""
@@ -197,12 +206,14 @@ class ScenarioRunner:
         self.play(progress)
         return self.finish()
 
-    def settle(self, limit: Instant) -> str:
+    def settle(self, limit: Instant, progress: Progress | None = None) -> str:
         """Play until the swarm has converged, in whole seconds, or to this limit; return what keeps
         it from converging, or an empty text."""
         convergence = self.simulation.convergence
         self.advance(self.end + SECOND)
         while self.end < limit and not self._is_settled():
+            if progress is not None:
+                progress(self.end, limit)
             self.advance(self.end + SECOND)
         return "" if convergence.is_stable(self.end) else convergence.what_lacks()
 

@@ -28,7 +28,7 @@ from simswarm.model.secrets_configs import KINDS
 from simswarm.model.specs import NodeRole, NodeSpec, ServiceSpec
 from simswarm.report.left_data import left_data
 from simswarm.runner.results.result import Json
-from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.cluster import client_choice
@@ -97,6 +97,7 @@ def plan_change(
     env: Mapping[str, str] = NO_VARIABLES,
     old_env: Mapping[str, str] = NO_VARIABLES,
     client: str | None = None,
+    progress: Progress | None = None,
 ) -> StackPlan:
     """Play a change of a stack.
 
@@ -120,7 +121,7 @@ def plan_change(
     first = _scenario(old, on, before)
     runner = ScenarioRunner(first, seed=seed)
     runner.form()
-    if lacks := runner.settle(SETTLING):
+    if lacks := runner.settle(SETTLING, progress):
         raise ScenarioError(
             f"{old[0]}: the old stack itself doesn't settle: {lacks}"
             " (--on SCENARIO says what the cluster is like)"
@@ -136,11 +137,10 @@ def plan_change(
     runner = ScenarioRunner(both, seed=seed)
     runner.form()
     runner.advance(start)
-    unsettled = runner.settle(start + SETTLING)
+    unsettled = runner.settle(start + SETTLING, progress)
     specs = [*first.services, *deployed_later(both)]
     services = _read(runner.world.trace, start, runner.end, specs)
-    cluster = both.cluster
-    shape = f"{cluster.managers} managers, {cluster.workers} workers"
+    shape = f"{both.cluster.managers} managers, {both.cluster.workers} workers"
     for service in services:
         if service.name in left and not prune:
             service.what = "left"

@@ -65,7 +65,7 @@ class BaseWorld(Generic[AnyMachine]):
         self._recorder.mark_origin()
 
     @property
-    def trace(self) -> list[TraceRecord]:
+    def trace(self) -> Sequence[TraceRecord]:
         """The records so far; empty before t = 0 is marked."""
         return self._recorder.records
 

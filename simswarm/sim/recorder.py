@@ -22,6 +22,7 @@ from simswarm.base.effects import Field
 from simswarm.base.time import Instant
 from simswarm.base.trace import DuplicateFilter, TraceRecord, record_of
 from simswarm.sim.kernel import SimEnvironment
+from simswarm.sim.trace_store import TraceStore
 
 Level = Literal["normal", "full"]
 FULL_ONLY = frozenset(
@@ -64,7 +65,7 @@ class Recorder:
         self._once = DuplicateFilter()
         self.origin: Instant | None = None
         """The kernel's time at t = 0; None until it is marked."""
-        self.records: list[TraceRecord] = []
+        self.records = TraceStore()
         self.sinks = sinks
 
     def record(self, node: str, kind: str, fields: Fields) -> None:

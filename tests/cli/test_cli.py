@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -13,6 +14,8 @@ import pytest
 
 from simswarm.cli.app import global_flags_first, run
 from simswarm.runner.results.bundle import Bundle
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.scenario.loading.load import load_scenario
 
 SCENARIO = """\
 simswarm: 1
@@ -453,3 +456,33 @@ def test_wrong_variables_of_the_command_line_are_refused(cli, flags, message):
     code, _, err = cli("check", "tiny.yaml", *flags)
     assert code == 2
     assert message in err
+
+
+def test_a_sweep_names_failed_seeds_with_a_command_that_repeats_them(here, capsys):
+    grid = "sweep: {seeds: 3..4, grid: {cluster.workers: [2]}, measure: [converged]}\n"
+    (here / "late.yaml").write_text(SCENARIO.replace("14s", "1s") + grid)
+    words = ["sweep", "late.yaml", "--set", "cluster.managers=1", "--out", "o", "--format", "json"]
+    done = subprocess.run(
+        [sys.executable, "-m", "simswarm", *words], capture_output=True, text=True, check=False
+    )
+    (failure,) = json.loads(done.stdout)["failures"]
+    assert f"FAIL  seeds 3, 4\n  again  {failure['again']}\n" in done.stderr
+    assert run([*shlex.split(failure["again"])[1:], "--format", "json"]) == 1
+    assert json.loads(capsys.readouterr().out)["digest"] in (here / "o/runs.csv").read_text()
+
+
+def test_run_prints_its_first_line_before_it_imports_the_simulator(here):
+    command = [sys.executable, "-X", "importtime", "-m", "simswarm", "run", "tiny.yaml"]
+    printed = subprocess.run(command, capture_output=True, text=True, check=True).stderr
+    for package in ("pydantic", "simswarm.manager", "cryptography"):
+        assert printed.index("reading tiny.yaml") < printed.index(package)
+
+
+def test_a_large_run_reports_within_a_second_and_stays_the_same():
+    scenario = load_scenario("simswarm: 1\ncluster: {managers: 1, workers: 99}\n")
+    runner, reports = ScenarioRunner(scenario), []
+    runner.form(lambda *times: reports.append(times))
+    assert set(reports) == {(0, 0)}
+    runner.play(lambda *times: reports.append(times))
+    assert sum(0 < now < 10**9 for now, _ in reports) > 10
+    assert runner.finish().digest == ScenarioRunner(scenario).run().digest

@@ -17,7 +17,6 @@ Not here: running again from a bundle (`cli/replay.py`).
 from __future__ import annotations
 
 import errno
-import gzip
 import io
 import json
 import lzma
@@ -69,9 +68,10 @@ def trace_lines(records: Iterable[TraceRecord]) -> Iterator[bytes]:
 
 def write_trace(path: Path, records: Iterable[TraceRecord]) -> None:
     """Write a trace as NDJSON; compressed if the name ends in `.gz`."""
-    data = b"".join(trace_lines(records))
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(_compress(data) if path.suffix == ".gz" else data)
+    lines = trace_lines(records)
+    with path.open("wb") as file:
+        file.writelines(_compress(lines) if path.suffix == ".gz" else lines)
 
 
 def write_bundle(
@@ -87,7 +87,7 @@ def write_bundle(
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w") as archive:
         _put(archive, LOCK, lock.encode())
-        _put(archive, TRACE, _compress(b"".join(trace_lines(records))), packed_already=True)
+        _put(archive, TRACE, b"".join(_compress(trace_lines(records))), packed_already=True)
         for number, view in enumerate(views):
             _put(archive, f"views/{number:04d}.json", _json(view))
         index = [{"t": view["t"], "file": f"{at:04d}.json"} for at, view in enumerate(views)]
@@ -107,8 +107,11 @@ def _put(archive: zipfile.ZipFile, name: str, data: bytes, *, packed_already: bo
     archive.writestr(info, data)
 
 
-def _compress(data: bytes) -> bytes:
-    return gzip.compress(data, compresslevel=6, mtime=0)
+def _compress(lines: Iterable[bytes]) -> Iterator[bytes]:
+    """Yield the parts of a gzip file, without ever holding all lines."""
+    packer = zlib.compressobj(6, wbits=16 + zlib.MAX_WBITS)
+    yield from filter(None, map(packer.compress, lines))
+    yield packer.flush()
 
 
 def _json(value: Any) -> bytes:
