@@ -255,6 +255,8 @@ class HistoryInvariant(Invariant):
 
     rule: ClassVar[str]
     """The invariant's name."""
+    follows: ClassVar[tuple[type, ...] | None] = None
+    """`on_committed` gets only entries that change an object of these kinds; None: all entries."""
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(self.rule, history.clock)

@@ -330,8 +330,10 @@ class Monitor:
         notify(self.raft.machines, self.raft.on_applied, manager, changes, index)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        for one in (*self.tasks, self.secrecy):
-            notify(one, one.on_committed, changes, index)
+        kinds = {type(change.object) for change in changes}
+        for invariant in (*self.tasks, self.secrecy):
+            if invariant.follows is None or not kinds.isdisjoint(invariant.follows):
+                notify(invariant, invariant.on_committed, changes, index)
 
     def _performed(self, name: str, effects: list[Effect], wal: WriteAheadLog) -> None:
         for effect in effects:

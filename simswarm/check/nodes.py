@@ -27,7 +27,7 @@ from simswarm.agent import Agent
 from simswarm.base.time import MINUTE, Duration, Instant
 from simswarm.base.trace import TraceRecord
 from simswarm.check.committed_history import CommittedHistory, HistoryInvariant
-from simswarm.model.objects import SecretOrConfigKey, Volume, secrets_and_configs_of
+from simswarm.model.objects import SecretOrConfigKey, Task, Volume, secrets_and_configs_of
 from simswarm.store import Change, Store
 
 TIME_LIMIT: Duration = MINUTE
@@ -40,6 +40,7 @@ class ContainersStartOnce(HistoryInvariant):
     """A task's container is started at most once."""
 
     rule = "containers start only once"
+    follows = (Task,)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
@@ -97,6 +98,7 @@ class SecretsOnlyWhereNeeded(HistoryInvariant):
     """Nodes hold only secrets and configs that their tasks use."""
 
     rule = "secrets only where needed"
+    follows = (Task, Volume)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)

@@ -55,6 +55,7 @@ class TasksKeepNodeAndSpec(HistoryInvariant):
     """A task starts as NEW for an existing service, and keeps its node and spec."""
 
     rule = "tasks never change node or spec"
+    follows = (Task,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for task, old, is_deleted in self._history.task_changes:
@@ -107,6 +108,7 @@ class RunningTasksAreNotDeleted(HistoryInvariant):
     its node would seem to have room."""
 
     rule = "running tasks are not deleted"
+    follows = (Task,)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
@@ -164,6 +166,7 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
     the most crowded nodes: first those that don't run yet, then those with the highest slots."""
 
     rule = "scale-down prefers unassigned tasks"
+    follows = (Task,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
@@ -226,6 +229,7 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
     loses its tasks. Unfinished tasks of a removed node are orphaned at once."""
 
     rule = "unavailable nodes lose their tasks"
+    follows = (Node,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Schedule a check for each node that has changed."""
@@ -283,6 +287,7 @@ class HistoryLimitIsRespected(HistoryInvariant):
     """A slot keeps no more ended tasks than the history limit allows."""
 
     rule = "task history limit is respected"
+    follows = (Task,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         cluster = self._history.cluster
@@ -317,6 +322,7 @@ class DownNodesMissedHeartbeats(HistoryInvariant):
     enough."""
 
     rule = "down nodes missed their heartbeats"
+    follows = (Node,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history

@@ -124,6 +124,7 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
     """A replacement starts after the restart delay, when its predecessor has stopped."""
 
     rule = "replacements do not start early"
+    follows = (Task, Node)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)

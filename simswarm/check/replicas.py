@@ -233,6 +233,7 @@ class DelayedTasksAreStarted(HistoryInvariant):
     """A delayed task starts when nothing prevents it any more."""
 
     rule = "delayed tasks are started"
+    follows = (Task,)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)

@@ -90,6 +90,7 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
     """The states of an update follow one another in a valid order."""
 
     rule = "update states change in a valid order"
+    follows = (Service,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for change in changes:

@@ -36,6 +36,7 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
     allowed."""
 
     rule = "volumes only where needed"
+    follows = (Task, Volume)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)

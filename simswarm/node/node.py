@@ -23,7 +23,7 @@ Source: swarmkit node/node.go.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, cast, get_args
+from typing import Any, TypeAlias, cast, get_args
 
 from simswarm.agent import Agent
 from simswarm.agent.agent import AGENT_OWNERS
@@ -47,8 +47,7 @@ from simswarm.base.effects import (
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import RemoteProtocolError, StorageCorrupt
 from simswarm.base.time import Now
-from simswarm.gossip.agent import Packet, StateExchange
-from simswarm.gossip.networkdb import BulkSync
+from simswarm.gossip.agent import GossipMessage
 from simswarm.manager.manager import Manager
 from simswarm.model.config import NodeConfig
 from simswarm.model.specs import NodeRole
@@ -70,6 +69,10 @@ from simswarm.wire.raft_join import JoinRaft, JoinRaftRefused, MemberHealthCheck
 from simswarm.wire.watch import FollowEvents
 
 _FOLLOW_EVENTS = codec.tags(FollowEvents)
+_ToMembership: TypeAlias = RaftJoined | JoinRaftRefused | MemberHealthCheck
+# Sets of types, because every failed `isinstance` of a message costs 0.15 µs for each class.
+_TO_MEMBERSHIP: frozenset[type] = frozenset(get_args(_ToMembership))
+_GOSSIP: frozenset[type] = frozenset(get_args(GossipMessage))
 _TO_AGENT: frozenset[type] = frozenset(get_args(ToAgent))
 _TO_CA: frozenset[type] = frozenset(get_args(ToCA))
 _FROM_CA: frozenset[type] = frozenset(get_args(FromCA))
@@ -169,13 +172,13 @@ class Node:
                 lifecycle.agent.deliver(source, cast("ToAgent", message))
                 if type(message) is SessionMessage:
                     lifecycle.on_session(message)
-        elif isinstance(message, Packet | StateExchange | BulkSync):
+        elif kind in _GOSSIP:
             if lifecycle.networks is not None:
-                lifecycle.networks.receive(source, message)
+                lifecycle.networks.receive(source, cast("GossipMessage", message))
         elif kind in _FROM_CA:
             lifecycle.enrolment.receive(source, cast("FromCA", message))
-        elif isinstance(message, RaftJoined | JoinRaftRefused | MemberHealthCheck):
-            lifecycle.membership.receive(source, message)
+        elif kind in _TO_MEMBERSHIP:
+            lifecycle.membership.receive(source, cast("_ToMembership", message))
         elif lifecycle.manager is None:
             self._refuse(source, message)
         else:

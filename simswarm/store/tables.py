@@ -18,7 +18,7 @@ tx.update, tx.delete, touchMeta), by.go and the index tables of tasks.go, servic
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
-from typing import Any, Generic, Protocol, TypeVar, cast, get_args
+from typing import Any, Generic, Protocol, TypeVar, get_args
 
 from simswarm.base.errors import NameConflict, NotFound, ObjectExists, SequenceConflict
 from simswarm.base.time import Now
@@ -192,15 +192,15 @@ class Tables:
     """The committed objects: one table per kind."""
 
     def __init__(self) -> None:
-        self._tables: dict[type, Table[StoredObject]] = {kind: Table() for kind in KIND_NAMES}
+        self._tables: dict[type, Table[Any]] = {kind: Table() for kind in KIND_NAMES}
 
     def table(self, kind: type[T]) -> Table[T]:
         """Return the table of a kind."""
-        return cast("Table[T]", self._tables[kind])
+        return self._tables[kind]
 
     def get(self, kind: type[T], id: str) -> T | None:
         """Return the object with this id, or None."""
-        return self.table(kind).get(id)
+        return self._tables[kind].get(id)
 
     def find(self, kind: type[T], selector: Selector = None) -> list[T]:
         """Return the objects that match a selector, in order of id."""
