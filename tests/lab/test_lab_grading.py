@@ -7,10 +7,13 @@ from __future__ import annotations
 
 import json
 import os
+import random
 import re
 import shutil
 import socket
+import subprocess
 import sys
+import tempfile
 from contextlib import suppress
 from pathlib import Path
 from textwrap import dedent
@@ -107,6 +110,39 @@ def test_a_program_cannot_fill_the_labs_memory(monkeypatch):
     script = """read boot; echo []; while read line; do echo '[{"save": ["aGk="]}]'; done"""
     with lab.program("sh", "-c", script) as program:
         assert lab.play(program, ONE).invariant == "within its limits"
+
+
+class Babbler:
+    """Stands in for a process whose replies are well-formed nonsense."""
+
+    def exchange(self, line):
+        prompt = json.loads(line)
+        if "boot" in prompt:
+            self.choose = random.Random(prompt["seed"]).choice
+            return b"[]"
+        choose, name = self.choose, self.choose(["", "m1", "m2", "../x", "wal", "</script>"])
+        a, b, c = (choose([0, 0, 1, 2, 1 << 40]) for _ in range(3))
+        view = {"term": a, "leads": not b, "log": [[b, {}]] * (a % 3), "committed": c}
+        items = [
+            {"send": name, "data": choose(["", "e30="]), "durable": not a},
+            {"timer": name, "after": a - b},
+            {"save": [""] * (a % 3), "file": name, "replace": not b},
+            {"answer": prompt.get("id", a), "output": choose([None, True, name])},
+            {"elsewhere": prompt.get("id", a), "leader": name},
+        ] * 5
+        return json.dumps([choose(items), choose([*items, {"view": view}])]).encode()
+
+    def close(self):
+        pass
+
+
+def test_nonsense_gets_a_verdict_a_report_and_a_page():
+    for seed in range(40):
+        report = lab.hunt(
+            lambda setup: programs.ProgramNode(Babbler(), setup), seeds=[seed], budget=0
+        )
+        assert "what happened" in str(report)
+        assert report.invariant in report.view().html
 
 
 def test_a_missing_program_is_refused():
@@ -271,3 +307,43 @@ def test_a_program_has_few_processes_and_leaves_none_behind(isolation, grade):
     for path in Path("/proc").glob("[0-9]*/cmdline"):
         with suppress(OSError):
             assert marker.encode() not in path.read_bytes()
+
+
+AS_ANOTHER_USER = """
+import ctypes, json, os, sys
+from simswarm.lab.grading.launcher import launch
+
+if os.geteuid() == 0:
+    os.setgroups([]), os.setgid(4242), os.setuid(4242)
+    ctypes.CDLL(None).prctl(4, 1)  # PR_SET_DUMPABLE: own /proc/self again, as after a login
+launch(json.loads(sys.argv[1]))
+"""
+
+
+def test_a_grader_that_is_not_root_isolates_too(isolation):
+    attempts = ["touch x", "ls /proc/1/root/", "unshare -U true", "mount -o remount,rw /handin"]
+    script = "".join(f"{attempt} && echo escaped; " for attempt in attempts)
+    script += "grep CapEff /proc/self/status; for n in $(seq 12); do sleep 9 & done"
+    with tempfile.TemporaryDirectory() as root, tempfile.TemporaryDirectory() as handin:
+        for folder in (root, handin):
+            Path(folder).chmod(0o777)
+        settings = {
+            "command": ["/bin/sh", "-c", script],
+            "isolated": True,
+            "root": root,
+            "handin": handin,
+            "visible": [
+                path
+                for path in ("/bin", "/lib", "/lib64", "/usr/bin", "/usr/lib")
+                if Path(path).exists()
+            ],
+            "processes": 8,
+            "memory_limit": "RLIMIT_DATA",
+            "memory": process.MAX_MEMORY,
+        }
+        command = [sys.executable, "-c", AS_ANOTHER_USER, json.dumps(settings)]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+    if re.search(r"^(PermissionError|OSError.* unshare)", done.stderr, re.MULTILINE):
+        pytest.skip("this machine has no unprivileged user namespaces")
+    assert done.stdout.split() == ["CapEff:", "0" * 16], done.stderr
+    assert "fork" in done.stderr

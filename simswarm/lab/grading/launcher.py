@@ -113,7 +113,7 @@ def _show(source: str, target: str) -> None:
     """Mount a read-only view of a file or folder."""
     if os.path.isdir(source):
         os.makedirs(target, exist_ok=True)
-    else:
+    elif not os.path.exists(target):
         os.makedirs(os.path.dirname(target), exist_ok=True)
         _write(target, "")
     _mount(source, target, BIND)
@@ -139,8 +139,8 @@ def _call(function: str, *arguments: object) -> None:
 
 
 def _write(path: str, text: str) -> None:
-    with open(path, "a", encoding="ascii") as file:
-        file.write(text)
+    with open(path, "wb") as file:
+        file.write(text.encode())
 
 
 if __name__ == "__main__":
