@@ -50,12 +50,13 @@ from simswarm.viewer.raft_trace import describe_fault
 
 MAX_STEPS = 20_000
 """Number of steps that are kept, from the end of the run."""
-MAX_TEXT = 120
+MAX_TEXT = 160
 """Characters of a message's description."""
 MAX_ITEMS = 9
 """Size up to which a dict or set counts as a variable worth showing."""
 _small = reprlib.Repr()
 _small.maxdict = _small.maxset = MAX_ITEMS
+_small.maxstring = 16
 
 
 def record(node: MakeNode, plan: Plan, promises: Promises = "all") -> tuple[Outcome, Transcript]:
@@ -63,7 +64,10 @@ def record(node: MakeNode, plan: Plan, promises: Promises = "all") -> tuple[Outc
     trial = _RecordedTrial(node, plan, promises)
     outcome = trial.outcome(keep_trace=True)
     final = {name: member.summary() for name, member in trial.members.items()}
-    return outcome, Transcript(trial.steps[-MAX_STEPS:], trial.details[-MAX_STEPS:], final)
+    first = max(0, len(trial.steps) - MAX_STEPS)
+    stopped = [step for member in trial.members.values() for step in member.expiries.values()]
+    highlights = [step - first for step in stopped if step >= first][:MAX_ITEMS]
+    return outcome, Transcript(trial.steps[first:], trial.details[first:], final, highlights)
 
 
 class _RecordedTrial(LabTrial):
@@ -118,6 +122,8 @@ class _RecordedNode:
     def __init__(self, make: MakeNode, setup: Setup, trial: _RecordedTrial) -> None:
         self._name, self._trial = setup.name, trial
         self.saves = self.durable = 0
+        self.expiries: dict[str, int] = {}
+        """For each timer that isn't running, the step in which it expired."""
         self._timers: dict[str, str] = {}
         self._requests: dict[int, str] = {}
         self._variables: dict[str, str] = {}
@@ -134,18 +140,23 @@ class _RecordedNode:
         requested = list(self._node.step(given, now) or ())
         details = self._record_effects(requested)
         before, self._variables = self._variables, _variables(self._node)
-        changed = {name: now for name, now in self._variables.items() if before.get(name) != now}
-        if changed:
-            details.append(f"now {_assignments(changed)}")
-        self._trial.details[-1] = "; ".join(details)
-        if isinstance(given, Timeout) and not requested:
-            self._trial.amend(
-                text=f"{self._trial.steps[-1].text}, without any effect", notable=True
-            )
         view = self.view() if self.view else None
+        # in a new term, a vote that is kept matters as much as one that changes
+        is_new_term = view and self._state and view.term != self._state.term
+        shown = {
+            name: value
+            for name, value in self._variables.items()
+            if before.get(name) != value or (is_new_term and "vot" in name.lower())
+        }
+        if shown:
+            details.append(f"now {_assignments(shown)}")
+        if isinstance(given, Timeout) and not requested:
+            text = f"{self._trial.steps[-1].text}, without any effect"
+            self._trial.amend(text=text, notable=True)
         if view is not None and (state := self._state_of(view)) != self._state:
             self._state = state
             self._trial.amend(state=state)
+        self._trial.details[-1] = "; ".join(details)
         return requested
 
     def summary(self) -> list[str]:
@@ -160,6 +171,7 @@ class _RecordedNode:
                 number, _ = trial.messages.get(id(data), (None, b""))
                 trial.add(member, self._describe(data), received=number)
             case Timeout(name):
+                self.expiries[name] = len(trial.steps)
                 role = f", as {self._state.role}," if self._state else ""
                 self._timers[name] = f"expired at {time}{role} and wasn't set again"
                 trial.add(member, f"timer {name!r} expires")
@@ -197,6 +209,7 @@ class _RecordedNode:
                     details.append(f"begins save {self.saves}")
                 case Timer(name, after):
                     self._timers[name] = "is running"
+                    self.expiries.pop(name, None)
                     details.append(f"sets timer {name!r} to {after} ms")
                 case NotLeader():
                     details.append("refuses: not the leader")
@@ -232,14 +245,15 @@ def describe_message(data: bytes) -> str:
         fields = json.loads(data)
         if isinstance(fields, dict):
             kind = fields.pop("kind", None) or fields.pop("type", "")
-            values = {
-                name: f"<list of {len(value)}>"
-                if value and isinstance(value, list)
-                else reprlib.repr(value)
-                for name, value in fields.items()
-            }
+            values = {name: _describe_field(value) for name, value in fields.items()}
             return f"{kind} {_assignments(values)}".strip()
     return repr(data[:MAX_TEXT])
+
+
+def _describe_field(value: object) -> str:
+    if isinstance(value, list) and len(value) > 1:
+        return f"[{_small.repr(value[0])} and {len(value) - 1} more]"
+    return _small.repr(value)
 
 
 def _describe_command(command: Command) -> str:

@@ -13,6 +13,7 @@ from pathlib import Path
 from textwrap import indent
 
 from simswarm.base.errors import InvalidSpec
+from simswarm.base.time import MILLISECOND
 from simswarm.hunt.plan import Plan
 from simswarm.hunt.planfile import Finding, in_words, write
 from simswarm.hunt.run import HELD, NOT_RECOVERABLE, UNKNOWN, Outcome
@@ -130,6 +131,10 @@ class Report:
         yield f"  {_settings(found.plan)}"
         for fault, needed in zip_longest(found.plan.faults, found.necessary):
             yield f"    {in_words(fault, found.plan)}" + "  (not needed)" * (needed is False)
+        if (
+            recovery := _recovery(found.plan)
+        ) and outcome.at >= found.plan.fault_phase * MILLISECOND:
+            yield f"    {recovery}"
         if steps := found.transcript.steps:
             yield f"what happened (the page of this report shows all {len(steps):,} steps)"
             yield from narrate(found.transcript, outcome.message)
@@ -205,7 +210,16 @@ def _settings(plan: Plan) -> str:
     transport = "ordered streams"
     if plan.transport == "datagram":
         transport = "datagrams, which aren't sent again if they are lost"
-    return f"{clients}; {network[plan.network]}; messages over {transport}"
+    return f"{clients}; apart from faults, {network[plan.network]}; messages over {transport}"
+
+
+def _recovery(plan: Plan) -> str:
+    """Describe the members that stay impaired after the faults; empty if all are healed."""
+    if not 0 < plan.core < plan.members:
+        return ""
+    fates = {"down": "killed", "cut": "cut off", "mute": "not heard", "deaf": "unable to receive"}
+    core = f"{plan.core} members (the `core`) have to go on alone"
+    return f"from {plan.fault_phase / 1000:g}s on, {core}; the rest are {fates[plan.outside]}"
 
 
 def _count(plan: Plan) -> str:

@@ -32,6 +32,8 @@ class Transcript:
     """For each step, its saves, timers and changed variables; empty if they are unknown."""
     final: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """For each member that is up in the end, lines about its timers and variables."""
+    highlights: Sequence[int] = ()
+    """The positions of steps that the text must not leave out."""
 
 
 def narrate(transcript: Transcript, violation: str) -> Iterator[str]:
@@ -46,7 +48,7 @@ def _step_lines(transcript: Transcript, violation: str) -> Iterator[str]:
     senders = {sent.id: step for step in steps for sent in step.sent}
     first_receipts = {step.received: step for step in reversed(steps)}
     shown = -1
-    for number in _choose(steps, violation):
+    for number in sorted({*_choose(steps, violation), *transcript.highlights}):
         step, skipped, shown = steps[number], number - shown - 1, number
         if skipped:
             yield f"{'…':>10} {skipped} step{'s' * (skipped > 1)}"

@@ -38,6 +38,8 @@ def test_a_mistake_is_found_by_a_plan_that_the_correct_raft_survives(mistake):
         ("an old vote counts", r"vote term=1 granted=True\n +=> becomes leader in term [2-9]"),
         ("an old append cuts the log", r"a duplicate\): append .*\n +=> deletes entr"),
         ("a leader's election timer stops", r"'election' expired at \S+ as leader, and wasn't set"),
+        ("a leader's election timer stops", "timer 'election' expires, without any effect"),
+        ("a vote outlives its term", r"voted_for='m\d'.*\n +to m\d: vote term=\d+ granted=False"),
         ("an index beyond the log", r"in term_at; called from myraft.py, line \d+, in on_append"),
         ("a leader counts itself before its disk", r"its disk had confirmed \d+ of \d+ saves"),
         ("old entries are committed by counting", r"violated: commits need a current-term entry"),
