@@ -15,102 +15,126 @@
 #
 # **Question: what can a Docker Swarm not do while it has no leader, and for how long?**
 #
-# Three managers agree on everything by Raft; one of them leads. We take away the leader's power in the middle of a
-# deploy and look at what stops, what goes on, and what it costs. Everything you see is the real control plane; only
-# time, network, disks and containers are simulated. Open this file with jupytext (`jupytext --to notebook`), or read it.
+# Three managers agree on every change by Raft, and one of them leads. We cut the leader's power and watch what stops and
+# what goes on. The control plane is real code; time, network, disks and containers are simulated. An `assert` checks each
+# claim of the text.
 
 # %%
 import simswarm
 
 swarm = simswarm.Cluster(managers=3, workers=2, seed=1)
-print("leader:", swarm.leader)
-print(swarm.docker("service create --name web --replicas 4 nginx"))
+swarm.docker("service create --name web --replicas 5 nginx")
 swarm.advance(until="converged")
-print(f"after {swarm.now:.1f} s:", swarm.services["web"]["running"], "of 4 tasks run")
+assert [node["tasks"] for node in swarm.nodes.values()] == [1, 1, 1, 1, 1]
+swarm
 
 # %% [markdown]
 # ## Predict
 #
-# The leader's node is about to lose power. Write down before you go on:
-#
-# 1. How long will it take until there is a new leader? (Swarm's managers tick once a second; a follower becomes
-#    restless after 10 to 19 ticks without a sign of life.)
-# 2. What happens to the tasks on the *other* nodes meanwhile?
-# 3. When are the tasks of the dead node replaced?
+# Every node has one task, the leader too. How many seconds after the crash is there a new leader? When does the lost task
+# run again?
 
 # %%
-before = swarm.now
-lost = swarm.leader
+prediction = {"new leader": None, "task runs again": None}
+
+# %%
+crashed_at, old_leader = swarm.now, swarm.leader
 swarm.crash("leader")
-swarm.advance(5)
-print(f"{lost} is gone; leader now: {swarm.leader}")
-running = [task for task in swarm.tasks("web") if task.status.state.name == "RUNNING"]
-print(len(running), "tasks are still listed as running: nobody has noticed yet")
-
-# %%
-while swarm.leader is None or swarm.leader == lost:
-    swarm.advance(0.1)
-print(f"{swarm.leader} leads after {swarm.now - before:.1f} s without a leader")
-elections = [
-    (round(record.t / 1e9 - before, 2), record.node, record.get("role"), record.get("term"))
-    for record in swarm.trace.records("raft.role")
-    if record.t / 1e9 > before
-]
-elections
+swarm.advance("5s")
+assert swarm.leader is None
+assert swarm.services["web"]["running"] == 5
+assert swarm.nodes[old_leader]["status"] == "ready"
+swarm.view()
 
 # %% [markdown]
-# The new leader does not know how its nodes are: it sets every node to *unknown* and gives each about 30 s to say
-# something. So the tasks of a dead *leader* are replaced much later than those of a dead worker: election, then 30 s,
-# then the restart delay of 5 s.
+# After 5 s the managers still list five running tasks and call the dead node ready, because they can't record anything
+# without a leader. Let time pass.
 
 # %%
-swarm.advance(until="converged")
-print(
-    f"all tasks run again {swarm.now - before:.0f} s after the crash (5 s of it are the stable span)"
-)
-{name: (node["status"], node["tasks"]) for name, node in swarm.nodes.items()}
+swarm.advance("70s")
+
+
+def times_of(kind, **fields):
+    """Return the times of the matching records, in seconds since the crash."""
+    return [
+        record.t / 1e9 - crashed_at
+        for record in swarm.trace.records(kind)
+        if record.t / 1e9 > crashed_at and fields.items() <= dict(record.fields).items()
+    ]
+
+
+(elected,) = times_of("raft.role", role="leader")
+(declared_down,) = times_of("node.state", subject=old_leader, to="down")
+(started,) = times_of("engine.container", action="start")
+print(f"new leader after {elected:.1f} s, task runs again after {started:.1f} s")
+print("you predicted", prediction)
+swarm.view(at=crashed_at + elected)
 
 # %% [markdown]
-# ## A whole scenario, and its pictures
+# ## Three delays add up
 #
-# The same as a file, with expectations and a verdict. One run is an example, not a probability.
-
-# %%
-run = simswarm.run("leader-crash", seed=1)
-for expectation in run.result["expectations"]:
-    print(expectation["verdict"], "-", expectation["name"], "-", expectation["message"])
-print(run.digest)
-
-# %%
-from simswarm.report.timeline import roles, running_tasks
-
-records = [{"t": r.t / 1e9, "node": r.node, "kind": r.kind, **dict(r.fields)} for r in run.trace]
-end = run.result["simulated_seconds"]
-running_tasks(records, end)
-
-# %%
-roles(records, end)
-
-# %% [markdown]
-# ## Many seeds
+# 1. The election takes 10 to 20 s. Nothing about nodes or tasks changes before it ends.
+# 2. The new leader marks all five nodes *unknown*, and gives them about 30 s to report. Only then is the old leader *down*.
+# 3. The replacement waits for the restart delay of 5 s.
 #
-# How long is a swarm without a leader? Ask thirty seeds. Runs in which the first vote was split take longer.
+# The other four containers run all the time.
 
 # %%
-from simswarm.report.sample import Sample, ecdf
-
-waits = []
-for seed in range(1, 31):
-    result = simswarm.run("leader-crash", seed=seed).result
-    waits.append(
-        next(e["measured"] for e in result["expectations"] if e["kind"] == "leader_elected")
-    )
-ecdf("No leader for …", "seconds after the crash", {"3 managers": Sample(tuple(waits))})
+assert 10 <= elected <= 20
+assert min(times_of("node.state") + times_of("task.state")) >= elected
+assert len(times_of("node.state", to="unknown")) == 5
+assert 27 <= declared_down - elected <= 33
+assert 5 <= started - declared_down < 7
+assert len(times_of("engine.container", action="start")) == 1
+assert swarm.services["web"]["running"] == 5
+swarm.plot("roles")
 
 # %% [markdown]
 # ## Exercises
 #
-# 1. Crash a *worker* instead (`swarm.crash("w1")`). Which of the three delays are gone?
-# 2. Give the swarm five managers and crash two at once. And three?
-# 3. `simswarm run leader-crash --fork-at 22s --with 'scale: {web: 3}'`: what becomes of a command that arrives
-#    while there is no leader?
+# An exercise is a scenario whose `expect:` fails. Change `CLUSTER` or `DEPLOY` until it passes.
+#
+# 1. Have a new leader within 8 s. Hint: `raft: {election_tick: …}`.
+# 2. Lose no container when the leader dies. Hint: `placement`.
+# 3. Still have a leader after a second manager has died.
+
+# %%
+CLUSTER = "{managers: 3, workers: 2}"
+DEPLOY = "{replicas: 5}"
+
+
+def exercise(cluster, deploy):
+    return simswarm.run(f"""
+simswarm: 1
+name: lose-the-leader
+until: 100s
+cluster: {cluster}
+stack:
+  services:
+    web:
+      image: nginx
+      deploy: {deploy}
+events:
+  - {{id: first, at: 20s, crash: leader}}
+  - {{id: second, at: 60s, crash: leader}}
+expect:
+  - {{name: exercise 1, leader_elected: {{after: first, within: 8s}}}}
+  - {{name: exercise 2, running: {{service: web, at_least: 5, seen_by: engines, during: first..end}}}}
+  - {{name: exercise 3, leader_elected: {{after: second, within: 35s}}}}
+""")
+
+
+run = exercise(CLUSTER, DEPLOY)
+run.view()
+
+# %% [markdown]
+# ## Solutions
+
+# %% jupyter={"source_hidden": true}
+unchanged = exercise("{managers: 3, workers: 2}", "{replicas: 5}")
+assert [expectation.verdict for expectation in unchanged.expectations] == ["fail"] * 3
+solved = exercise(
+    "{managers: 5, workers: 2, raft: {election_tick: 3}}",
+    "{replicas: 5, placement: {constraints: [node.role == worker]}}",
+)
+assert solved.verdict == "pass"
