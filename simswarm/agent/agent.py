@@ -93,6 +93,10 @@ class Agent:
         """The tasks assigned to this node."""
         return self._database.tasks.values()
 
+    def task(self, id: str) -> Task | None:
+        """Return a task of this node that hasn't ended."""
+        return self._worker.task(id)
+
     def running_tasks(self) -> Iterator[tuple[Task, bool]]:
         """Yield the tasks whose containers run, and whether they take requests."""
         return self._worker.running_tasks()

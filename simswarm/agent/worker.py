@@ -86,6 +86,11 @@ class Worker:
         """True if there is no task, not even one that is being removed."""
         return self._list_command < 0 and not (self._managers or self._leaving or self._returning)
 
+    def task(self, id: str) -> Task | None:
+        """Return a task of this node that hasn't ended."""
+        manager = self._managers.get(id)
+        return None if manager is None else manager.task
+
     def running_tasks(self) -> Iterator[tuple[Task, bool]]:
         """Yield the tasks whose containers run, and whether they take requests."""
         for manager in (*self._managers.values(), *self._leaving.values()):

@@ -2,8 +2,8 @@
 
 Every container has labels (swarm, node, task, service, slot, image); a node process only lists,
 observes and changes containers with its own swarm and node labels. Images are never pulled:
-`PullImage` succeeds if the image is present. Containers have only a loopback network, because
-overlay networks and ports aren't implemented for live runs yet.
+`PullImage` succeeds if the image is present. A container is on the bridges that stand for its
+task's networks (`live/bridges.py`).
 
 Invariants:
     I1. Blocking calls run in a pool of `POOL` threads; waiting for a container's health needs no
@@ -24,6 +24,7 @@ import socket
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 import docker
@@ -54,6 +55,7 @@ from simswarm.base.engine import (
 )
 from simswarm.base.errors import Unavailable
 from simswarm.base.time import SECOND, Duration
+from simswarm.live.bridges import Aliases, Bridges
 from simswarm.live.engine import NO_PLUGINS_TEXT, QueuedEngine, real_image
 from simswarm.live.logs import lines_of, read_log
 from simswarm.live.memoryfiles import MemoryFiles, forget
@@ -120,6 +122,10 @@ def selection(swarm: str, node: str | None = None) -> dict[str, list[str]]:
     return {"label": chosen}
 
 
+def _of_task(swarm: str, task: str) -> dict[str, list[str]]:
+    return {"label": [f"{SWARM}={swarm}", f"{TASK}={task}"]}
+
+
 class DockerEngine(QueuedEngine):
     """One node's access to a Docker engine."""
 
@@ -134,6 +140,17 @@ class DockerEngine(QueuedEngine):
         self._stream: _EventStream | None = None
         self._starting: dict[str, asyncio.Future[Outcome]] = {}
         self._cpus: int = 0
+        self._bridges: Bridges | None = None
+        self._networks_of: Callable[[str], Aliases] = lambda task: {}
+
+    def use_networks(self, folder: Path, networks_of: Callable[[str], Aliases]) -> None:
+        """Connect new containers to the networks of their tasks; all nodes share `folder`."""
+        self._bridges = Bridges(self._client, self._swarm, {SWARM: self._swarm}, folder)
+        self._networks_of = networks_of
+
+    def address_of(self, task: str) -> str | None:
+        """Return the address of a task's container, on any node; see `SwarmContainers`."""
+        return SwarmContainers(self._client).address_of(self._swarm, task)
 
     async def open(self, sink: EngineSink) -> None:
         """Connect to the engine and start to read its events."""
@@ -161,8 +178,8 @@ class DockerEngine(QueuedEngine):
                     return await self._pull(image)
                 case CreateContainer(config):
                     return await self._create(config)
-                case StartContainer(container):
-                    return await self._start(container)
+                case StartContainer(container, task):
+                    return await self._start(container, task)
                 case StopContainer(container, grace=grace):
                     return await self._stop(container, grace)
                 case RemoveContainer(container, task):
@@ -240,11 +257,14 @@ class DockerEngine(QueuedEngine):
             return Done(container=found["Id"])
         return Failed(_text(error))
 
-    async def _start(self, container: str) -> Outcome:
+    async def _start(self, container: str, task: str) -> Outcome:
         before = await self._state(container)
         if before["Status"] in ("exited", "dead"):  # A container runs only once.
             code = before["ExitCode"]
             return Failed(f"task: non-zero exit ({code})", exit_code=code)
+        networks = self._networks_of(task)
+        if networks and self._bridges is not None and before["Status"] == "created":
+            await self._call(self._bridges.connect, container, networks)
         judged: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
         self._starting[container] = judged
         try:
@@ -418,10 +438,25 @@ class _EventStream:
 
 
 class SwarmContainers:
-    """Ends and removes the containers of a whole swarm, selected by label."""
+    """Finds, ends and removes the containers of a whole swarm, selected by label."""
 
     def __init__(self, client: Any) -> None:
         self._client = client
+
+    def address_of(self, swarm: str, task: str) -> str | None:
+        """Return an address of a task's container; None if it doesn't run.
+
+        Don't cache it: a bridge gives the address of an ended container to the next one.
+
+        Raises:
+            Unavailable: the engine doesn't answer.
+        """
+        try:
+            found = self._client.containers(filters=_of_task(swarm, task))
+        except (requests.RequestException, errors.DockerException) as error:
+            raise Unavailable(f"the engine can't be reached: {error}") from None
+        networks = found[0]["NetworkSettings"]["Networks"].values() if found else ()
+        return next((network["IPAddress"] for network in networks), None)
 
     def kill(self, swarm: str, node: str) -> list[ContainerConfig]:
         """Kill a node's running containers and return them."""
@@ -431,18 +466,19 @@ class SwarmContainers:
         ]
 
     def remove(self, swarm: str) -> int:
-        """Remove all containers of a swarm and return their number."""
+        """Remove all containers and networks of a swarm; return the number of containers."""
         found = self._client.containers(all=True, filters=selection(swarm))
         forget(swarm)
         removed = 0
         for entry in found:
             removed += self._try(self._client.remove_container, entry["Id"], v=True, force=True)
+        for network in self._client.networks(filters=selection(swarm)):
+            self._try(self._client.remove_network, network["Id"])
         return removed
 
     def kill_task(self, swarm: str, task: str) -> int:
         """Kill a task's container (exit code 137); returns the number of containers."""
-        chosen = {"label": [f"{SWARM}={swarm}", f"{TASK}={task}"]}
-        found = self._client.containers(filters=chosen)
+        found = self._client.containers(filters=_of_task(swarm, task))
         return sum(self._try(self._client.kill, entry["Id"]) for entry in found)
 
     @staticmethod
@@ -457,7 +493,7 @@ class SwarmContainers:
 def _limits(options: ContainerOptions) -> dict[str, Any]:
     """Return the engine's arguments for a container's options.
 
-    Host names and DNS settings are left out, because live containers have no network.
+    Host names and DNS settings are left out, because live containers reach only each other.
     """
     return {
         "init": options.init,

@@ -24,7 +24,7 @@ from simswarm.base.effects import STREAM_QUEUE_LIMIT, Address, Channel
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import SECOND
 from simswarm.live.background import spawn
-from simswarm.live.faults import HEALTHY, stream_delay
+from simswarm.live.faults import HEALTHY, datagram_copies, datagram_delay, stream_delay
 from simswarm.sim.distributions import MILLION
 from simswarm.sim.network.faults import LinkFault
 from simswarm.sim.network.streams import STREAM_TIMEOUT, retransmission
@@ -92,6 +92,12 @@ class Link:
 
     def push(self, frame: bytes) -> None:
         """Send a frame behind all others."""
+        if self.channel is Channel.GOSSIP and not datagram_copies(
+            self._owner.fault(self.target), self._owner.chance
+        ):
+            # Gossip's datagrams use a stream, whose certificate proves that a member sent them.
+            self._owner.dropped(self.target, frame, "lost")
+            return
         if len(self._queue) >= STREAM_QUEUE_LIMIT:
             self._owner.dropped(self.target, frame, "queue full")
             self.broke()
@@ -107,7 +113,8 @@ class Link:
         now = asyncio.get_running_loop().time()
         if fault == HEALTHY or fault.loss >= MILLION:
             return self._due if self._due > now else 0.0
-        delay = stream_delay(fault, len(frame), self._owner.chance) / SECOND
+        delay_of = datagram_delay if self.channel is Channel.GOSSIP else stream_delay
+        delay = delay_of(fault, len(frame), self._owner.chance) / SECOND
         self._due = max(self._due, now + delay)
         return self._due
 
@@ -158,7 +165,7 @@ class Link:
             if self._owner.fault(self.target).loss >= MILLION:
                 cut_since = now if cut_since is None else cut_since
                 since = item.since if self.channel is Channel.CALLS else cut_since
-                limit = since + STREAM_TIMEOUT[self.channel] / SECOND - now
+                limit = since + STREAM_TIMEOUT.get(self.channel, 0) / SECOND - now
                 if limit <= 0:
                     self._give_up(item)
                     return
@@ -174,8 +181,8 @@ class Link:
             await self._change(limit)
 
     def _give_up(self, item: _Waiting) -> None:
-        """Break a stream that was blocked for too long; on CALLS, only drop the frame."""
-        if self.channel is Channel.CALLS:
+        """Break a stream that was blocked for too long; only drop a call or a datagram."""
+        if self.channel in (Channel.CALLS, Channel.GOSSIP):
             self._owner.dropped(self.target, item.frame, "too late")
             self._queue.popleft()
         else:

@@ -33,6 +33,8 @@ from simswarm.base.entropy import Entropy
 from simswarm.base.errors import RemoteProtocolError, SimswarmError
 from simswarm.base.extras import needed_by
 from simswarm.base.time import Instant, Now
+from simswarm.live.background import spawn
+from simswarm.live.bridges import Aliases, aliases_of
 from simswarm.live.control import (
     Answer,
     Booted,
@@ -56,6 +58,7 @@ from simswarm.live.control import (
 from simswarm.live.disk import SHORTAGES
 from simswarm.live.driver import Driver, World
 from simswarm.live.engine import Engine
+from simswarm.live.published_ports import PublishedPorts, node_address
 from simswarm.live.sharedkey import KEY_FILE, Endpoint, shared_key
 from simswarm.live.simulated_engine import SimulatedEngine
 from simswarm.live.system import SystemClock, SystemEntropy
@@ -63,6 +66,7 @@ from simswarm.live.traces import Applied, Observed, Reached, Seen, TraceWriter
 from simswarm.live.watch import RaftSeen, WatchedNode, boot_watched
 from simswarm.manager.manager import Manager
 from simswarm.model.config import NodeConfig
+from simswarm.node.node import Node
 from simswarm.store import Change, Store
 
 TRACE_FILE = "trace.ndjson"
@@ -101,6 +105,7 @@ class NodeProcess:
         self._calls: dict[int, tuple[asyncio.StreamWriter, int]] = {}
         self._endpoint: Endpoint = ("", 0)
         self._server: asyncio.Server | None = None
+        self._ports: asyncio.Task[None] | None = None
         self._over: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._engine = _engine(config)
         world = World(
@@ -137,6 +142,8 @@ class NodeProcess:
             self._end(REFUSED)
 
     async def _close(self) -> None:
+        if self._ports is not None:
+            self._ports.cancel()
         if self._server is not None:
             self._server.close()
         for writer in self._connections:
@@ -297,7 +304,24 @@ class NodeProcess:
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
     ) -> tuple[WatchedNode, list[Effect]]:
         """Boot the node, and record its Raft activity for the supervisor."""
-        return boot_watched(config, disk, entropy, now, self._seen, self._managing)
+        watched, effects = boot_watched(config, disk, entropy, now, self._seen, self._managing)
+        if self._config.engine == "docker":
+            self._start_networks(watched.node)
+        return watched, effects
+
+    def _start_networks(self, node: Node) -> None:
+        """Give containers the networks of their tasks, and open the published ports."""
+        from simswarm.live.docker import DockerEngine
+
+        def networks_of(id: str) -> Aliases:
+            task = None if node.lifecycle.agent is None else node.lifecycle.agent.task(id)
+            return {} if task is None else aliases_of(task)
+
+        config, engine = self._config, self._engine
+        assert isinstance(engine, DockerEngine), "only real containers have networks"
+        engine.use_networks(Path(config.socket).parent, networks_of)
+        address = node_address(config.swarm, config.node.name)
+        self._ports = spawn(PublishedPorts(address, node, self._driver, engine.address_of).serve())
 
     def _managing(self, manager: Manager) -> None:
         """Record the changes that this node's manager applies."""

@@ -27,6 +27,7 @@ from contextlib import contextmanager
 from typing import cast
 
 from simswarm.base.effects import Write
+from simswarm.base.entropy import Entropy
 from simswarm.base.errors import FailedPrecondition
 from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.base.trace import TraceRecord
@@ -35,6 +36,7 @@ from simswarm.check.raft_safety import WAL, FollowedLog, record_heads
 from simswarm.live.supervisor.following import Unobserved
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.world import LiveWorld
+from simswarm.live.transport import LOOPBACK
 from simswarm.live.watch import RaftBooted, RaftSeen, RaftStepped, RaftWrote
 from simswarm.model.config import NodeConfig
 from simswarm.model.specs import NodeRole
@@ -73,6 +75,13 @@ class LiveRunner(ScenarioRunner):
         self._disturbed_until: Instant = 0
         self._failed: dict[str, str] = {}
         """Commands whose last try failed during a fault of this machine, with the error."""
+        self._closed_ports: dict[str, None] = {}
+        """Messages about published ports that couldn't be opened."""
+        if scenario.traffic:
+            from simswarm.runner.live_traffic import LiveTraffic  # needs the extra `live`
+
+            view, entropy = self.simulation.view, Entropy(self.seed)
+            self.simulation.traffic = LiveTraffic(world, view, scenario.traffic, entropy)
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
         world.on_applied = self.simulation.monitor.stream.applied
@@ -129,7 +138,7 @@ class LiveRunner(ScenarioRunner):
             self.end = max(self.end, self._live.t)
             self.unjudged = error.message
         else:
-            self.unjudged = self._left_undone()
+            self.unjudged = self.unjudged or self._left_undone()
         if self.unjudged:
             self.interrupt(self.unjudged)
 
@@ -151,8 +160,15 @@ class LiveRunner(ScenarioRunner):
         return f"{left}, perhaps because {self._host_faults[-1]}"
 
     def on_record(self, record: TraceRecord) -> None:
-        """Follow which commands of the scenario failed."""
-        if record.kind == "call":
+        """Follow which commands of the scenario failed, and which ports couldn't be opened."""
+        if record.kind == "live.port" and record.get("error"):
+            port, address, reason = map(record.get, ("port", "address", "error"))
+            text = f"port {port} can't be opened on {address}: {reason}"
+            if address == LOOPBACK:
+                self._closed_ports[text] = None
+            elif self.scenario.traffic:  # Its requests fail, or reach another program.
+                self.unjudged = text
+        elif record.kind == "call":
             method, error = str(record.get("method")), record.get("error")
             if error is None:
                 self._failed.pop(method, None)
@@ -223,6 +239,7 @@ class LiveRunner(ScenarioRunner):
             result["verdict"] = "undecided"
             result["live"]["undecided"] = self.unjudged
         result["warnings"] += [f"fault of this machine: {text}" for text in self._host_faults]
+        result["warnings"] += self._closed_ports
         unwatched = [invariant.name for invariant in self.simulation.monitor.inside]
         result["warnings"].append(f"invariants not watched in live runs: {', '.join(unwatched)}")
         return result
@@ -251,7 +268,10 @@ def take_over(state: StateFolder, cluster: Cluster) -> LiveWorld:
         NotFound: there is no such swarm.
         FailedPrecondition: it doesn't match the scenario.
     """
-    found = [config.node for config in state.load().nodes]
+    record = state.load()
+    if record.engine == "docker":
+        cluster = cluster.model_copy(update={"gossip": True})
+    found = [config.node for config in record.nodes]
     difference = _difference(found, node_configs(cluster))
     if difference:
         raise FailedPrecondition(

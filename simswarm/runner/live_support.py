@@ -16,19 +16,24 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from simswarm.base.time import SECOND
 from simswarm.live.engine import real_image
 from simswarm.scenario.loading.reading import Reading
+from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.cluster import Network, NodeSettings
 from simswarm.scenario.text.errors import Problem, in_order
 from simswarm.scenario.text.positions import Path
+from simswarm.sim.traffic.requests import BY_PORT
 
 KILLED = 137
+MAX_RATE = 100
+"""Requests per second; each new connection costs a call to the engine."""
 CAN_DO = (
     "deploy update scale rollback remove drain pause_node activate label docker · "
     "promote demote join leave · "
     "crash (SIGKILL) restart pause (SIGSTOP) resume · partition link heal · "
-    "container (exit 137) · note"
+    "container (exit 137) · note · traffic (HTTP)"
 )
 UNSUPPORTED_ACTIONS = {
     "disk": "a real disk can't be made wrong",
@@ -51,9 +56,10 @@ def check_live(reading: Reading, has_image: Callable[[str], bool] | None) -> lis
 
     Args:
         reading: The scenario with its places.
-        has_image: Tells if the engine has an image; None: images are not checked.
+        has_image: Tells if the engine has an image; None: there is no real engine.
     """
     found = [*_actions(reading.scenario), *_settings(reading.scenario)]
+    found += _traffic(reading.scenario, has_engine=has_image is not None)
     if has_image is not None:
         found += _missing_images(reading.scenario, has_image)
     problem = reading.document.problem
@@ -73,6 +79,9 @@ def _actions(scenario: Scenario) -> Iterator[_Finding]:
                     f"'{event.verb}' can't be done live",
                     UNSUPPORTED_ACTIONS[event.verb],
                 )
+            case actions.Partition(only=tuple()) | actions.LinkFault(only=tuple()):
+                hint = "a live fault affects all kinds of traffic"
+                yield "E401", (*path, "only"), "'only' can't be done live", hint
             case actions.Crash(containers="stop"):
                 message = "a live node has no dockerd that could stop its containers later"
                 yield "E401", path, message, "containers: run"
@@ -105,6 +114,18 @@ def _settings(scenario: Scenario) -> Iterator[_Finding]:
     if scenario.images:
         message = "'images' has no effect live: real images behave as they do"
         yield "W401", ("images",), message, ""
+
+
+def _traffic(scenario: Scenario, *, has_engine: bool) -> Iterator[_Finding]:
+    if scenario.traffic and not has_engine:
+        yield "E402", ("traffic",), "requests need real containers", "use a Docker engine"
+    for index, flow in enumerate(scenario.traffic):
+        if flow.rate.interval < SECOND // MAX_RATE:
+            message = f"a live flow has at most {MAX_RATE} requests a second"
+            yield "E402", ("traffic", index, "rate"), message, ""
+        if flow.via not in BY_PORT and flow.source in names_of(scenario).nodes:
+            message = "a live client on a node can't be attached to a network"
+            yield "E402", ("traffic", index, "from"), message, "name a service, or leave it out"
 
 
 def _missing_images(scenario: Scenario, has_image: Callable[[str], bool]) -> Iterator[_Finding]:

@@ -127,7 +127,7 @@ class TrafficRunner:
             return
         state.sent += 1
         self._sent += 1
-        on_outcome = partial(self._on_outcome, state, self._sent, request.service)
+        on_outcome = partial(self._on_outcome, state, self._sent, self._world.t, request.service)
         if not services and flow.service is None:
             on_outcome(Outcome(error="no service matches the selector"))
         elif flow.via not in BY_PORT and not request.networks:
@@ -169,9 +169,10 @@ class TrafficRunner:
 
     # ── outcomes ─────────────────────────────────────────────────────────────────────────────
 
-    def _on_outcome(self, state: FlowState, number: int, service: str, outcome: Outcome) -> None:
-        now = self._view.now = self._world.t
-        self._view.requests[service].add(now, None if outcome.error else outcome.latency)
+    def _on_outcome(
+        self, state: FlowState, number: int, sent: Instant, service: str, outcome: Outcome
+    ) -> None:
+        self._view.requests[service].add(sent, None if outcome.error else outcome.latency)
         if outcome.error:
             self._on_failure(state, service, outcome.error)
         else:

@@ -400,3 +400,11 @@ def test_a_successful_request_is_explained_by_playing_the_run_again(tmp_path, ca
 )
 def test_check_finds_mistakes_in_flows(flow, message):
     assert [problem.message for problem in check(SCENARIO + f"traffic: [{{{flow}}}]")] == [message]
+
+
+def test_a_request_that_ends_late_counts_when_it_was_sent():
+    log = RequestLog()
+    for second, latency in ((1, 5), (6, 7), (7, None), (2, None), (4, None)):
+        log.add(second * SECOND, latency)
+    span = (0, 5 * SECOND)
+    assert (log.sent(span), log.failed(span), log.longest_outage(span)) == (3, 2, 2 * SECOND)

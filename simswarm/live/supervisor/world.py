@@ -27,7 +27,9 @@ import contextlib
 import shutil
 import time
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from concurrent.futures import Future
+from functools import partial
+from typing import Any, TypeVar
 
 from simswarm.base.effects import Field, Reply
 from simswarm.base.errors import SimswarmError, Unavailable, Unsupported
@@ -62,9 +64,11 @@ from simswarm.sim.distributions import MILLION
 from simswarm.sim.kernel import SimEnvironment
 from simswarm.sim.machine.containers import KILLED
 from simswarm.sim.network.faults import LinkFault, NetworkFaults
+from simswarm.sim.network.topology import PhysicalNetwork
 from simswarm.sim.recorder import Recorder, RecordSink
 from simswarm.store import Change
 
+T = TypeVar("T")
 LAG: Duration = 30 * MILLISECOND
 """Longer than a step and the writing of its records take, unless `live.slow_step` is recorded."""
 TURN_SECONDS = 0.005
@@ -97,7 +101,8 @@ class LiveWorld(BaseWorld[LiveHost]):
         """The last fault that this machine has caused."""
         self._following = TraceFollower(self.hosts, self.add_entry, self._record_host_fault)
         self._restarts = Restarts()
-        self._supervision = contextlib.ExitStack()
+        self.resources = contextlib.ExitStack()
+        """Closed with this world."""
         self._last_turn = 0
         self._images: dict[str, str] = {}
         self._level = level
@@ -123,7 +128,7 @@ class LiveWorld(BaseWorld[LiveHost]):
             (folder / IDENTITY_FILE).write_bytes(frame_file((identity,)))
         process = ProcessConfig(
             swarm=self.record.label,
-            node=config,
+            node=self._with_gossip(config),
             folder=str(self.state.node(config.name)),
             socket=f"{self.record.sockets}/{config.name}.sock",
             engine=self.record.engine,
@@ -134,8 +139,12 @@ class LiveWorld(BaseWorld[LiveHost]):
 
     def _use(self, config: NodeConfig) -> None:
         host = self.host(config.name)
-        host.use(replace(host.process_config, node=config))
+        host.use(replace(host.process_config, node=self._with_gossip(config)))
         self._save(nodes=tuple(host.process_config for host in self.hosts.values()))
+
+    def _with_gossip(self, config: NodeConfig) -> NodeConfig:
+        """Turn gossip on if containers are real, because published ports need it."""
+        return replace(config, gossip=config.gossip or self.record.engine == "docker")
 
     def _save(self, **changes: Any) -> None:
         self.record = replace(self.record, **changes)
@@ -152,7 +161,7 @@ class LiveWorld(BaseWorld[LiveHost]):
         Raises:
             FailedPrecondition: another supervisor still holds it after `timeout` seconds.
         """
-        self._supervision.enter_context(self.state.supervised(timeout))
+        self.resources.enter_context(self.state.supervised(timeout))
 
     def attach(self, *, skip: bool = False) -> list[str]:
         """Take over the running processes; returns the nodes that are down.
@@ -282,6 +291,7 @@ class LiveWorld(BaseWorld[LiveHost]):
     def undo_faults(self) -> None:
         """End all link faults and pauses."""
         if any(self._table(name) for name in self.hosts):
+            self.use_topology(PhysicalNetwork())
             self.heal()
         for name in self.hosts:
             self.resume(name)
@@ -350,6 +360,20 @@ class LiveWorld(BaseWorld[LiveHost]):
                 self.on_raft(node, seen)
             case Observed(kind=kind, fields=fields):
                 self._recorder.record(node, kind, fields)
+
+    def when_done(self, work: Future[T], on_result: Callable[[T], object]) -> None:
+        """Pass on the result of another thread, at the observed time at which it ended."""
+
+        def deliver(done: Future[T]) -> None:
+            try:
+                on_result(done.result())
+            except Unavailable as error:
+                self._record_host_fault(error.message)
+
+        def schedule(done: Future[T]) -> None:
+            self.env.call_at(time.monotonic_ns(), deliver, done)
+
+        work.add_done_callback(partial(self._loop.call_soon_threadsafe, schedule))
 
     def run(self, until: Instant) -> None:
         """Let time pass until the observed time is `until`."""
@@ -449,7 +473,7 @@ class LiveWorld(BaseWorld[LiveHost]):
 
     def close(self) -> None:
         """Disconnect from the swarm; its processes keep running."""
-        self._supervision.close()
+        self.resources.close()
         for host in self.hosts.values():
             host.close()
         self._loop.run_until_complete(_cancelled(asyncio.all_tasks(self._loop)))

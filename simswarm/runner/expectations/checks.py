@@ -436,6 +436,7 @@ class Available(AlwaysChecker):
             last = now if end is None else min(now, end)
             self._longest = max(self._longest, last - self._down_since)
             self._down_since = None
+        self._longest = max(self._longest, self._requests.longest_outage(self.span))
         if not self._latencies:  # Every look after the window closes it again.
             log, limits = self._requests, self._latency_limits
             self._latencies = {percent: log.latency(self.span, percent) for percent in limits}

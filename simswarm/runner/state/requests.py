@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from array import array
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right, insort
 from typing import TypeAlias
 
 from simswarm.base.time import SECOND, Duration, Instant
@@ -16,30 +16,28 @@ SHORTEST_OUTAGE: Duration = SECOND
 
 
 class RequestLog:
-    """The requests to one service, in order of time."""
+    """The requests to one service, by the time at which they were sent."""
 
     def __init__(self) -> None:
         self._failed = array("q")
         self._succeeded = array("q")
         self._latencies = array("q")
         self._breaks = array("q")
-        self._failing_since: Instant | None = None
-        """The time of the first failure since the last success."""
         self._outages: dict[Instant, Instant] = {}
         """The times of the first and the last failure of each outage."""
 
-    def add(self, now: Instant, latency: Duration | None) -> None:
-        """Add a request that was sent now; without latency if it failed."""
-        if latency is None:
-            self._failed.append(now)
-            if self._failing_since is None:
-                self._failing_since = now
-            elif now - self._failing_since >= SHORTEST_OUTAGE:
-                self._outages[self._failing_since] = now
-        else:
-            self._failing_since = None
-            self._succeeded.append(now)
-            self._latencies.append(latency)
+    def add(self, sent: Instant, latency: Duration | None) -> None:
+        """Add a request that has ended, perhaps after later ones; without latency if it failed."""
+        index = bisect_right(self._succeeded, sent)
+        if latency is not None:
+            self._succeeded.insert(index, sent)
+            self._latencies.insert(index, latency)
+            return
+        insort(self._failed, sent)
+        last_success = self._succeeded[index - 1] if index else 0
+        first = self._failed[bisect_left(self._failed, last_success)]
+        if sent - first >= SHORTEST_OUTAGE:
+            self._outages[first] = max(sent, self._outages.get(first, 0))
 
     def add_break(self, now: Instant) -> None:
         """Add a kept connection that was found broken now."""
