@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.bundles import open_bundle
+from simswarm.cli.bundles import open_bundle, trusting
 from simswarm.cli.exits import Refused, guarded
 from simswarm.cli.run import span_of
 from simswarm.cli.state import put, put_result
@@ -60,12 +60,14 @@ def _explain_request(bundle: str, number: str) -> None:
     from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
-    sent = sum(flow["requests"] for flow in opened.result.get("traffic", ()))
+    with trusting(opened):
+        sent = sum(flow["requests"] for flow in opened.result.get("traffic", ()))
     if not sent:
         raise Refused("this run has no requests: they need `traffic` in the scenario")
     if not number.isdecimal() or not 1 <= int(number) <= sent:
         raise Refused(f"there is no request {number}: this run has the numbers 1 to {sent}")
-    lines = explain_request(list(opened.records()), int(number))
+    with trusting(opened):
+        lines = explain_request(list(opened.records()), int(number))
     if lines is None and "live" not in opened.result:
         end = round(float(opened.result["simulated_seconds"]) * 1e9)
         records = trace_request(load_locked(opened.lock), int(number), end)

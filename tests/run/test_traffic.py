@@ -408,3 +408,15 @@ def test_a_request_that_ends_late_counts_when_it_was_sent():
         log.add(second * SECOND, latency)
     span = (0, 5 * SECOND)
     assert (log.sent(span), log.failed(span), log.longest_outage(span)) == (3, 2, 2 * SECOND)
+
+
+@pytest.mark.parametrize(
+    "expectation",
+    [
+        "always: services.web.broken_connections == 0",
+        "availability: {service: web, broken_connections: 0}",
+    ],
+)
+def test_a_limit_on_connections_needs_kept_ones(expectation):
+    (problem,) = check(SCENARIO + f"traffic: [{{to: web, rate: 1/s}}]\nexpect: [{{{expectation}}}]")
+    assert problem.message == "'broken_connections' needs kept connections to 'web'"

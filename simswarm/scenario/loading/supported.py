@@ -15,9 +15,11 @@ from simswarm.base.errors import Unsupported
 from simswarm.dockercli import Followable, UsageError, parse
 from simswarm.model.versions import OLDEST, version
 from simswarm.scenario.loading.reading import Reading
-from simswarm.scenario.model import actions
+from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.text.errors import Problem
 from simswarm.scenario.text.positions import Path
+
+OF_REQUESTS = ("failed_requests", "broken_connections", "latency")
 
 
 def unsupported(reading: Reading, letter: Literal["E", "W"]) -> list[Problem]:
@@ -39,20 +41,32 @@ def _in_scenario(reading: Reading) -> Iterator[tuple[str, Path, str, str]]:
         if isinstance(event.action, actions.Docker):
             yield from _in_command(("events", index, event.verb), event.action.command)
     for index, expectation in enumerate(scenario.expect):
+        condition = getattr(expectation.check, "condition", None)
+        for variable in () if condition is None else condition.paths:
+            match variable.parts:
+                case ("services", service, key) if key in OF_REQUESTS:
+                    yield from _needs_traffic(
+                        scenario, ("expect", index, expectation.kind), service, key
+                    )
         counts = expectation.availability
-        if counts is None:
-            continue
-        flows = [flow for flow in scenario.traffic if flow.service in (None, counts.service)]
-        path: Path = ("expect", index, "availability")
-        for key in ("failed_requests", "latency"):
-            if getattr(counts, key) is not None and not flows:
-                hint = f"add: traffic: [{{to: {counts.service}, rate: 10/s}}]"
-                yield "303", (*path, key), f"'{key}' needs requests to '{counts.service}'", hint
-        is_kept = any(flow.connections == "kept" for flow in flows)
-        if counts.broken_connections is not None and not is_kept:
-            message = f"'broken_connections' needs kept connections to '{counts.service}'"
-            hint = f"add: traffic: [{{to: {counts.service}, rate: 10/s, connections: kept}}]"
-            yield "303", (*path, "broken_connections"), message, hint
+        for key in OF_REQUESTS:
+            if counts is not None and getattr(counts, key) is not None:
+                path: Path = ("expect", index, "availability", key)
+                yield from _needs_traffic(scenario, path, counts.service, key)
+
+
+def _needs_traffic(
+    scenario: Scenario, path: Path, service: str, key: str
+) -> Iterator[tuple[str, Path, str, str]]:
+    """Report a limit that would hold only because no flow can exceed it."""
+    flows = [flow for flow in scenario.traffic if flow.service in (None, service)]
+    needed, setting = "requests", ""
+    if key == "broken_connections":
+        flows = [flow for flow in flows if flow.connections == "kept"]
+        needed, setting = "kept connections", ", connections: kept"
+    if not flows:
+        hint = f"add: traffic: [{{to: {service}, rate: 10/s{setting}}}]"
+        yield "303", path, f"'{key}' needs {needed} to '{service}'", hint
 
 
 def _in_command(path: Path, line: str) -> Iterator[tuple[str, Path, str, str]]:
