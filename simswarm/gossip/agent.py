@@ -141,6 +141,8 @@ class GossipAgent:
         self._bootstrap: tuple[str, ...] = ()
         self._first_contacts: list[str] = []
         """The addresses whose answers to the first join are awaited."""
+        self._first_peers = {name}
+        """This node, and the peers that it has synced with after these answers."""
         self._joining_until: Instant | None = None
         """The time at which an attempt to join is given up."""
         self._joining: list[str] = []
@@ -463,10 +465,10 @@ class GossipAgent:
         Docker waits for the answers to its first join before it enters any network.
         """
         for network in self.db.table_queues:
-            peers = [peer for peer in self.db.peers[network] if peer != self.name]
-            if peers:
-                self._first_contacts.clear()
+            if peers := [peer for peer in self.db.peers[network] if peer not in self._first_peers]:
                 self._fetch(network, peers, now)
+        for network in self.db.table_queues:
+            self._first_peers.update(self.db.peers[network])
 
     def _contact(self, addresses: Iterable[str]) -> None:
         """Try to join the group of members at these addresses."""

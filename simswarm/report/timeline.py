@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 Record = Mapping[str, Any]
 ENDINGS = {
     "process.crash": "process.restart",
+    "switch.crash": "switch.restart",
     "process.pause": "process.resume",
     "network.partition": "network.heal",
     "network.link": "network.heal",
@@ -186,6 +187,7 @@ def faults(records: Sequence[Record], end: float) -> list[Span]:
                 if record["kind"] == ending
                 and record["node"] == begun["node"]
                 and record.get("fault") in (None, begun.get("fault"))
+                and (ending != "switch.restart" or record["targets"] == begun["targets"])
             )
             what = begun["kind"].split(".")[1]
             spans.append(Span(max(begun["t"], 0.0), next(ends, end), what, begun["node"]))

@@ -26,7 +26,10 @@ from simswarm.sim.traffic.requests import BY_PORT, Break, Client, Outcome, Reque
 from simswarm.sim.world import World
 
 RECOVERED: Duration = SECOND
-"""Requests count as successful again after this time without a failure."""
+RECOVERED_REQUESTS = 20
+"""The story says that requests succeed again after this time and this number without a failure."""
+RECOVERED_SLOW: Duration = 5 * SECOND
+"""At a low rate, this time is enough."""
 HTTP_PORT = 80
 
 
@@ -38,6 +41,8 @@ class Failing:
     last: Instant
     """The time of the last failure."""
     count: int = 0
+    successes: int = 0
+    """Since the last failure."""
 
 
 @dataclass(slots=True, eq=False)
@@ -207,13 +212,17 @@ class TrafficRunner:
             self._world.observe(
                 "", "traffic.state", service=service, state="failing", message=error
             )
-        failing.last = now
+        failing.last, failing.successes = now, 0
         failing.count += 1
 
     def _on_success(self, state: FlowState, service: str, latency: Duration) -> None:
         state.latencies[latency // 100_000] += 1
         failing = state.failing.get(service)
-        if failing is not None and self._world.t - failing.last >= RECOVERED:
+        if failing is None:
+            return
+        failing.successes += 1
+        quiet = self._world.t - failing.last
+        if quiet >= (RECOVERED if failing.successes >= RECOVERED_REQUESTS else RECOVERED_SLOW):
             del state.failing[service]
             self._world.observe(
                 "",

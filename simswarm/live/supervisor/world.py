@@ -28,7 +28,6 @@ import shutil
 import time
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
-from functools import partial
 from typing import Any, TypeVar
 
 from simswarm.base.effects import Field, Reply
@@ -373,7 +372,7 @@ class LiveWorld(BaseWorld[LiveHost]):
         def schedule(done: Future[T]) -> None:
             self.env.call_at(time.monotonic_ns(), deliver, done)
 
-        work.add_done_callback(partial(self._loop.call_soon_threadsafe, schedule))
+        work.add_done_callback(lambda done: self._loop.call_soon_threadsafe(schedule, done))
 
     def run(self, until: Instant) -> None:
         """Let time pass until the observed time is `until`."""

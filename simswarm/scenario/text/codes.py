@@ -86,8 +86,8 @@ EXPLANATIONS: dict[str, str] = {
     "W214": "A config or a file of variables seems private, and bundles hold its content: whoever "
     "gets the bundle can read it. Of secrets they hold a fingerprint only.",
     "W215": "The command will fail: a file that it names can't be read, or the swarm refuses it.",
-    "W216": "All requests will fail: from outside they need a port that the service publishes on "
-    "every node, from a container a network of the service.",
+    "W216": "All requests will fail: from outside they need a port that the service publishes in "
+    "the mode of `via`, from a container a network of the service; a selector needs a match.",
     "W218": "The failure of one rack, zone, switch or link leaves no majority of the managers "
     "connected: nothing can be scheduled until it is repaired.",
     "W220": "Networks get their subnets, services their ports and addresses, but nothing travels "
