@@ -266,7 +266,8 @@ def judge_run(text: str, cell: Cell, seed: int) -> Verdicts | None:
     except ScenarioError:
         return None
     found: Verdicts = {}
-    for one in play(scenario, seed=seed).result["expectations"]:
+    # without `deployed`, which only some runs have
+    for one in play(scenario, seed=seed).result["expectations"][: len(scenario.expect)]:
         value = one["measured"]
         timed = isinstance(value, float) and not isinstance(value, bool)
         found[one["name"]] = one["verdict"] == "pass", value if timed else None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -16,7 +17,9 @@ if TYPE_CHECKING:
 
 @guarded
 def check(
-    files: Annotated[list[str] | None, typer.Argument(help="Scenario files.")] = None,
+    files: Annotated[
+        list[str] | None, typer.Argument(help="Scenario or stack files; a.yml,b.yml are merged.")
+    ] = None,
     explain: Annotated[str | None, typer.Option(help="What a code means, such as E110.")] = None,
     env: ENV = None,
     env_file: ENV_FILE = None,
@@ -43,6 +46,10 @@ def _problems(file: str, settings: dict[str, Any]) -> list[Problem]:
     from simswarm.scenario.shipped import find_scenario
 
     path = find_scenario(file)
+    if "," in file and not path.exists():
+        from simswarm.scenario.loading.load import check_merged
+
+        return check_merged(list(map(Path, file.split(","))), settings)
     if is_hunt(path):
         from simswarm.hunt.planfile import check as hunt_problems
 

@@ -47,10 +47,10 @@ def plan(
     External networks, secrets and configs are taken to be there.
     """
     from simswarm.runner.stack_plan import plan_change
-    from simswarm.scenario.loading.load import load_scenario
+    from simswarm.scenario.loading.load import load_for_plan
     from simswarm.scenario.shipped import find_scenario
 
-    where = None if on is None else load_scenario(find_scenario(on), runnable=True)
+    where = None if on is None else load_for_plan(find_scenario(on), {})
     given, before = variables(env, env_file), variables(old_env, None)
     with activity("planning") as tell:
         found = plan_change(
@@ -85,6 +85,8 @@ def _show(found: StackPlan) -> None:
         put(f"data stays behind: {warning}")
     if found.assumed:
         put(f"taken to be there: {', '.join(found.assumed)}")
+    if found.assumed_labels:
+        put(f"assumed nodes (--on SCENARIO names yours): {'; '.join(found.assumed_labels)}")
     if found.failed:
         put(f"the new stack can't be deployed: {found.failed}")
         return

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from simswarm.base.values import Labels, labels
+from simswarm.base.values import Labels, labels, replace
 from simswarm.dockercli.flags import quoted
 from simswarm.model import compose
 from simswarm.model.compose import Config, FileObjectConfig, NetworkConfig, Path, ServiceConfig
@@ -62,6 +62,15 @@ def network_keys(service: ServiceConfig, stack: StackName) -> Sequence[str]:
     if not service.networks and stack is not None:
         return (DEFAULT_NETWORK,)
     return [key for key, _ in service.networks]
+
+
+def with_default_network(config: Config) -> Config:
+    """Attach services without networks to the default one, as in a stack that has a name."""
+    services = (
+        replace(service, networks=service.networks or ((DEFAULT_NETWORK, None),))
+        for service in config.services
+    )
+    return replace(config, services=tuple(services))
 
 
 def network_spec(key: str, network: NetworkConfig, stack: StackName) -> NetworkSpec:

@@ -67,6 +67,8 @@ VIEW_PERIOD: Duration = 10 * SECOND
 VIEWS_KEPT = 64
 REFUSALS = ("code = InvalidArgument", "code = Unimplemented")
 """Answers to the scenario's own stack that no second try changes."""
+MISSING = ("not found", "could not be found")
+"""Answers about something that a stack needs; faults of managers have others."""
 
 Progress = Callable[[Instant, Instant], None]
 """Told of the simulated time so far, and of the end as far as it is known."""
@@ -258,6 +260,11 @@ class ScenarioRunner:
         """Judge what is still open, and put the result together."""
         self.simulation.view.now = self.end
         self.expectations = self.simulation.expectations.finish(self.end)
+        refused = "; ".join(self._refused_stacks())
+        if refused and all(result.verdict != "fail" for result in self.expectations):
+            self.expectations.append(
+                ExpectationResult("deployed", "deployed", "fail", self.end, None, None, refused, 0)
+            )
         self._keep_view()
         return Run(
             self.scenario,
@@ -303,6 +310,21 @@ class ScenarioRunner:
             },
             "bundle": None,
         }
+
+    def _refused_stacks(self) -> list[str]:
+        """Describe the scenario's own stacks that the swarm has refused until the end."""
+        own = [tuple(spec.name for spec in stack.services) for stack in self.scenario.stack]
+        return [
+            f"{deployment.words} was not deployed: {error}"
+            for deployment, error in self.simulation.view.action_results.not_deployed.items()
+            if deployment.is_stack
+            and deployment.services in own
+            and not self._exist(deployment.services)
+            if any(words in error for words in (*REFUSALS, *MISSING))
+        ]
+
+    def _exist(self, services: Sequence[str]) -> bool:
+        return all(name in self.simulation.view.committed.services_by_name for name in services)
 
     def _warnings(self) -> list[str]:
         found = [*self.scenario.warnings, *self.simulation.actions.warnings]

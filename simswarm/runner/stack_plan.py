@@ -10,26 +10,26 @@ secrets and configs) is taken to be there.
 from __future__ import annotations
 
 import itertools
-from collections.abc import Container, Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from simswarm.base.errors import InvalidSpec, ScenarioError
+from simswarm.base.errors import ScenarioError
 from simswarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.base.trace import TraceRecord
 from simswarm.base.values import replace
 from simswarm.dockercli.stacks import declared_secrets_and_configs
 from simswarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.model.compose import NetworkConfig
-from simswarm.model.constraints import Constraint, Subject, node_matches, parse
-from simswarm.model.objects import Node, NodeDescription
+from simswarm.model.constraints import node_matches, parse
 from simswarm.model.secrets_configs import KINDS
-from simswarm.model.specs import NodeRole, NodeSpec, ServiceSpec
+from simswarm.model.specs import Replicated, ServiceSpec
+from simswarm.model.volumes import node_data
 from simswarm.report.left_data import left_data
+from simswarm.runner.plan_cluster import assumed_cluster, with_labels_for_hosts
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.load import load_for_plan
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.stack import Stack
@@ -84,7 +84,9 @@ class StackPlan:
     assumed: tuple[str, ...] = ()
     """External things that only the new stack needs, such as `secret tls`."""
     data_left_behind: tuple[str, ...] = ()
-    """The tasks that start without data of their predecessors, a sentence each."""
+    """The tasks that start, or may start, without data of their predecessors, a sentence each."""
+    assumed_labels: tuple[str, ...] = ()
+    """Labels that nodes were given because constraints ask for them: `db=true on w1`."""
 
 
 def plan_change(
@@ -119,14 +121,7 @@ def plan_change(
     given = _settings(on, env, client)
     before = given | {"env": given["env"] | old_env}
     first = _scenario(old, on, before)
-    runner = ScenarioRunner(first, seed=seed)
-    runner.form()
-    if lacks := runner.settle(SETTLING, progress):
-        raise ScenarioError(
-            f"{old[0]}: the old stack itself doesn't settle: {lacks}"
-            " (--on SCENARIO says what the cluster is like)"
-        )
-    start, wanted = runner.end, _deployed(new, given)
+    start, wanted = _settled_at(first, seed, progress, old[0]), _deployed(new, on, given)
     kept = [service.name for stack in wanted for service in stack.services]
     left = [service.name for service in first.services if service.name not in kept]
     at = f"{start // SECOND}s"
@@ -137,7 +132,7 @@ def plan_change(
     runner = ScenarioRunner(both, seed=seed)
     runner.form()
     runner.advance(start)
-    unsettled = runner.settle(start + SETTLING, progress)
+    unsettled = _settle(runner, progress)
     specs = [*first.services, *deployed_later(both)]
     services = _read(runner.world.trace, start, runner.end, specs)
     shape = f"{both.cluster.managers} managers, {both.cluster.workers} workers"
@@ -146,7 +141,6 @@ def plan_change(
             service.what = "left"
     took = max((service.took for service in services), default=0.0)
     failed = "; ".join(runner.simulation.view.action_results.not_deployed.values())
-    behind = (one.message for one in left_data(runner.world.trace) if one.t >= start)
     return StackPlan(
         tuple(services),
         took,
@@ -155,8 +149,76 @@ def plan_change(
         seed,
         shape,
         _assumed(first.stack, wanted),
-        tuple(dict.fromkeys(behind)),
+        tuple(dict.fromkeys(_data_warnings(runner, start, services))),
+        () if on is not None else _labels(both),
     )
+
+
+def _settle(runner: ScenarioRunner, progress: Progress | None) -> str:
+    """Run until the swarm has converged. If it doesn't, say what it lacks, with errors of tasks."""
+    start = runner.end
+    lacks = runner.settle(start + SETTLING, progress)
+    if not lacks:
+        return ""
+    errors = {
+        record.get("service"): record.get("error")
+        for record in runner.world.trace
+        if record.t >= start and record.kind.startswith("task.") and record.get("error")
+    }
+    return "; ".join([lacks, *(f"{service}: {error}" for service, error in errors.items())])
+
+
+def _settled_at(scenario: Scenario, seed: int, progress: Progress | None, file: Path) -> Instant:
+    """Return the time at which the old stack has converged."""
+    runner = ScenarioRunner(scenario, seed=seed)
+    runner.form()
+    if lacks := _settle(runner, progress):
+        raise ScenarioError(
+            f"{file}: the old stack itself doesn't settle: {lacks}"
+            " (--on SCENARIO says what the cluster is like)"
+        )
+    return runner.end
+
+
+def _data_warnings(
+    runner: ScenarioRunner, start: Instant, plans: Sequence[ServicePlan]
+) -> Iterator[str]:
+    """Describe the data that tasks have left behind, or could have with another seed."""
+    left = [move for move in left_data(runner.world.trace) if move.t >= start]
+    yield from (move.message for move in left)
+    moved = {move.service for move in left if move.left_on}
+    restarted = {plan.name for plan in plans if plan.replaced and plan.restarts}
+    nodes = [facts.node for facts in runner.simulation.view.committed.nodes.values()]
+    old = {spec.name: spec.task.container.mounts for spec in runner.scenario.services}
+    for spec in deployed_later(runner.scenario):
+        if spec.name not in restarted or spec.name not in old:
+            continue
+        mounts = spec.task.container.mounts
+        for was, now in itertools.product(old[spec.name], mounts):
+            source, target = was.source, was.target
+            if was.kind == "volume" and target == now.target and source not in ("", now.source):
+                yield f"{spec.name} gets another volume at {target}; its data is in {source}"
+        before, after = node_data(old[spec.name]), node_data(mounts)
+        kept = [
+            name
+            for name in after.volumes + after.folders
+            if name in before.volumes + before.folders
+        ]
+        constraints = parse(spec.task.placement.constraints)
+        count = sum(node_matches(constraints, node) for node in nodes)
+        if kept and count > 1 and isinstance(spec.mode, Replicated) and spec.name not in moved:
+            yield (
+                f"{spec.name} may move away from its data in {', '.join(kept)}: "
+                f"{count} nodes satisfy its constraints"
+            )
+
+
+def _labels(scenario: Scenario) -> tuple[str, ...]:
+    nodes: dict[str, list[str]] = {}
+    for machine in scenario.cluster.machines:
+        for key, value in machine.labels:
+            nodes.setdefault(f"{key}={value}", []).append(machine.name)
+    return tuple(f"{label} on {', '.join(names)}" for label, names in nodes.items())
 
 
 def _settings(on: Scenario | None, env: Mapping[str, str], client: str | None) -> Json:
@@ -181,16 +243,12 @@ def _scenario(files: Sequence[Path], on: Scenario | None, given: Json) -> Scenar
     """Return a scenario that deploys a stack at 0. `given`: more of its settings."""
     settings: Json = {"stack": [str(file.resolve()) for file in files], **given}
     text = "simswarm: 1\nname: plan\n"
-    scenario = load_scenario(text, settings, runnable=True)
+    scenario = load_for_plan(text, settings)
     if on is None:
-        labels = _wanted_labels([*scenario.services, *deployed_later(scenario)])
-        later = [event.deploy.stack for event in scenario.events if event.deploy is not None]
-        secrets = [
-            secret for stack in (*scenario.stack, *later) for _, secret in stack.config.secrets
-        ]
-        drivers: Json = {secret.driver: {} for secret in secrets if secret.driver}
-        cluster = given["cluster"] | {"nodes": labels, "secret_drivers": drivers}
-        scenario = load_scenario(text, settings | {"cluster": cluster}, runnable=True)
+        old = with_labels_for_hosts(scenario.stack[0])
+        new = [event.deploy.stack for event in scenario.events if event.deploy is not None]
+        cluster = given["cluster"] | assumed_cluster(old, new)
+        scenario = load_for_plan(text, settings | {"stack": old, "cluster": cluster})
     else:
         scenario = scenario.model_copy(update={"cluster": on.cluster, "images": on.images})
     there = {thing for stack in scenario.stack for thing in _things(stack)}
@@ -229,11 +287,12 @@ def _self_sufficient(stack: Stack, there: Container[Thing]) -> Stack:
     return stack._replace(config=config)
 
 
-def _deployed(files: Sequence[Path], given: Json) -> Sequence[Stack]:
-    """Return the stack of a file as it is written."""
+def _deployed(files: Sequence[Path], on: Scenario | None, given: Json) -> Sequence[Stack]:
+    """Return the stack of these files, with its external objects still external."""
     text = "simswarm: 1\nname: plan\n"
     paths = [str(file.resolve()) for file in files]
-    return load_scenario(text, {"stack": paths, **given}, runnable=True).stack
+    stacks = load_for_plan(text, {"stack": paths, **given}).stack
+    return stacks if on is not None else [with_labels_for_hosts(stack) for stack in stacks]
 
 
 def _things(stack: Stack, *, external: bool = False) -> list[Thing]:
@@ -262,45 +321,6 @@ def deployed_later(scenario: Scenario) -> Sequence[ServiceSpec]:
     """Return the services that the events of a scenario deploy."""
     deploys = [event.deploy for event in scenario.events if event.deploy is not None]
     return [service for deploy in deploys for service in deploy.stack.services]
-
-
-_NODES = (
-    *((f"w{number}", NodeRole.WORKER) for number in range(1, 4)),
-    *((f"m{number}", NodeRole.MANAGER) for number in range(1, 4)),
-)
-
-
-def _wanted_labels(services: Iterable[ServiceSpec]) -> dict[str, dict[str, Mapping[str, str]]]:
-    """Return labels with which each service finds nodes, up to three, that fit its constraints.
-
-    Services take turns, so that each gets one node before any gets a second.
-    """
-    wanted: dict[tuple[Constraint, ...], None] = {}
-    for service in services:
-        with suppress(InvalidSpec):  # the deploy reports it
-            wanted[parse(service.task.placement.constraints)] = None
-    labels: dict[str, dict[str, str]] = {}
-    users: dict[str, list[tuple[Constraint, ...]]] = {name: [] for name, _ in _NODES}
-    for _ in range(3):
-        for constraints in wanted:
-            for name, role in _NODES:
-                own = labels.get(name, {}) | {
-                    one.label: one.value
-                    for one in constraints
-                    if one.subject is Subject.NODE_LABEL and one.equal
-                }
-                node = Node(
-                    id="",
-                    spec=NodeSpec(name, tuple(own.items())),
-                    description=NodeDescription(hostname=name),
-                    role=role,
-                )
-                is_new = constraints not in users[name]
-                if is_new and all(node_matches(one, node) for one in (constraints, *users[name])):
-                    users[name].append(constraints)
-                    labels[name] = own
-                    break
-    return {name: {"labels": own} for name, own in labels.items() if own}
 
 
 def _read(

@@ -49,7 +49,7 @@ def test_a_network_of_one_node_is_unknown_to_others_and_of_no_use_to_services():
     assert (
         swarm.docker("network ls -f scope=local --format '{{.Name}} {{.Driver}}'") == "mine bridge"
     )
-    with pytest.raises(SimswarmError, match="The network mine cannot be used with services"):
+    with pytest.raises(SimswarmError, match="No such network: mine"):
         swarm.docker("service create --network mine nginx")
     assert swarm.docker("--host w1 network rm theirs") == "theirs"
     assert swarm.docker("--host w1 network ls -q") == ""

@@ -85,7 +85,9 @@ def test_plan_of_a_change_that_never_settles_says_why(
         'services: {web: {image: "a:1", deploy: {resources: {reservations: {memory: 9000g}}}}}'
     )
     assert run(["plan", str(old), str(new)]) == 1
-    assert "it does not settle" in capsys.readouterr().out
+    printed = capsys.readouterr().out
+    assert "it does not settle" in printed
+    assert "insufficient resources" in printed
 
 
 def restarts(folder: Path, old: str, new: str) -> int:

@@ -295,3 +295,30 @@ expect: [{name: runs, running: {service: web, exactly: 1, after: asked, within: 
 """
     )
     assert found["runs"][0] == "pass"
+
+
+def test_a_run_whose_own_stack_is_never_deployed_fails_without_expectations():
+    run = simswarm.run(f"{HEAD}stack: {NETWORKED}\nuntil: 3s")
+    assert run.verdict == "fail"
+    assert PROXY in run.result["expectations"][0]["message"]
+
+
+def test_a_variable_may_name_an_existing_secret_also_in_the_locked_scenario():
+    stack = SECRETIVE.replace("true", "true, name: $DB_SECRET")
+    text = (
+        f"{HEAD}stack: {stack}\nenv: {{DB_SECRET: pw2, DB_PW: hunter2, X: 'u:hunter2@tcp(db)/x'}}"
+    )
+    run = simswarm.run(text, set={"cluster.existing.secrets": ["pw2"]})
+    assert run.verdict == "pass"
+    assert "hunter2" not in run.lock()
+    assert simswarm.run(run.lock()).digest == run.digest
+
+
+def test_services_without_networks_reach_each_other():
+    found = verdicts("""
+stack: {services: {web: {image: "web:1"}, db: {image: "web:1"}}}
+traffic: [{to: db, from: web, via: vip, rate: 5/s}]
+until: 10s
+expect: [availability: {service: db, failed_requests: 0, during: 5s..10s}]
+""")
+    assert [verdict for verdict, _ in found.values()] == ["pass"]

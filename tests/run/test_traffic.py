@@ -115,9 +115,10 @@ def test_failures_are_undecided_without_requests():
 
 
 def test_a_service_without_network_has_no_name():
-    done = run(LABELLED.replace("rate: 20/s", "rate: 20/s, via: vip"))
-    (flow,) = done.result["traffic"]
-    assert set(flow["errors"]) == {"client and service have no network in common"}
+    create = "events: [{at: 0s, docker: service create --name alone web:1}]\n"
+    done = run(create + "traffic: [{to: alone, rate: 20/s, via: vip}]\nuntil: 8s\n")
+    errors = {failure["error"] for failure in failures(done, 5)}
+    assert errors == {"client and service have no network in common"}
 
 
 UPDATE = """
@@ -288,7 +289,7 @@ def test_a_host_port_answers_only_on_the_node_of_its_task(flow, refusing):
 
 
 def test_a_client_on_a_node_is_attached_to_the_network():
-    """The node m1 has no task on the network, and the service m1 has no network."""
+    """The node m1 has no task on the network, and the service m1 is on another one."""
     done = run(HOST + "traffic: [{to: web, from: m1, via: vip, rate: 10/s}]\n")
     assert done.result["traffic"][0]["requests"] >= 90
     assert failures(done, 5) == []

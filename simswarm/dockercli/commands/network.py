@@ -64,6 +64,9 @@ class CreateNetworkCommand(Value, frozen=True):
     def converse(self, context: CommandContext) -> Script[str]:
         """Create it, unless its name is taken."""
         check_network(self.spec)
+        if self.spec.name in ("default", "none"):
+            reason = f"operation is not permitted on predefined {self.spec.name} network"
+            raise Refusal(FROM_DAEMON + reason)
         local = context.local_networks
         if self.is_local:
             return create_local_network(self.spec, local, (yield from networks()), context.now)
@@ -87,6 +90,8 @@ class RemoveNetworksCommand(Value, frozen=True):
         return run_all(*scripts, keep_going=True)
 
     def _remove(self, name: str, local: LocalNetworks) -> Script[str]:
+        if name in ("bridge", "host", "none"):
+            raise Refusal(f"{FROM_DAEMON}{name} is a pre-defined network and cannot be removed")
         try:
             network = pick("network", (*(yield from networks()), *local.values()), name)
         except NotNamed as error:

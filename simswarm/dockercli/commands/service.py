@@ -32,7 +32,6 @@ from simswarm.dockercli.flags import (
 from simswarm.dockercli.formatters.service_details import described
 from simswarm.dockercli.formatters.services import service_list
 from simswarm.dockercli.formatters.tasks import Names, task_list
-from simswarm.dockercli.local_networks import refuse_local_networks
 from simswarm.dockercli.new_services import NewService
 from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick
@@ -62,9 +61,7 @@ class CreateCommand(Value, frozen=True):
         settings = self.service.settings.in_environment(context.variable)
         variables = ListChange((*read, *settings.lists.get(ENV, ListChange()).add))
         settings = replace(settings, lists={**settings.lists, ENV: variables})
-        spec = replace(self.service, settings=settings).spec
-        refuse_local_networks((net.target for net in spec.task.networks), context.local_networks)
-        return (yield from operations.create(spec))
+        return (yield from operations.create(replace(self.service, settings=settings).spec))
 
     def _read(self, context: CommandContext) -> tuple[str, ...]:
         try:

@@ -57,8 +57,7 @@ def _update_status(status: Json | None, now: Instant) -> list[str]:
     if not status:
         return []
     started, completed = (
-        ago(status[key], now).lower() if status.get(key) else ""
-        for key in ("StartedAt", "CompletedAt")
+        ago(status[key], now) if status.get(key) else "" for key in ("StartedAt", "CompletedAt")
     )
     return [
         "UpdateStatus:",

@@ -21,7 +21,7 @@ from simswarm.dockercli.errors import Refusal as CommandRefusal
 from simswarm.dockercli.local_networks import LOCAL_DRIVERS, NOT_FOR_SERVICES
 from simswarm.dockercli.new_networks import check_network
 from simswarm.dockercli.stack_services import UnknownWord, service_specs
-from simswarm.dockercli.stacks import network_spec, used_networks
+from simswarm.dockercli.stacks import network_spec, used_networks, with_default_network
 from simswarm.dockercli.values import MOST_REPLICAS
 from simswarm.manager.controlapi.networks import validate_network
 from simswarm.manager.controlapi.secrets_configs import validate_secret_or_config
@@ -121,7 +121,7 @@ def read_stack(sources: Sequence[Source], files: Files, purpose: Purpose = "depl
 
 def _read_as(version: str, sources: Sequence[Source], files: Files, purpose: Purpose) -> ReadStack:
     folder = FOLDER
-    if files.in_clear and files.folder is not None:
+    if files.real_paths and files.folder is not None:
         folder = str(files.folder.resolve())
     report = _Report(sources, folder)
     config, services = Config(version), tuple[ServiceSpec, ...]()
@@ -137,6 +137,8 @@ def _read_as(version: str, sources: Sequence[Source], files: Files, purpose: Pur
         if purpose != "deploy":
             return ReadStack(sources[0].document, sources[0].base, content, config, (), ())
         report.warn(config, contents)
+        if files.default_network:
+            config = with_default_network(config)
         services = service_specs(config)
     except Refusal as refusal:
         report.refuse(refusal, config)

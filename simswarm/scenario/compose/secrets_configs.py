@@ -49,11 +49,15 @@ class Files(NamedTuple):
     folder: FilePath | None
     """The folder that paths are relative to; None: no file is read."""
     in_clear: bool = False
-    """True: secrets are kept as they are, which only live runs need."""
+    """True: secrets are kept as they are, for live runs and for `plan`."""
     remarks: list[str] | None = None
     """Receives remarks on private files that will be in bundles."""
     variables: Mapping[str, str] = {}
     client: ClientChoice = DEFAULT_CLIENT
+    real_paths: bool = False
+    """Relative paths of bind mounts begin at `folder`, as in live runs."""
+    default_network: bool = False
+    """Services that name no network share one, even if the stack has no name."""
 
 
 class SecretOrConfigData(NamedTuple):

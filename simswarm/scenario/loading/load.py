@@ -87,6 +87,17 @@ def load_scenario(
     return usable(*read(source, set or {}), runnable=runnable).scenario
 
 
+def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
+    """Read a scenario whose specs are compared, and of which no bundle is written: with the real
+    values of secrets and variables, and with the default network of stacks.
+
+    Raises:
+        ScenarioErrors: it is wrong, or can't be run yet.
+    """
+    loading = _Loading(_document(source), base_folder(source), in_clear=True, for_plan=True)
+    return usable(*loading.run(set)).scenario
+
+
 def usable(reading: Reading | None, problems: list[Problem], *, runnable: bool = True) -> Reading:
     """Return a reading without errors.
 
@@ -110,13 +121,24 @@ def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
         # the YAML of a stack file need not be valid in a scenario
         document = None if _looks_like_stack(text) else Document(text, file)
         if document is None or _is_stack(document.data):
-            return warned_once(in_order(_check_stack(text, file, base_folder(source), set or {})))
+            return warned_once(
+                in_order(_check_stack([(text, file)], base_folder(source), set or {}))
+            )
     except ScenarioErrors as errors:
         return in_order(errors.problems)
     reading, problems = _Loading(document, base_folder(source)).run(set or {})
     if reading is not None:
         problems += unsupported(reading, "W")
         problems += lint(reading)
+    return warned_once(in_order(problems))
+
+
+def check_merged(files: Sequence[FilePath], set: Settings) -> list[Problem]:
+    """Return every error and warning about stack files that are deployed together."""
+    try:
+        problems = _check_stack(list(map(read_text, files)), base_folder(files[0]), set)
+    except ScenarioErrors as errors:
+        problems = list(errors.problems)
     return warned_once(in_order(problems))
 
 
@@ -149,17 +171,17 @@ def _is_stack(data: Any) -> bool:
 
 
 def _check_stack(
-    text: str, file: str, folder: FilePath | None, settings: Settings
+    texts: Sequence[tuple[str, str]], folder: FilePath | None, settings: Settings
 ) -> list[Problem]:
     """Check a stack file alone; of the settings only `env` and `cluster.client` have a meaning."""
     data: Any = {}
     for path, value in settings.items():
         data, _ = assign(data, path, value.value if isinstance(value, FlagValue) else value)
     choice = client_choice(data.get("cluster"))
-    document = StackDocument(text, file, client(choice.name))
-    variables = read_variables(data, None, document.problem).values
+    documents = [StackDocument(text, file, client(choice.name)) for text, file in texts]
+    variables = read_variables(data, None, documents[0].problem).values
     files = Files(folder, variables=variables, client=choice)
-    stack = read_stack([Source(document, document)], files)
+    stack = read_stack([Source(document, document) for document in documents], files)
     return [
         *stack.problems,
         *service_lints(stack),
@@ -171,10 +193,16 @@ class _Loading:
     """One file being read."""
 
     def __init__(
-        self, document: Document, folder: FilePath | None, *, in_clear: bool = False
+        self,
+        document: Document,
+        folder: FilePath | None,
+        *,
+        in_clear: bool = False,
+        for_plan: bool = False,
     ) -> None:
         """`folder`: what paths are relative to; None: no other file is read."""
         self._document, self._folder, self._in_clear = document, folder, in_clear
+        self._for_plan = for_plan
         self._problems: list[Problem] = []
 
     def run(self, settings: Settings) -> tuple[Reading | None, list[Problem]]:
@@ -236,13 +264,15 @@ class _Loading:
         environment = read_variables(
             shaped, self._folder, self._document.problem, in_clear=self._in_clear
         )
-        stacks = StackReader(
-            self._document,
+        settings = Files(
             self._folder,
             in_clear=self._in_clear,
             variables=environment.values,
             client=client_choice(shaped.get("cluster")),
+            real_paths=self._in_clear and not self._for_plan,
+            default_network=self._for_plan or _has_inner_traffic(shaped),
         )
+        stacks = StackReader(self._document, settings)
         shaped = stacks.replace(shaped)
         own = shaped.get("env")
         if isinstance(own, dict) or environment.variables:
@@ -314,6 +344,14 @@ class _Loading:
         code = "E170" if is_key else first.code
         message, place = f"{path}: {first.message}", where[:3] if is_key else where
         return [self._document.problem(code, message, place, first.hint, key=is_key)]
+
+
+def _has_inner_traffic(data: Mapping[str, Any]) -> bool:
+    """True if requests go from container to container, which needs a common network."""
+    traffic = data.get("traffic")
+    return isinstance(traffic, list) and any(
+        isinstance(flow, dict) and flow.get("via") in ("vip", "dnsrr") for flow in traffic
+    )
 
 
 def _shown(value: Any) -> str:

@@ -132,8 +132,6 @@ def _obstacle(flow: Flow, spec: ServiceSpec, *, may_change: bool) -> tuple[str, 
     ports = () if spec.endpoint is None else spec.endpoint.ports
     published = [port.published for port in ports if port.mode == flow.via]
     match flow.via:
-        case "vip" | "dnsrr" if not spec.task.networks:
-            return "has no network", "give it a network, or use via: ingress"
         case "ingress" if not published:
             hint = "use via: host" if ports else "publish a port, or use via: vip"
             return "publishes no port on every node", hint

@@ -26,7 +26,6 @@ from simswarm.dockercli.commands.swarm import UnlockCommand
 from simswarm.model.compose import Config, Purpose
 from simswarm.model.secrets_configs import SecretOrConfigKind
 from simswarm.scenario.compose import ReadStack, Source, read_stack
-from simswarm.scenario.compose.client import DEFAULT_CLIENT, ClientChoice
 from simswarm.scenario.compose.client import client as client_of
 from simswarm.scenario.compose.secrets_configs import (
     Files,
@@ -53,30 +52,16 @@ _LONG_DEPLOY = ("stack", "name", "prune")
 class StackReader:
     """Reads the stacks that a scenario's data mention."""
 
-    def __init__(
-        self,
-        document: Document,
-        folder: FilePath | None,
-        *,
-        in_clear: bool = False,
-        variables: Mapping[str, str] = {},
-        client: ClientChoice = DEFAULT_CLIENT,
-    ) -> None:
-        """Args:
-        document: The scenario.
-        folder: The folder that paths are relative to; None: no file is read.
-        in_clear: Keep what secrets hold, for a live run.
-        variables: The variables of stack files.
-        client: The version of docker's client.
-        """
-        self._document, self._folder, self._in_clear = document, folder, in_clear
-        self._variables, self._client = variables, client
+    def __init__(self, document: Document, settings: Files) -> None:
+        """`document`: the scenario; `settings`: its folder, and the way to read files there."""
+        self._document, self._folder, self._client = document, settings.folder, settings.client
         self._files: dict[str, StackDocument] = {}
         self._stdin: str | None = None
         self.problems: list[Problem] = []
         self.read: list[ReadStack] = []
         self.remarks: list[str] = []
         """Remarks on private files that will be in bundles."""
+        self._settings = settings._replace(remarks=self.remarks)
 
     @property
     def uses_networks(self) -> bool:
@@ -174,8 +159,7 @@ class StackReader:
                 return {"payload": from_lock(Payload.model_validate(locked))}
             if self._folder is None:
                 return {}  # a locked scenario has the reason already
-            files = Files(self._folder, self._in_clear, self.remarks)
-            return {"payload": read_payload(kind, paths, files)}
+            return {"payload": read_payload(kind, paths, self._settings)}
         except NoPayload as error:
             return {"unreadable": str(error)}
         except ValidationError:
@@ -199,7 +183,7 @@ class StackReader:
             if len(sources) < len(names):
                 return Stack(name, {}, Config(self._client.name))
             folder = FilePath(sources[0].document.file).parent
-        files = Files(folder, self._in_clear, self.remarks, self._variables, self._client)
+        files = self._settings._replace(folder=folder)
         found = read_stack(sources, files, purpose)
         self.problems += found.problems
         if purpose == "deploy":
@@ -264,7 +248,7 @@ def command_of(line: str, stdin: str | bytes, scenario: Scenario) -> Docker:
     # in quotes: a line may look like a mapping
     document = Document(json.dumps(line, ensure_ascii=False), "command")
     client = client_choice(scenario.cluster)
-    reader = StackReader(document, FilePath(), variables=scenario.variables, client=client)
+    reader = StackReader(document, Files(FilePath(), variables=scenario.variables, client=client))
     reader.use_stdin(data.decode(errors="replace"))
     action = Docker.model_validate(reader.command(line))
     if any(problem.is_error for problem in reader.problems):

@@ -12,6 +12,9 @@ from typing import Any, NamedTuple
 
 from pydantic_core import PydanticCustomError
 
+from simswarm.base.errors import SimswarmError
+from simswarm.dockercli import parse
+from simswarm.dockercli.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.scenario.model.environment import (
     BadLine,
     Variable,
@@ -43,7 +46,7 @@ class Environment(NamedTuple):
         """Add a hint to an error in a stack file that quotes a fingerprint: bundles contain it in
         place of a value that looks secret."""
         for name, one in self.variables.items():
-            if problem.is_error and one.sha256 and one.value in problem.message:
+            if problem.is_error and one.value == one.sha256 != "" and one.value in problem.message:
                 hint = f"'{one.value}' stands for {name}, which looks like a secret: rename it"
                 return problem._replace(hint=hint)
         return problem
@@ -81,7 +84,29 @@ def read_variables(
     own = data.get("env")
     found |= own if isinstance(own, Mapping) else {}
     variables: dict[str, Variable] = {}
+    public = _object_names(data)
     for name, value in found.items():
         with suppress(PydanticCustomError):
-            variables[name] = read_variable(name, value, in_clear=in_clear)
+            # `DB_SECRET: pw2` names a secret, and doesn't hold one
+            is_name = isinstance(value, str) and value in public
+            variables[name] = (
+                Variable(value) if is_name else read_variable(name, value, in_clear=in_clear)
+            )
     return Environment(variables, problems, has_files=bool(names))
+
+
+def _object_names(data: Mapping[str, Any]) -> list[object]:
+    """Return the names of the secrets and configs that exist, or that commands create."""
+    names: list[object] = []
+    match data:
+        case {"cluster": {"existing": {**existing}}}:
+            for value in (existing.get("secrets"), existing.get("configs")):
+                names += value if isinstance(value, list | tuple) else [value]
+    events = data.get("events")
+    for event in events if isinstance(events, list) else ():
+        match event:
+            case {"docker": str(line) | {"command": str(line)}}:
+                with suppress(SimswarmError):
+                    if isinstance(command := parse(line).command, CreateSecretOrConfigCommand):
+                        names.append(command.name)
+    return names

@@ -22,13 +22,16 @@ from simswarm.scenario.grammar.forms import Read, describe, text_of, wrong
 
 _SECRET = re.compile(
     r"PASSW(OR)?D|PASSPHRASE|SECRET|TOKEN|CREDENTIAL|(PASS|PWD|KEYS?|SALT)[0-9]*($|[^A-Z])"
+    r"|(^|[^A-Z])(PW|PSK|PEPPER|AUTH|COOKIE|DSN|WEBHOOK(_URL)?)[0-9]*$"
 )
 _HARMLESS = re.compile(
     r"[^A-Z](FILE|PATH|DIR|NAME|USER|VERSION|HOST|PORT|TTL|EXPIRY|LENGTH|SIZE|COUNT|TYPE|ALGORITHM)$"
 )
 """Endings that say what else a variable holds: `TOKEN_TTL`, `DB_PASSWORD_FILE`."""
-_PRIVATE = re.compile(r"://[^/\s:@]*:[^/\s@]+@|PRIVATE KEY-----")
-"""A URL with a password, or a key."""
+_PRIVATE = re.compile(
+    r"://[^/\s:@]*:[^/\s@]+@|^[\w.-]+:\S+@(?!sha\d+:)|(?i:password|pwd)=\S|PRIVATE KEY-----"
+)
+"""A URL or connection string with a password, or a key."""
 _LINE = re.compile(
     r"""[ \t]*(?:export[ \t]+)?(?P<name>[A-Za-z_][\w.-]*)[ \t]*=[ \t]*
     (?:'(?P<literal>[^']*)'|"(?P<quoted>(?:[^"\\]|\\.)*)"|(?P<plain>(?:[^\s#]|[^\S\n]+(?!\#)[^\s]|\#)*))

@@ -1,6 +1,6 @@
 # expect: W216 8:10 publish a port, or use via: vip
-# expect: W216 9:10 give it a network, or use via: ingress
-# expect: W216 10:10 give it a network, or use via: ingress
+#
+#
 simswarm: 1
 stack:
   services: {back: {image: "shop/back:1"}, web: {image: "shop/web:1", ports: ["80:80"]}}
