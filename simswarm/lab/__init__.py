@@ -14,7 +14,7 @@ simulator), `watching` (the checks), `run` (one run), `planning`, `search`, `rec
 with one mistake each, and an adapter for them.
 """
 
-from importlib import import_module
+import importlib
 from typing import TYPE_CHECKING, Any
 
 from simswarm.hunt.kv_state_machine import Command as Command
@@ -87,9 +87,9 @@ _FORMER_NAMES = {
 
 def __getattr__(name: str) -> Any:
     if name in _FORMER_NAMES:
-        return getattr(import_module(__name__), _FORMER_NAMES[name])
+        return getattr(importlib.import_module(__name__), _FORMER_NAMES[name])
     if name in _HOMES:
-        return getattr(import_module(_HOMES[name]), name)
+        return getattr(importlib.import_module(_HOMES[name]), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 

@@ -321,7 +321,7 @@ launch(json.loads(sys.argv[1]))
 
 
 def test_a_grader_that_is_not_root_isolates_too(isolation):
-    attempts = ["touch x", "ls /proc/1/root/", "unshare -U true", "mount -o remount,rw /handin"]
+    attempts = ["touch x", "cd /proc/1/root", "unshare -U true", "mount -o remount,rw /handin"]
     script = "".join(f"{attempt} && echo escaped; " for attempt in attempts)
     script += "grep CapEff /proc/self/status; for n in $(seq 12); do sleep 9 & done"
     with tempfile.TemporaryDirectory() as root, tempfile.TemporaryDirectory() as handin:
