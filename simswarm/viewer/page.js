@@ -4,7 +4,8 @@
 
 const HUES = [205, 155, 310, 255, 85, 180, 345, 120];
 const MAX_CARDS = 24; // with more nodes, each is a tile in a grid
-const MAX_CHIPS = 60; // tasks that one card names
+const MAX_CHIPS = 160; // tasks that all cards name together; a selected node gets as many alone
+const MAX_SYMBOLS = 12; // more tasks than this on a tile are counted
 const MAX_WAITING = 8; // tasks that are named for one reason to wait
 const MAX_ROWS = 300; // more steps than this are drawn only near the selected one, and on scrolling
 const NEAR_ROWS = 12;
@@ -55,8 +56,9 @@ function lastUpTo(items, limit, key = (item) => item[0]) {
 function groupBy(items, key) {
   const groups = new Map();
   for (const item of items) {
-    if (!groups.has(key(item))) groups.set(key(item), []);
-    groups.get(key(item)).push(item);
+    const name = key(item);
+    if (groups.has(name)) groups.get(name).push(item);
+    else groups.set(name, [item]);
   }
   return groups;
 }
@@ -126,17 +128,31 @@ const STATUSES = {
   gone: "believed to run, but gone",
   abandoned: "gone and given up",
 };
+const SYMBOLS = { running: "■", newer: "▲", starting: "□", stopping: "↓", gone: "×", abandoned: "·" };
+const taskSymbol = ({ status, version }) => SYMBOLS[status === "running" && version?.newer ? "newer" : status];
 const seconds = (t) => `${(t / 1000).toFixed(1)} s`;
 const taskClass = (task) => `task ${task.status}${task.version?.newer ? " newer" : ""}`;
 const beliefAbout = (node) => (node.status ? `managers think: ${node.status}` : "not in the swarm");
 const faultsOf = (node) => [node.outage && `✕ ${node.outage}`, node.links, node.disk, node.remark].filter(Boolean);
 
+/** Give a card or tile its frame, or hide it. Return true if there is a node to draw. */
+function markNode(element, node) {
+  const classes = `node${node?.outage ? " off" : ""}${node?.role === "leader" ? " leads" : ""}`;
+  if (element.className !== classes) element.className = classes;
+  return !element.toggleAttribute("hidden", !node);
+}
+
 /** The sentence, cards and story of one run. */
 class RunView {
   constructor(run, label, parting, seek) {
     Object.assign(this, { run, label, dense: run.nodes.length > MAX_CARDS });
+    this.limit = Math.ceil(MAX_CHIPS / run.nodes.length);
     this.hues = new Map(run.services.map(([name], number) => [name, hue(number)]));
-    this.versions = imageVersions(run.tasks);
+    const versions = imageVersions(run.tasks);
+    this.tasks = run.tasks.map(([service, slot, image, track]) => {
+      const version = versions.get(service)?.get(image);
+      return track.map(([t, state]) => [t, state && { service, slot, image, version, ...run.states[state] }]);
+    });
     this.moment = html("div", { class: "moment", "aria-live": "polite" });
     this.services = html("ul", "services");
     this.queue = html("div", "queue");
@@ -151,33 +167,27 @@ class RunView {
     this.story = html("section", { class: "story", tabindex: 0, "aria-label": `${label}story` },
       html("h2", {}, "Story"), html("ol", {}, this.lines));
     const legend = Object.entries(STATUSES).map(([status, words]) =>
-      html("li", {}, html("span", `task ${status}`, "task"), ` ${words}`));
+      html("li", {}, this.dense ? SYMBOLS[status] : html("span", `task ${status}`, "task"), ` ${words}`));
     this.element = html("div", this.dense ? "run dense" : "run", this.moment,
       html("div", "stage", html("h2", "spoken", "Nodes"), this.services,
         html("ul", { class: "nodes", "aria-label": `${label}nodes` }, this.cards),
-        html("div", "pinned", this.dense && this.inspector, this.queue),
+        html("div", "pinned", this.inspector, this.queue),
         html("ul", { class: "legend", "aria-label": "legend" }, legend,
-          this.dense && html("li", {}, "striped: the next version. Select a node to see its tasks."))),
+          this.dense && html("li", {}, `${SYMBOLS.newer} running the next version. Select a node to see its card.`))),
       this.story);
   }
 
   show(now, predict) {
     const { run } = this;
     const stateOf = (track) => run.states[track[lastUpTo(track, now)]?.[1] ?? 0];
-    const tasks = [];
-    for (const [service, slot, image, track] of run.tasks) {
-      const state = stateOf(track);
-      if (!state) continue;
-      const versions = this.versions.get(service);
-      const version = versions.since <= now || !predict ? versions.names.get(image) : undefined;
-      tasks.push({ service, slot, image, version, status: state.status, node: state.node, detail: state.detail });
-    }
+    const tasks = this.tasks.map((track) => track[lastUpTo(track, now)]?.[1]).filter(Boolean);
     const placed = groupBy(tasks, (task) => (task.status === "waiting" ? null : task.node));
     this.nodes = run.nodes.map(([name, track]) => {
       const state = stateOf(track);
       return state && { name, ...state, tasks: placed.get(name) ?? [] };
     });
-    this.nodes.forEach((node, n) => (this.dense ? this.drawTile(this.cards[n], node) : this.drawCard(this.cards[n], node)));
+    this.nodes.forEach((node, n) =>
+      this.dense ? this.drawTile(this.cards[n], node) : this.drawCard(this.cards[n], node, this.limit));
     this.inspect(this.inspected);
     this.drawQueue(placed.get(null) ?? []);
     const byService = groupBy(tasks, (task) => task.service);
@@ -187,23 +197,17 @@ class RunView {
     this.drawStory(now, predict, situation(this.nodes.filter(Boolean), tasks));
   }
 
+  /** Show the selected node in full, if its card or tile is too small for that. */
   inspect(number) {
     this.inspected = number;
-    if (this.dense) this.drawCard(this.inspector, this.nodes[number] ?? null);
+    const node = this.nodes[number];
+    this.drawCard(this.inspector, this.dense || node?.tasks.length > this.limit ? node : null, MAX_CHIPS);
   }
 
-  /** Prepare a node's element. Return false if it is hidden or shows this content already. */
-  needsDrawing(element, node) {
+  drawCard(card, node, limit) {
     const content = JSON.stringify(node);
-    if (this.drawn.get(element) === content) return false;
-    this.drawn.set(element, content);
-    element.hidden = !node;
-    element.className = `node${node?.outage ? " off" : ""}${node?.role === "leader" ? " leads" : ""}`;
-    return Boolean(node);
-  }
-
-  drawCard(card, node) {
-    if (!this.needsDrawing(card, node)) return;
+    if (!markNode(card, node) || this.drawn.get(card) === content) return;
+    this.drawn.set(card, content);
     const { name, outage, role, status, availability } = node;
     const mistaken = status && Boolean(outage) === (status === "ready");
     setChildren(card,
@@ -211,26 +215,22 @@ class RunView {
       faultsOf(node).map((fault) => html("p", "alarm", fault)),
       html("p", mistaken ? "alarm" : "muted", beliefAbout(node)),
       availability && availability !== "active" && html("b", "badge undecided", availability),
-      this.chips(node.tasks, MAX_CHIPS));
+      this.chips(node.tasks, limit));
   }
 
-  /** Draw a node small: its tasks are a bar with one part for each status and version. */
+  /** Draw a node small, with a symbol for each task. Only texts change, which keeps seeking fast. */
   drawTile(tile, node) {
-    const parts = [...groupBy(node?.tasks ?? [], taskClass)].map(([kind, group]) => [kind, group.length]).sort();
-    if (!this.needsDrawing(tile, node && { ...node, tasks: parts })) return;
+    if (!markNode(tile, node)) return;
+    const groups = [...groupBy(node.tasks.map(taskSymbol).sort().reverse(), String)];
+    const symbols = groups.map(([symbol, { length }]) =>
+      node.tasks.length > MAX_SYMBOLS ? `${symbol}${length} ` : symbol.repeat(length));
     const unusual = [...faultsOf(node), node.status, node.availability]
       .filter((word) => word && word !== "ready" && word !== "active");
-    const counts = parts.map(([kind, count]) => kind.replace("task", count));
-    tile.title = [...faultsOf(node), beliefAbout(node), ...counts].join("; ");
-    // Elements are kept: creating hundreds of them for each seek would take too long.
-    if (!tile.firstChild) tile.append(html("b"), html("p", "alarm"), html("div", "bar"));
-    const [name, note, bar] = tile.children;
-    for (const [element, text] of [[name, node.name + (node.role === "leader" ? " ★" : "")], [note, unusual.join(", ")]]) {
-      if (element.textContent !== text) element.textContent = text;
-    }
-    while (bar.children.length > parts.length) bar.lastChild.remove();
-    parts.forEach(([kind, count], n) =>
-      fill(bar.children[n] ?? bar.appendChild(html("span")), { class: kind, style: { width: `${5 * count}px` } }));
+    if (!tile.firstChild) tile.append(html("b", {}, " "), html("p", "symbols", " "), html("p", "alarm", " "));
+    [node.name + (node.role === "leader" ? " ★" : ""), symbols.join(""), unusual.join(", ")].forEach((text, n) => {
+      const content = tile.children[n].firstChild;
+      if (content.data !== text) content.data = text;
+    });
   }
 
   chips(tasks, limit) {
@@ -257,11 +257,11 @@ class RunView {
     if (!service) return null;
     const running = tasks.filter((task) => task.status === "running");
     const versions = [...groupBy(running, (task) => task.version?.name)]
-      .filter(([version]) => version).map(([version, group]) => `${group.length} × ${version}`);
+      .filter(([version]) => version).sort().map(([version, group]) => `${group.length} on ${version}`);
     const update = service.update.replace("_", " ").replace(/^(paused|completed)/, "update $1");
     return html("li", {}, html("span", { class: "task", style: this.hues.get(name) }, name),
       ` ${running.length}${service.replicas === null ? "" : ` of ${service.replicas}`} running `,
-      versions.length > 0 && `(${versions.sort().join(", ")}) `,
+      versions.length > 0 && `(${versions.join(", ")}) `,
       update && html("b", "badge undecided", update));
   }
 
@@ -279,6 +279,7 @@ class RunView {
     setChildren(this.moment, html("b", "clock", seconds(now)), html("div", {},
       html("p", "sentence", newest.map(words).join("; "), age),
       html("p", {}, now > end && `This run ended at ${seconds(end)}. `, summary)));
+    this.lines.forEach((line, n) => line.toggleAttribute("hidden", predict && n > last));
     this.current?.removeAttribute("aria-current");
     this.current = this.lines[last];
     this.current?.setAttribute("aria-current", "true");
@@ -318,7 +319,7 @@ class RunView {
   }
 }
 
-/** Return for each service the short names of its images, if it has several, and since when. */
+/** Return for each service the short names of its images, if it has several. */
 function imageVersions(tasks) {
   const byAge = tasks.filter((task) => task[3].length).sort((a, b) => a[3][0][0] - b[3][0][0]);
   const versions = new Map();
@@ -327,8 +328,7 @@ function imageVersions(tasks) {
     const tags = images.map(([image]) => image.split("@")[0].match(/:[^:/]+$/)?.[0] ?? ":latest");
     const distinct = new Set(tags).size === tags.length;
     const names = images.map(([image], n) => [image, { name: distinct ? tags[n] : image, newer: n % 2 === 1 }]);
-    const [, , , track] = images[1]?.[1][0] ?? [];
-    versions.set(service, { names: new Map(track ? names : []), since: track?.[0][0] });
+    if (images.length > 1) versions.set(service, new Map(names));
   }
   return versions;
 }
@@ -406,6 +406,7 @@ class SwarmPage {
     });
     this.cursor = html("div", "cursor");
     const mark = parting !== null && html("div", { class: "parting", style: { left: `${(100 * parting) / end}%` } });
+    document.body.classList.toggle("scrolls", pair);
     document.body.append(
       html("main", pair ? "pair" : "", this.views.map((view) => view.element)),
       html("footer", {},
