@@ -563,7 +563,7 @@ class Consensus:
             self._out.observe("raft.member", subject=name, raft_id=raft_id, action=action)
 
     def _observe_role(self, role: Role, term: int, leader: RaftID) -> None:
-        term_only = {"previous_term": self._term} if role is self._role else {}
+        previous_term = self._term if role is self._role else None
         self._role, self._term = role, term
         known = self.group.members.get(leader)
         self._out.observe(
@@ -571,7 +571,7 @@ class Consensus:
             role=role.name.lower(),
             term=term,
             leader=None if known is None else known.name,
-            **term_only,
+            previous_term=previous_term,
         )
 
 

@@ -155,7 +155,7 @@ def _is_crash_point(effect: Effect) -> bool:
 
     The record of a new term doesn't count: saved counterexamples number their effects without it.
     """
-    return type(effect) is not Observe or "previous_term" not in dict(effect.fields)
+    return type(effect) is not Observe or dict(effect.fields).get("previous_term") is None
 
 
 class Host:

@@ -118,7 +118,9 @@ def describe_fault(record: TraceRecord) -> str:
             return f"{record.node} is no manager any more"
         case "network.reset":
             return f"connections are reset: {' '.join(record.get('targets', ()))}"
-        case kind if kind.startswith(("process.", "network.", "disk.", "clock.", "node.left")):
+        case kind if kind.startswith(
+            ("process.", "network.", "switch.", "disk.", "clock.", "node.left")
+        ):
             return SENTENCES[kind](record) if kind in SENTENCES else ""
         case _:
             return ""

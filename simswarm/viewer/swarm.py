@@ -11,6 +11,7 @@ from typing import Any
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import Instant
 from simswarm.report.story import Line, Story
+from simswarm.scenario.grammar.targets import write_target
 from simswarm.sim.recorder import FULL_ONLY
 from simswarm.viewer.page import Page, make_page
 from simswarm.viewer.recording import Recording
@@ -133,7 +134,10 @@ def _traffic(run: Recording) -> dict[str, object] | None:
         if record.kind == "request.failed":
             until = min(-(-milliseconds(record.t) // interval) * interval, milliseconds(run.end))
             counts[until, f"{record.get('service')}: {record.get('error')}"] += 1
-    rates = [f"{1e9 / flow.rate.interval:.4g}/s to {flow.to}" for flow in run.scenario.traffic]
+    rates = [
+        f"{1e9 / flow.rate.interval:.4g}/s to {write_target(flow.to)}"
+        for flow in run.scenario.traffic
+    ]
     return {
         "rates": ", ".join(rates),
         "interval": interval,

@@ -29,7 +29,7 @@ def sequences(records: list[Record]) -> Sequences:
                 history = histories.setdefault(f"{fields['service']}.{fields['slot']}", {})
                 entry = (fields["action"], fields["exit_code"])
                 add(history, f"{fields['task']} container", entry)
-            case "raft.role" if "previous_term" not in fields:  # changes of role
+            case "raft.role" if fields.get("previous_term") is None:  # changes of role
                 entry = (fields["role"], fields["term"], fields["leader"])
                 add(found, f"raft {node}", entry)
             case "node.state" | "node.availability" | "node.role":

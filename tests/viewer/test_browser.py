@@ -300,10 +300,9 @@ def test_a_long_counterexample_opens_at_its_end_and_seeks_fast(visit):
     ]
     tab = visit(protocol_page(Heading("long", verdict="fail"), nodes, steps))
     expect(tab.locator("[aria-selected=true]", has_text="ping 20099")).to_be_in_viewport()
-    tab.locator(".steps").hover()
-    for earlier in (20_001, 19_899):  # scrolling draws more rows
-        tab.mouse.wheel(0, -100_000)
-        expect(tab.locator("tbody")).to_contain_text(f"ping {earlier}")
+    expect(tab.locator("tbody")).to_contain_text("ping 19998")
+    tab.locator(".steps").evaluate("panel => panel.scrollTo(0, 0)")  # draws earlier rows
+    expect(tab.locator("tbody")).to_contain_text("ping 19698")
     assert "100 more steps" in tab.inner_text("footer")
     link = "location.hash = `#t=${20 * share}`; await new Promise(done => onhashchange = done)"
     assert max(median_seeks(tab, link, 40)) < 50

@@ -90,3 +90,12 @@ def test_the_page_of_a_lesson_is_small_and_agrees_with_the_run(lesson):
         }
         healthy = {key for key, container in truth.containers.items() if container.healthy}
         assert healthy <= alive <= set(truth.containers)
+
+
+def test_nodes_without_a_route_cannot_reach_each_other():
+    records = [
+        record_of(0, "w1", "process.boot", ()),
+        record_of(SECOND, "", "network.routes", (("groups", ("m1,m2", "w1")),)),
+        record_of(2 * SECOND, "", "network.routes", (("groups", ()),)),
+    ]
+    assert [node.links for _, node in Tracks(records).nodes["w1"]] == ["", "can't reach m1, m2", ""]
