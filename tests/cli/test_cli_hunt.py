@@ -70,7 +70,7 @@ def test_a_hunts_file_is_checked_with_its_own_rules(capsys, file, tmp_path):
     bad = tmp_path / "bad.yaml"
     bad.write_text(FILE + "expect: [{at_end: 'true'}]\n")
     assert run(["check", str(bad)]) == 2
-    assert "'expect' is no part of a hunt" in capsys.readouterr().out
+    assert "a hunt of managers alone has no 'expect'" in capsys.readouterr().out
 
 
 def test_a_hunts_bundle_replays_and_is_compared(capsys, file):
