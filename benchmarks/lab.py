@@ -53,8 +53,8 @@ def _is_graded_right(folder: Path, number: int) -> bool:
     mistake = list(MISTAKES)[number // 2 % len(MISTAKES)] if number % 2 else ""
     file = folder / f"student{number}.py"
     file.write_text(source_with(mistake) if mistake else SOURCE)
-    words = ["lab", "grade", f"{file}:MyRaft", "--salt", "benchmark", "--results", f"{file}.json"]
-    done = subprocess.run([sys.executable, "-m", "simswarm", "-q", *words], check=False)
+    argv = ["lab", "grade", f"{file}:MyRaft", "--salt", "benchmark", "--results", f"{file}.json"]
+    done = subprocess.run([sys.executable, "-m", "simswarm", "-q", *argv], check=False)
     return done.returncode == bool(mistake)
 
 

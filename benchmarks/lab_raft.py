@@ -26,9 +26,9 @@ class MyRaft:
     def view(self) -> lab.View:
         return lab.View(self.term, self.role == "leader", self.log, self.commit)
 
-    def step(self, given: lab.Input, now: int) -> list[lab.Effect]:
+    def step(self, input: lab.Input, now: int) -> list[lab.Effect]:
         self.out = []
-        match given:
+        match input:
             case lab.Message(source, data):
                 message = json.loads(data.decode())
                 if message["term"] > self.term:

@@ -118,9 +118,9 @@ ROWS = {
 def run_once(row: Row, tree: Path) -> Measured:
     """Run a row's command in a tree, and wait for every process that it has started."""
     with TemporaryDirectory() as folder:
-        words = [word.format(out=folder) for word in row.command.split()]
+        argv = [word.format(out=folder) for word in row.command.split()]
         with subprocess.Popen(
-            [sys.executable, "-m", *words],
+            [sys.executable, "-m", *argv],
             cwd=tree,
             env=os.environ | {"PYTHONPATH": str(tree)},
             stdout=subprocess.PIPE,

@@ -161,9 +161,9 @@ def container_config(
             to one of the task's mounts.
     """
     spec = expanded(task, node)
-    given = [(volume.source, volume.target) for volume in task.volumes]
+    task_volumes = [(volume.source, volume.target) for volume in task.volumes]
     for mount in task.spec.container.mounts:
-        if mount.kind == CLUSTER and (mount.source, mount.target) not in given:
+        if mount.kind == CLUSTER and (mount.source, mount.target) not in task_volumes:
             raise InvalidSpec(
                 'invalid mount config for type "bind": field Source must not be empty'
             )

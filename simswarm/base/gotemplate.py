@@ -271,20 +271,20 @@ class _BlockParser:
 
 
 def _run(parts: Part, scope: Scope) -> str:
-    said: list[str] = []
+    output: list[str] = []
     for part in parts:
         if isinstance(part, str):
-            said.append(part)
+            output.append(part)
         elif isinstance(part, Block):
-            said.append(_run_block(part, scope))
+            output.append(_run_block(part, scope))
         else:
             names, tokens = _declared(part.tokens)
             value = _pipeline(tokens, scope)
             if names:
                 _assign(part.tokens, names, (value,), scope)
             else:
-                said.append(shown(value))
-    return "".join(said)
+                output.append(shown(value))
+    return "".join(output)
 
 
 def _run_block(block: Block, scope: Scope) -> str:
@@ -302,19 +302,19 @@ def _run_block(block: Block, scope: Scope) -> str:
         items = list(enumerate(value))
     else:
         raise _Missing(f"range can't iterate over {shown(value)}")
-    said = []
+    output = []
     for item in items:
         inside = scope.inside(item[1])
         _assign(block.condition, names, item[-len(names) :] if names else (), inside)
-        said.append(_run(block.body, inside))
-    return "".join(said)
+        output.append(_run(block.body, inside))
+    return "".join(output)
 
 
 def _declared(tokens: tuple[Token, ...]) -> tuple[tuple[str, ...], tuple[Token, ...]]:
     """Divide `$key, $value := .Labels` into the variables and the rest."""
     for at, token in enumerate(tokens[:4]):
         if token.kind == "sign" and token.text in (":=", "="):
-            return tuple(one.text for one in tokens[:at:2]), tokens[at + 1 :]
+            return tuple(token.text for token in tokens[:at:2]), tokens[at + 1 :]
     return (), tokens
 
 
@@ -325,7 +325,7 @@ def _assign(
     for name, value in zip(names, values, strict=False):
         place = scope.variables.maps[0]
         if Token("sign", "=") in tokens:
-            place = next((one for one in scope.variables.maps if name in one), place)
+            place = next((map for map in scope.variables.maps if name in map), place)
         place[name] = value
 
 
@@ -452,7 +452,7 @@ def shown(value: Any) -> str:
             inside = " ".join(f"{key}:{shown(value[key])}" for key in sorted(value))
             return f"map[{inside}]"
         case list() | tuple():
-            return f"[{' '.join(shown(one) for one in value)}]"
+            return f"[{' '.join(shown(item) for item in value)}]"
     return str(value)
 
 
@@ -495,16 +495,16 @@ FUNCTIONS: Mapping[str, Callable[..., Any]] = {
     "title": _title,
     "pad": lambda text, before, after: " " * before + text + " " * after if text else text,
     "truncate": lambda text, length: text[:length],
-    "println": lambda *values: " ".join(shown(one) for one in values) + "\n",
-    "print": lambda *values: "".join(shown(one) for one in values),
+    "println": lambda *values: " ".join(shown(value) for value in values) + "\n",
+    "print": lambda *values: "".join(shown(value) for value in values),
     "printf": _printf,
     "len": len,
     "slice": lambda value, start=0, end=None: value[start:end],
     "index": _index,
     "not": lambda value: not value,
-    "and": lambda *values: next((one for one in values if not one), values[-1]),
-    "or": lambda *values: next((one for one in values if one), values[-1]),
-    "eq": lambda first, *others: any(first == one for one in others),
+    "and": lambda *values: next((value for value in values if not value), values[-1]),
+    "or": lambda *values: next((value for value in values if value), values[-1]),
+    "eq": lambda first, *others: any(first == other for other in others),
     "ne": lambda first, other: first != other,
     "lt": lambda first, other: first < other,
     "le": lambda first, other: first <= other,

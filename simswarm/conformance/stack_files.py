@@ -54,10 +54,10 @@ class StackFolder(Context):
         )
 
 
-def stack_files(given: Json) -> Json:
+def stack_files(case: Json) -> Json:
     """Return the outcome of `docker stack deploy`."""
-    client, arguments = given["client"], given["arguments"]
-    context = StackFolder(given["files"], given.get("environment") or {}, client)
+    client, arguments = case["client"], case["arguments"]
+    context = StackFolder(case["files"], case.get("environment") or {}, client)
     detached = [] if client.startswith("20.") else ["--detach"]
     outcome = Swarm(context, as_sent=True).run(
         shlex.join(["stack", "deploy", *detached, *arguments])

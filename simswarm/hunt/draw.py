@@ -254,50 +254,49 @@ def draw_plan(draw: Draw, profile: str = "swarm") -> Plan:
     """
     if profile not in PROFILES:
         raise InvalidSpec(f"hunt: no profile {profile!r}; there are {', '.join(PROFILES)}")
-    wanted = _choose_profile(draw, profile)
-    plan = _draw_group(draw, wanted.clients)
+    chosen = _choose_profile(draw, profile)
+    plan = _draw_group(draw, chosen.clients)
     rarity = (2, 3, 1, 2)[draw(0, 3)]
-    mask = _Booleans(draw, 1 if wanted.uniform else rarity)
+    rare = _Booleans(draw, 1 if chosen.uniform else rarity)
     frequent = _Booleans(draw, 1)
-    enabled = {name: name in wanted.features and frequent.next() for name in FEATURES}
-    enabled |= {name: True for name in wanted.always if name in FEATURES}
+    enabled = {name: name in chosen.features and frequent.next() for name in FEATURES}
+    enabled |= {name: True for name in chosen.always if name in FEATURES}
     plan = _add_features(draw, plan, enabled)
     chooser = PlanChooser(draw, plan)
     faults: list[Fault] = []
-    if wanted.kinds and wanted.is_own_raft and chooser.number(0, 3):
+    if chosen.kinds and chosen.is_own_raft and chooser.number(0, 3):
         # elect a leader at once: most faults have little effect without one
         faults.append(Campaign(1, plan.names[0]))
-    only_kind = "" if wanted.uniform else _only_kind(chooser, wanted)
-    for kind in wanted.kinds:
+    only_kind = "" if chosen.uniform else _only_kind(chooser, chosen)
+    for kind in chosen.kinds:
         if (kind == "members" and not plan.spares) or (kind == "rotate" and not plan.encrypted):
             continue
-        chance = frequent if kind in FREQUENT else mask
+        chance = frequent if kind in FREQUENT else rare
         # a plan with spare machines always changes the membership
-        wished = kind in wanted.always or kind == "members"
-        if wished or kind == only_kind or wanted.uniform or (not only_kind and chance.next()):
+        required = kind in chosen.always or kind == "members"
+        if required or kind == only_kind or chosen.uniform or (not only_kind and chance.next()):
             make, most = KINDS[kind]
-            for _ in range(1 if wanted.uniform else chooser.number(1, most)):
+            for _ in range(1 if chosen.uniform else chooser.number(1, most)):
                 faults += make(chooser)
     faults.sort(key=attrgetter("at"))
     return replace(plan, faults=_within_budget(plan, faults)[:MOST_FAULTS])
 
 
-def _only_kind(chooser: PlanChooser, wanted: Profile) -> str:
+def _only_kind(chooser: PlanChooser, chosen: Profile) -> str:
     """Return the only kind of fault in the plan, or "" to allow several. Faults with several steps
     rarely complete if others interfere."""
-    if not wanted.kinds or chooser.number(0, 2) != 1:
+    if not chosen.kinds or chooser.number(0, 2) != 1:
         return ""
-    multi_step = [kind for kind in wanted.kinds if kind in MULTI_STEP]
-    kinds = multi_step if multi_step and chooser.number(0, 3) else wanted.kinds
-    return kinds[chooser.number(0, len(kinds) - 1)]
+    multi_step = [kind for kind in chosen.kinds if kind in MULTI_STEP]
+    kinds = multi_step if multi_step and chooser.number(0, 3) else chosen.kinds
+    return str(chooser.pick(*kinds))
 
 
 def _choose_profile(draw: Draw, profile: str) -> Profile:
     """Return the profile, or one of its families."""
-    wanted = PROFILES[profile]
-    which = draw(0, len(wanted.families) + PROFILE_WEIGHT - 1) if wanted.families else 0
-    families = wanted.families[: which + 1] if which < len(wanted.families) else ()
-    return PROFILES[families[-1]] if families else wanted
+    chosen = PROFILES[profile]
+    which = draw(0, len(chosen.families) + PROFILE_WEIGHT - 1) if chosen.families else 0
+    return PROFILES[chosen.families[which]] if which < len(chosen.families) else chosen
 
 
 def _draw_group(draw: Draw, clients: tuple[int, ...]) -> Plan:
@@ -306,7 +305,7 @@ def _draw_group(draw: Draw, clients: tuple[int, ...]) -> Plan:
     election_ticks = (4, 3, 3, 5, 4, 3, 3, 10)[draw(0, 7)]
     tick = (50, 20)[draw(0, 1)]
     max_election_timeout = 2 * election_ticks * tick
-    pre_vote, datagrams, retry, pinned, whole = _draw_booleans(draw, 5)
+    pre_vote, datagrams, retry, pinned, heals_all = _draw_booleans(draw, 5)
     return Plan(
         seed=draw(0, (1 << 32) - 1),
         members=members,
@@ -323,7 +322,7 @@ def _draw_group(draw: Draw, clients: tuple[int, ...]) -> Plan:
         keys=draw(1, 3),
         retry=not retry,
         pinned=pinned and members > 1 and draw(0, 3) == 1,
-        core=0 if whole else members // 2 + 1,
+        core=0 if heals_all else members // 2 + 1,
         core_first=draw(0, members - 1),
         outside=OUTSIDES[draw(0, 3)],
         stable=draw(0, 5) == 1,
@@ -337,34 +336,34 @@ def _draw_booleans(draw: Draw, count: int) -> list[bool]:
 
 def _add_features(draw: Draw, plan: Plan, enabled: dict[str, bool]) -> Plan:
     """Add the chosen features to a plan."""
-    some: dict[str, Any] = {}
+    settings: dict[str, Any] = {}
     if enabled["snapshots"]:
-        some["snapshot_every"] = (10, 3, 5, 20)[draw(0, 3)]
-        some["snapshot_keep"] = (1, 0, 2, 5)[draw(0, 3)]
+        settings["snapshot_every"] = (10, 3, 5, 20)[draw(0, 3)]
+        settings["snapshot_keep"] = (1, 0, 2, 5)[draw(0, 3)]
     if enabled["segments"]:
-        some["segment_bytes"] = (2_000, 200, 600)[draw(0, 2)]
-    some["encrypted"] = enabled["encrypted"] and draw(0, 1) == 1
+        settings["segment_bytes"] = (2_000, 200, 600)[draw(0, 2)]
+    settings["encrypted"] = enabled["encrypted"] and draw(0, 1) == 1
     if enabled["reads"]:
-        some["reads"] = "lease" if enabled["leases"] else "index"
+        settings["reads"] = "lease" if enabled["leases"] else "index"
         if enabled["leases"]:
             plan = _with_leases(plan)
-        some["share_of_reads"] = (25, 60, 90)[draw(0, 2)]
+        settings["share_of_reads"] = (25, 60, 90)[draw(0, 2)]
     if enabled["sessions"]:
-        some["session_life"] = plan.max_election_timeout * (8, 1, 3)[draw(0, 2)]
+        settings["session_life"] = plan.max_election_timeout * (8, 1, 3)[draw(0, 2)]
     if enabled["values"]:
-        some["value_bytes"] = (100, 1_000, 5_000)[draw(0, 2)]
+        settings["value_bytes"] = (100, 1_000, 5_000)[draw(0, 2)]
     if enabled["limits"]:
-        some["uncommitted_bytes"] = (0, 200, 1_000)[draw(0, 2)]
-        some["apply_bytes"] = (0, 1, 200)[draw(0, 2)]
-    some["toggle_pre_vote"] = enabled["toggles"]
-    if enabled["toggles"] and some.get("reads") != "lease" and draw(0, 2) == 1:
+        settings["uncommitted_bytes"] = (0, 200, 1_000)[draw(0, 2)]
+        settings["apply_bytes"] = (0, 1, 200)[draw(0, 2)]
+    settings["toggle_pre_vote"] = enabled["toggles"]
+    if enabled["toggles"] and settings.get("reads") != "lease" and draw(0, 2) == 1:
         # without CheckQuorum, an isolated member that still sends would depose leaders for ever
-        some["check_quorum"] = False
-        some["toggle_pre_vote"] = not plan.pre_vote
-        some["outside"] = "cut" if plan.outside == "deaf" else plan.outside
-    if enabled["members"] and some.get("check_quorum", True):
-        some["spares"] = draw(1, 3)
-    return replace(plan, **some)
+        settings["check_quorum"] = False
+        settings["toggle_pre_vote"] = not plan.pre_vote
+        settings["outside"] = "cut" if plan.outside == "deaf" else plan.outside
+    if enabled["members"] and settings.get("check_quorum", True):
+        settings["spares"] = draw(1, 3)
+    return replace(plan, **settings)
 
 
 def _with_leases(plan: Plan) -> Plan:

@@ -1,12 +1,12 @@
 """Injects a plan's faults into a simulated world, and ends them.
 
     fault.at ──> _begin(fault) ──> world.crash, partition, …  ──span──> _end(…)
-    quiet()      recovery: the faults of a majority (the core) end; other members stay impaired
+    heal_core()  recovery: the faults of a majority (the core) end; other members stay impaired
 
 Invariants:
     I1. A member whose disk is lost, or was damaged so that it refuses to start, never boots again:
         it has forgotten its votes, and could vote twice in a term under its old id.
-    I2. After `quiet`, no further fault of the plan begins.
+    I2. After `heal_core`, no further fault of the plan begins.
     I3. The target `leader` is resolved when the fault begins.
 
 Not here: the choice of faults (`draw.py`), membership changes and transfers (`operator.py`),
@@ -377,7 +377,7 @@ class Nemesis:
 
     # ── recovery ─────────────────────────────────────────────────────────────────────────────
 
-    def quiet(self, core: tuple[str, ...]) -> None:
+    def heal_core(self, core: tuple[str, ...]) -> None:
         """End all faults of the core; keep the other members impaired until the end."""
         self._is_recovering = True
         self._core = core

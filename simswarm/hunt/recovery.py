@@ -1,4 +1,4 @@
-"""Phase B of a hunt: the core is healed and must recover within a time limit.
+"""The second phase of a hunt: the core is healed and must recover within a time limit.
 
     a leader is elected          and the whole core follows it
     progress                     a write commits, and registers can be read
@@ -143,14 +143,6 @@ class Recovery:
         nodes = [node for name in names if (node := self._node(name)) and node.registers.index]
         states = [(node.registers.index, node.registers.values) for node in nodes]
         return bool(states) and states.count(states[0]) == len(names)
-
-    def read_all(self) -> None:
-        """Check that all acknowledged writes can be read.
-
-        Raises:
-            InvariantViolated: a register can't be read.
-        """
-        read_all(self.world, self.clients, self.core)
 
     def write_with_loss(self) -> None:
         """Write once more while some messages get lost. The members must learn that the entry is

@@ -1,18 +1,18 @@
 """Runs one hunt: plays a plan and returns its outcome.
 
-    phase A   clients work, the plan's faults happen           oracles look at every step
-    phase B   a connected core is healed, the rest stays bad   within a bound it must come back
-    at last   all registers are read; the history is judged
+    faults     clients work while the plan's faults happen; the oracles check every step
+    recovery   a majority (the core) is healed and must recover in time; the rest stays impaired
+    end        all registers are read, and the history is checked for linearizability
 
-Verdicts: `held`; `violated`; `not recoverable` (too few disks are left, so that the core can't be
-asked for anything; all that was seen was safe); `unknown` (the history's search took too long).
+Verdicts: `held`; `violated`; `not recoverable` (no violation, but too few disks are left for a
+recovery); `unknown` (the check of the history reached its limit).
 
 Invariants:
     I1. Equal plans give equal outcomes, digests included.
     I2. The first violation ends the run.
 
 Source: TigerBeetle's two modes, safety and liveness, in one run.
-Not here: many runs (`search.py`), making plans smaller (`shrinker.py`), what must hold
+Not here: many runs (`search.py`), making plans smaller (`shrinker.py`), the invariants
 (`oracles.py`, `recovery.py`, `clients.py`).
 """
 
@@ -35,7 +35,7 @@ from simswarm.hunt.nemesis import Nemesis
 from simswarm.hunt.node import HuntNode, MemberBooter, members_of
 from simswarm.hunt.oracles import Oracles
 from simswarm.hunt.plan import Plan
-from simswarm.hunt.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY, Recovery
+from simswarm.hunt.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY, Recovery, read_all
 from simswarm.hunt.reference import MembershipTracker
 from simswarm.hunt.watchdog import watchdog
 from simswarm.model.config import NodeConfig, RaftSettings
@@ -158,21 +158,12 @@ class Trial:
         """Return True if these members are a majority."""
         return len(core) >= self.plan.majority
 
-    def suffer(self) -> None:
+    def run_fault_phase(self) -> None:
         """Run the phase with faults."""
         for name in self.plan.names:
             self.world.boot(name)
         self.world.run(self.plan.fault_phase * MILLISECOND)
         self.clients.closing = True
-
-
-def _name_of(error: Exception) -> str:
-    return f"no impossible state ({type(error).__name__})"
-
-
-def _place_of(error: Exception) -> str:
-    last = traceback.extract_tb(error.__traceback__)[-1]
-    return f"{error or type(error).__name__} ({Path(last.filename).name}, {last.name})"
 
 
 def network(name: str) -> Profile:
@@ -199,7 +190,7 @@ class _Hunt(Trial):
         self.nemesis = Nemesis(world, plan, members=self._members)
         self.oracles: Oracles | MembershipTracker = MembershipTracker(plan)
         if watch == "all":
-            self.oracles = Oracles(self._now, plan, self.nemesis.cuts, world)
+            self.oracles = Oracles(lambda: world.now, plan, self.nemesis.cuts, world)
         world.observers.extend((self.oracles, self.nemesis))
         machines = members_of(plan)
         settings = RaftSettings(tick=plan.tick * MILLISECOND)
@@ -208,13 +199,7 @@ class _Hunt(Trial):
         self.clients = Clients(world, plan, Entropy(plan.seed, "/clients"))
         self.clients.checks_indexes = watch == "all"
         if watch == "all":
-            self.clients.committed = self._committed
-
-    def _now(self) -> int:
-        return self.world.now
-
-    def _committed(self) -> int:
-        return self.oracles.reference.index
+            self.clients.committed = lambda: self.oracles.reference.index
 
     def play(self) -> str:
         """Run the phase with faults and the recovery; return the verdict."""
@@ -225,21 +210,23 @@ class _Hunt(Trial):
             raise
         except Exception as error:
             # a member that asserts, or can't read its own disk, is wrong whatever happened to it
-            raise InvariantViolated(_name_of(error), _place_of(error)) from error
+            kind, last = type(error).__name__, traceback.extract_tb(error.__traceback__)[-1]
+            message = f"{error} ({Path(last.filename).name}, {last.name})"
+            raise InvariantViolated(f"no impossible state ({kind})", message) from error
 
     def _play(self) -> str:
         plan, world, clients = self.plan, self.world, self.clients
-        self.suffer()
-        self._find_the_damaged()
+        self.run_fault_phase()
+        self._boot_damaged_members()
         core = self.core()
-        self.nemesis.quiet(core)
+        self.nemesis.heal_core(core)
         if not self.can_recover(core):
             return UNKNOWN if not clients.judge() else NOT_RECOVERABLE
         inside = self.watch == "all"
         operator = self.nemesis.operator
         recovery = Recovery(world, plan, clients, operator, core, inside=inside)
         recovery.recover()
-        recovery.read_all()
+        read_all(world, clients, core)
         if inside and plan.transport == "datagram":
             recovery.write_with_loss()
         if plan.stable and inside and plan.network != LOSSY:
@@ -271,7 +258,7 @@ class _Hunt(Trial):
         }
         return seen | {name: count for name, count in probes.items() if count}
 
-    def _find_the_damaged(self) -> None:
+    def _boot_damaged_members(self) -> None:
         """Start members with damaged disks, so that they refuse before the core is chosen."""
         for name in self._members.damaged:
             if not self.world.host(name).up and name not in self.nemesis.lost:

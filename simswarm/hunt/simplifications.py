@@ -102,7 +102,7 @@ def _simplify_faults(shrinker: PlanShrinker) -> None:
 
 
 def _simplify_noise(shrinker: PlanShrinker) -> None:
-    # last: it moves every instant that the plan doesn't say
+    # last, because another seed changes all latencies and timeouts
     if shrinker.best.seed not in SEEDS:
         any(shrinker.attempt(replace(shrinker.best, seed=seed)) for seed in SEEDS)
 
@@ -125,8 +125,6 @@ def _simpler(fault: Fault) -> Iterator[Fault]:
         case PowerLoss(nodes=nodes) if len(nodes) > 1:
             for name in nodes:
                 yield replace(fault, nodes=tuple(node for node in nodes if node != name))
-        case _:
-            pass
     for field in msgspec.structs.fields(type(fault)):
         if not field.required and getattr(fault, field.name) != field.default:
             yield replace(fault, **{field.name: field.default})

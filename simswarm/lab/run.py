@@ -176,7 +176,7 @@ class LabTrial(Trial):
 
     def _run(self) -> str:
         plan = self.plan
-        self.suffer()
+        self.run_fault_phase()
         core = self.core()
         self.heal(core)
         if not self.can_recover(core):
@@ -195,7 +195,7 @@ class LabTrial(Trial):
 
     def heal(self, core: tuple[str, ...]) -> None:
         """End the faults of the members that have to recover."""
-        self.nemesis.quiet(core)
+        self.nemesis.heal_core(core)
 
     @contextmanager
     def _unless_safety_only(self) -> Iterator[None]:

@@ -35,7 +35,7 @@ def expanded(task: Task, node: NodeDescription) -> ContainerSpec:
     context = _context(task, node)
     return replace(
         spec,
-        env=tuple(_variable(one, context) for one in spec.env),
+        env=tuple(_variable(variable, context) for variable in spec.env),
         mounts=tuple(_mount(mount, context) for mount in spec.mounts),
         hostname=_filled(spec.hostname, context, "expanding hostname failed"),
     )

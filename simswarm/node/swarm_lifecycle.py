@@ -227,7 +227,7 @@ class SwarmLifecycle:
         if self.agent is not None:
             self.agent.use_manager(self.config.address)
         if not disk:
-            others = tuple(one.name for one in member.members if one.raft_id != member.raft_id)
+            others = tuple(peer.name for peer in member.members if peer.raft_id != member.raft_id)
             id = member.raft_id
             self._out.observe("node.manager", action="start", raft_id=id, members=others)
 

@@ -239,9 +239,9 @@ class Pools:
         return ipaddress.IPv4Network((starts[index], self._size))
 
 
-def _overlap(one: Net, other: Net) -> bool:
+def _overlap(first: Net, other: Net) -> bool:
     """True if one subnet contains the first address of the other."""
-    return _is_within(one, other) or _is_within(other, one)
+    return _is_within(first, other) or _is_within(other, first)
 
 
 def _is_within(part: Net, whole: Net) -> bool:
@@ -387,7 +387,9 @@ class Networks:
 
     def _allocate_vxlan_ids(self, requested: str, count: int) -> list[int] | None:
         """Allocate one id per subnet, starting with the requested ones."""
-        wanted = [whole_number(one, 2**32 - 1) for one in requested.split(",")] if requested else []
+        wanted = (
+            [whole_number(text, 2**32 - 1) for text in requested.split(",")] if requested else []
+        )
         if None in wanted:
             return None
         taken: list[int] = []
@@ -398,8 +400,8 @@ class Networks:
             elif not self._vxlan_ids.take(number):
                 number = None
             if number is None:
-                for one in taken:
-                    self._vxlan_ids.release(one)
+                for vxlan_id in taken:
+                    self._vxlan_ids.release(vxlan_id)
                 return None
             taken.append(number)
         return taken

@@ -176,19 +176,19 @@ def validate_references(container: ContainerSpec) -> None:
 
 def _check_files(kind: SecretOrConfigKind, wanted: tuple[Reference, ...]) -> None:
     files: dict[str, str] = {}
-    for one in wanted:
-        if not one.id or not one.name:
+    for reference in wanted:
+        if not reference.id or not reference.name:
             raise InvalidSpec(f"malformed {kind} reference")
-        if one.file is None:
+        if reference.file is None:
             raise InvalidSpec(f"malformed {kind} reference, no target provided")
-        if not one.file:
+        if not reference.file:
             raise InvalidSpec(f"malformed file {kind} reference, invalid target file name provided")
-        if one.file in files:
+        if reference.file in files:
             raise InvalidSpec(
-                f"{kind} references '{files[one.file]}' and '{one.name}' have a conflicting "
-                f"target: '{one.file}'"
+                f"{kind} references '{files[reference.file]}' and '{reference.name}' have a "
+                f"conflicting target: '{reference.file}'"
             )
-        files[one.file] = one.name
+        files[reference.file] = reference.name
 
 
 def check_references(view: View, spec: ServiceSpec) -> None:
