@@ -15,6 +15,7 @@ from operator import itemgetter
 
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import MILLISECOND, SECOND, Instant, format_duration
+from simswarm.hunt.swarm.sequences import LONGEST, Events, draw_sequence
 from simswarm.hunt.swarm.services import (
     CONSTRAINTS,
     IMAGES,
@@ -78,7 +79,7 @@ class Draft:
         }
 
 
-OperatorCommand = Callable[[Draft, DrawnService], list[tuple[int, Data]]]
+OperatorCommand = Callable[[Draft, DrawnService], Events]
 """Draws events, each with its delay in seconds; none if the command doesn't apply."""
 
 
@@ -165,26 +166,26 @@ CHANGES = (
 """Flags of `docker service update`; each also records its effect on the service."""
 
 
-def _update(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+def _update(draft: Draft, service: DrawnService) -> Events:
     chosen = draft.dice.some(CHANGES, draft.dice.weighted(((1, 3), (2, 2), (3, 1))))
     service.is_updated = True
     flags = dict.fromkeys(change(draft.dice, service) for change in chosen)
     return [(0, {"docker": f"service update {' '.join(flags)} {service.name}"})]
 
 
-def _scale(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+def _scale(draft: Draft, service: DrawnService) -> Events:
     if service.mode != "replicated":
         return []
     service.is_scaled = True
     return [(0, {"scale": {service.name: draft.dice.number(0, 7)}})]
 
 
-def _roll_back(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+def _roll_back(draft: Draft, service: DrawnService) -> Events:
     service.converges = False  # there may be any earlier spec
     return [(0, {"rollback": service.name})]
 
 
-def _exit(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+def _exit(draft: Draft, service: DrawnService) -> Events:
     place = (
         draft.dice.one(draft.nodes)
         if service.mode.startswith("global")
@@ -194,12 +195,12 @@ def _exit(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
     return [(0, {"container": {"target": target, "exit": draft.dice.number(0, 1)}})]
 
 
-def _remove(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+def _remove(draft: Draft, service: DrawnService) -> Events:
     draft.services.remove(service)
     return [(0, {"docker": f"service rm {service.name}"})]
 
 
-def _create(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+def _create(draft: Draft, service: DrawnService) -> Events:
     """Return a command that creates a job, which a stack file can't describe."""
     dice = draft.dice
     image = dice.one(("brief:1", "flaky:1"))
@@ -211,7 +212,7 @@ def _create(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
     return [(0, {"docker": line})]
 
 
-def _cluster_volume(draft: Draft, _: DrawnService) -> list[tuple[int, Data]]:
+def _cluster_volume(draft: Draft, _: DrawnService) -> Events:
     """Return a service with a cluster volume, which may be shared, drained and left."""
     dice, name = draft.dice, f"disk{draft.dice.number(1, 99)}"
     scope = dice.one(("single", "multi"))
@@ -233,26 +234,26 @@ def _cluster_volume(draft: Draft, _: DrawnService) -> list[tuple[int, Data]]:
 # ── nodes ────────────────────────────────────────────────────────────────────────────────────
 
 
-def _drain(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+def _drain(draft: Draft, service: DrawnService) -> Events:
     verb = draft.dice.one(("drain", "drain", "pause_node"))
     return [
         (0, {verb: draft.dice.one(draft.nodes), "for": f"{draft.dice.number(1, MAX_SECONDS)}s"})
     ]
 
 
-def _relabel(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+def _relabel(draft: Draft, service: DrawnService) -> Events:
     node = draft.dice.one(draft.nodes[draft.managers :: 2])
     lose = {"label": {"target": node, "remove": "disk"}}
     regain = {"command": f"node update --label-add disk=ssd {node}", "retry": "1s"}
     return [(0, lose), (draft.dice.number(1, MAX_SECONDS), {"docker": regain})]
 
 
-def _new_role(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+def _new_role(draft: Draft, service: DrawnService) -> Events:
     node = draft.dice.one(draft.nodes[draft.managers :])
     return [(0, {"promote": node}), (draft.dice.number(2, MAX_SECONDS), {"demote": node})]
 
 
-def _join_node(draft: Draft, service: DrawnService) -> list[tuple[int, Data]]:
+def _join_node(draft: Draft, service: DrawnService) -> Events:
     leave = (draft.dice.number(2, MAX_SECONDS), {"leave": "newcomer"})
     remove = (MAX_SECONDS + 1, {"docker": "node rm --force newcomer"})
     return [(0, {"join": "newcomer"}), *draft.dice.one(((leave, remove), (remove,), ()))]
@@ -287,15 +288,20 @@ def _events(draft: Draft) -> Iterator[tuple[Instant, Data]]:
 def draw_scenario(seed: int) -> Data:
     """Generate a scenario with unusual services, as plain data."""
     draft = Draft(Dice(Entropy(seed, "/hunt/services")))
+    dice = Dice(Entropy(seed, "/hunt/sequence"))
+    extra, sequence = draw_sequence(dice, draft.nodes)
+    start = CALM - LONGEST * SECOND - dice.number(10, 60) * STEP
     data = {
         "simswarm": 1,
         "name": f"unusual-{seed}",
         "seed": seed,
         "cluster": draft.cluster,
         "images": IMAGES,
-        "stack": stack(draft.services),
+        "stack": stack([*draft.services, extra]),
     }
-    events = sorted(_events(draft), key=itemgetter(0))
+    events = [*_events(draft), *((start + delay * SECOND, event) for delay, event in sequence)]
+    events.sort(key=itemgetter(0))
+    draft.services.append(extra)  # only now, so that random commands leave it alone
     data["events"] = [
         {"at": "1s", "docker": f"network create --driver overlay {MESH}"},
         *({"at": format_duration(at), **event} for at, event in events),
