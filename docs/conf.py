@@ -23,7 +23,7 @@ include_patterns += [
 ]
 CONTENTS = {
     "Use": "scenario-format networks pages docker-cli conditions testing hunting lab lab-programs "
-    "teaching histories live api",
+    "teaching histories serve live api",
     "Trust": "model-card invariants hunted-members formal security sources /results/*",
     "Develop": "/ARCHITECTURE /simswarm/raft/README /simswarm/gossip/README /CONTRIBUTING "
     "style glossary trace-format /benchmarks/README /tools/README /CHANGELOG",

@@ -88,8 +88,8 @@ class DuplicateFilter:
 
     def is_duplicate(self, kind: str, fields: tuple[tuple[str, Field], ...]) -> bool:
         """True if this record was seen before. Call it for each record, in order."""
-        if kind == FORCED_NEW_CLUSTER:
-            # New entries get the indexes of lost ones.
+        if kind == FORCED_NEW_CLUSTER or (kind == "node.manager" and ("members", ()) in fields):
+            # New entries get the indexes of lost ones, or of those of an earlier swarm.
             self._index, self._seen = 0, {}
         if kind not in COMMITTED_KINDS or not fields:
             return False

@@ -133,6 +133,14 @@ class CommittedStream:
         self._followed = {manager: None}
         self._known = {manager: index}
 
+    def start_over(self) -> bool:
+        """Expect the first entry of a new swarm. False: the old one still has managers."""
+        if self._known:
+            return False
+        self.index, self._followed = 0, None
+        self._recent.clear()
+        return True
+
     def _prune(self) -> None:
         everywhere = min(self._known.values())
         while self._recent and (self._recent[0][0] <= everywhere or len(self._recent) > KEPT):

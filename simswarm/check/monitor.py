@@ -6,6 +6,7 @@
 Invariants:
     I1. The monitor never changes anything: a run has the same digest with and without it.
     I2. A checker that raises an exception is marked `stopped`; the others continue.
+    I3. The invariants describe one swarm. If a second one is created, all are marked `stopped`.
 """
 
 from __future__ import annotations
@@ -61,6 +62,9 @@ class _Member:
 class Monitor:
     """Observes a world for all invariants."""
 
+    on_new_swarm: Callable[[], None] | None = None
+    """Called when `stream` turns to a new swarm, because all managers have left the old one."""
+
     def __init__(self, clock: Callable[[], Instant], announce: Announce) -> None:
         """`clock`: nanoseconds since the swarm was up; `announce`: called for every violation."""
         self._clock = clock
@@ -79,7 +83,7 @@ class Monitor:
         self._managers: dict[str, object] = {}
         """The last known manager object of each node; a node creates one when it is promoted."""
         self.stalls = LeaderStalls(clock)
-        history = CommittedHistory(clock, self.raft.elections, self.stalls)
+        history = self._history = CommittedHistory(clock, self.raft.elections, self.stalls)
         self._deadlines = history.deadlines
         given = AddressesAreUnique(history)
         self.loops = nodes.OnlyLeaderRunsControlLoops(history)
@@ -124,7 +128,9 @@ class Monitor:
         self.trust = Trust(history)
         self.released = AddressesAreReleased(given)
         self.stream.on_each(self.on_applied)
-        self.stream.on_first(history.on_committed)
+        self._swarm = ""
+        """The id of the swarm that `stream` follows."""
+        self._is_stopped = False
         self.stream.on_first(self.on_committed)
         for invariant in self.invariants:
             invariant.announce = announce
@@ -156,15 +162,18 @@ class Monitor:
 
     def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Follow a node that has booted from this disk image."""
-        self.trust.booted(host)
+        if not self._is_stopped:
+            self.trust.booted(host)
         self._attach(host, effects)
 
     def _attach(self, host: Host, effects: list[Effect]) -> None:
         """Follow a manager that has just started."""
         manager = self._managers[host.name] = getattr(host.node, "manager", None)
-        if not isinstance(manager, Manager) or not self.stream.follows(host.name):
+        if not isinstance(manager, Manager) or not self._follows(host):
             return
         self.stream.attach(host.name, manager.store)
+        if self._is_stopped:
+            return
         replica = manager.replica
         raft = replica.consensus.raw.raft
         name, wal = self.member_name(host.name, raft.id), replica.consensus.wal
@@ -181,11 +190,28 @@ class Monitor:
         except Exception as error:
             stop(self._consensus, error)
 
+    def _follows(self, host: Host) -> bool:
+        """Return True if a manager belongs to the Raft group that is followed."""
+        credentials = getattr(host.node, "credentials", None)
+        swarm = self._swarm if credentials is None else credentials.cluster_id
+        if self._swarm not in ("", swarm):
+            self._is_stopped = True
+            for invariant in self.invariants:
+                invariant.stopped = invariant.stopped or f"{host.name} has created a second swarm"
+                invariant.muted = True
+            if not self.stream.start_over():
+                return False
+            if self.on_new_swarm is not None:
+                self.on_new_swarm()
+        self._swarm = swarm
+        return self.stream.follows(host.name)
+
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
         """Check a step of a node, before its effects are performed."""
         if type(given) is Deliver and tag_of(given.frame) == _ASSIGNMENTS:
             self._check_agent(host)
-        self.trust.stepped(host, given, effects)
+        if not self._is_stopped:
+            self.trust.stepped(host, given, effects)
         manager = getattr(host.node, "manager", None)
         if manager is not self._managers.get(host.name):
             # a manager that has just started has written and sent nothing before this step
@@ -304,7 +330,7 @@ class Monitor:
             stop(self._consensus, error)
         finally:
             for invariant in watching:
-                invariant.muted = False
+                invariant.muted = self._is_stopped
 
     def on_crash(self, host: Host) -> None:
         """Forget a node's manager; its next boot reads the durable records again."""
@@ -330,6 +356,9 @@ class Monitor:
         notify(self.raft.machines, self.raft.on_applied, manager, changes, index)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
+        if self._is_stopped:
+            return
+        self._history.on_committed(changes, index)
         kinds = {type(change.object) for change in changes}
         for invariant in (*self.tasks, self.secrecy):
             if invariant.follows is None or not kinds.isdisjoint(invariant.follows):

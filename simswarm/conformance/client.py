@@ -22,7 +22,13 @@ from simswarm.conformance.bench import START
 from simswarm.conformance.manager import Manager
 from simswarm.conformance.objects import Json
 from simswarm.dockercli import Command, Done, UsageError, parse
-from simswarm.dockercli.api_json import filled, mapping, node_json, secret_or_config_json
+from simswarm.dockercli.api_json import (
+    cluster_spec_json,
+    filled,
+    mapping,
+    node_json,
+    secret_or_config_json,
+)
 from simswarm.dockercli.api_service_json import spec_json
 from simswarm.dockercli.local_networks import LocalNetworks
 from simswarm.manager.ca.bootstrap import (
@@ -31,7 +37,6 @@ from simswarm.manager.ca.bootstrap import (
     first_networks,
 )
 from simswarm.model.compose import Config as Stack
-from simswarm.model.defaults import ELECTION_TICKS, HEARTBEAT_TICKS
 from simswarm.model.networks import AddressPlan, Driver, NetworkSpec
 from simswarm.model.objects import (
     Cluster,
@@ -232,41 +237,13 @@ def _shown(item: StoredObject) -> Json:
         case Node():
             return node_json(item)["Spec"]  # type: ignore[no-any-return]
         case Cluster(spec=settings):
-            return _settings(settings)
+            return cluster_spec_json(settings)
         case Secret(spec=payload) | Config(spec=payload):
             data = base64.b64encode(payload.data).decode()
             return {**secret_or_config_json(item)["Spec"], **filled(Data=data)}
         case Network(spec=network):
             return _network(network)
     raise Unsupported(f"a {type(item).__name__} is not shown yet")
-
-
-def _settings(spec: ClusterSpec) -> Json:
-    """Convert the settings of a swarm."""
-    return {
-        "Name": spec.name,
-        "Labels": {},
-        "Orchestration": {"TaskHistoryRetentionLimit": spec.task_history_limit},
-        "Raft": {
-            "SnapshotInterval": spec.snapshot_interval,
-            "KeepOldSnapshots": spec.old_snapshots,
-            "LogEntriesForSlowFollowers": spec.snapshot_keep,
-            "ElectionTick": ELECTION_TICKS,
-            "HeartbeatTick": HEARTBEAT_TICKS,
-        },
-        "Dispatcher": {"HeartbeatPeriod": spec.dispatcher_heartbeat},
-        "CAConfig": {
-            "NodeCertExpiry": spec.certificate_lifetime,
-            **filled(
-                ExternalCAs=[
-                    {"Protocol": "cfssl", "URL": one.url, "CACert": one.certificate.decode()}
-                    for one in spec.external_cas
-                ]
-            ),
-        },
-        "TaskDefaults": filled(LogDriver={"Name": spec.log_driver} if spec.log_driver else {}),
-        "EncryptionConfig": {"AutoLockManagers": spec.autolock},
-    }
 
 
 def _network(spec: NetworkSpec) -> Json:

@@ -17,6 +17,7 @@ from typing import Any
 
 from simswarm.base.values import Labels
 from simswarm.dockercli.formatters.units import moment, pretty_time
+from simswarm.model.defaults import ELECTION_TICKS, HEARTBEAT_TICKS
 from simswarm.model.networks import Subnet
 from simswarm.model.objects import (
     Config,
@@ -29,6 +30,7 @@ from simswarm.model.objects import (
     Volume,
 )
 from simswarm.model.specs import (
+    ClusterSpec,
     GenericResource,
 )
 from simswarm.model.volumes import AccessMode, PublishState, Sharing, Topology, VolumeSpec
@@ -159,6 +161,34 @@ def _description(told: NodeDescription) -> Json:
             Plugins=[{"Type": kind, "Name": name} for kind, name in told.plugins],
         ),
         "TLSInfo": trust_json(told.tls),
+    }
+
+
+def cluster_spec_json(spec: ClusterSpec) -> Json:
+    """Convert the settings of a swarm."""
+    return {
+        "Name": spec.name,
+        "Labels": {},
+        "Orchestration": {"TaskHistoryRetentionLimit": spec.task_history_limit},
+        "Raft": {
+            "SnapshotInterval": spec.snapshot_interval,
+            "KeepOldSnapshots": spec.old_snapshots,
+            "LogEntriesForSlowFollowers": spec.snapshot_keep,
+            "ElectionTick": ELECTION_TICKS,
+            "HeartbeatTick": HEARTBEAT_TICKS,
+        },
+        "Dispatcher": {"HeartbeatPeriod": spec.dispatcher_heartbeat},
+        "CAConfig": {
+            "NodeCertExpiry": spec.certificate_lifetime,
+            **filled(
+                ExternalCAs=[
+                    {"Protocol": "cfssl", "URL": one.url, "CACert": one.certificate.decode()}
+                    for one in spec.external_cas
+                ]
+            ),
+        },
+        "TaskDefaults": filled(LogDriver={"Name": spec.log_driver} if spec.log_driver else {}),
+        "EncryptionConfig": {"AutoLockManagers": spec.autolock},
     }
 
 

@@ -74,13 +74,13 @@ CHECKED = "simswarm.checked"
 _ACTIONS = {"create": "create", "start": "start", "die": "die", "stop": "stop", "destroy": "remove"}
 
 
-def connect() -> Any:
+def connect(environment: Mapping[str, str] | None = None) -> Any:
     """Connect to the engine of `DOCKER_HOST`, or to the local socket.
 
     Raises:
         Unavailable: there is no engine, or it doesn't answer.
     """
-    settings = utils.kwargs_from_env()
+    settings = utils.kwargs_from_env(environment=environment)
     try:
         _probe(utils.parse_host(settings.get("base_url")))
         client = docker.APIClient(version="auto", timeout=CALL_TIMEOUT_SECONDS, **settings)

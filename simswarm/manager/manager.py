@@ -198,6 +198,11 @@ class Manager:
             raise Unavailable(NO_LEADER_TEXT)
         return self._loops.dispatcher.logs
 
+    @property
+    def control_api(self) -> ControlApi | None:
+        """The control API, while this manager leads."""
+        return self._calls.api if self.replica.is_leading else None
+
     def manager_statuses(self) -> tuple[ManagerStatus, ...]:
         """Return every member of the Raft group as this leader sees it, in order of Raft id."""
         leader = self.replica.consensus.leader

@@ -11,7 +11,7 @@ from __future__ import annotations
 from simswarm.base.effects import Address
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import Duration
-from simswarm.base.values import Value
+from simswarm.base.values import Value, replace
 from simswarm.model.defaults import (
     ELECTION_TICKS,
     HEARTBEAT_TICKS,
@@ -84,6 +84,16 @@ class NodeConfig(Value, frozen=True):
     """Take part in the swarm's networks: publish tasks, and resolve the names of others."""
     lifeguard: bool = True
     """False: gossip detects failures as plain SWIM does."""
+
+    def with_cluster(self, spec: ClusterSpec) -> NodeConfig:
+        """Return the settings for creating a swarm with this spec."""
+        defaults = (SNAPSHOT_INTERVAL, LOG_ENTRIES_FOR_SLOW_FOLLOWERS)
+        if (spec.snapshot_interval, spec.snapshot_keep) == defaults:
+            return replace(self, cluster=spec)  # the node's own snapshot settings apply
+        raft = replace(
+            self.raft, snapshot_interval=spec.snapshot_interval, snapshot_keep=spec.snapshot_keep
+        )
+        return replace(self, cluster=spec, raft=raft)
 
     @property
     def bootstrap_member(self) -> RaftMemberConfig:

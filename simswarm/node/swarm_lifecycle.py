@@ -39,7 +39,7 @@ from simswarm.base.time import SECOND, Duration
 from simswarm.base.values import Value, replace
 from simswarm.gossip.timing import DOCKER, WITHOUT_LIFEGUARD
 from simswarm.manager.manager import Manager
-from simswarm.model.config import NodeConfig, RaftMemberConfig
+from simswarm.model.config import NodeConfig, RaftMemberConfig, RaftSettings
 from simswarm.model.objects import Cluster, Issuance, NodeDescription, TLSInfo
 from simswarm.model.specs import NodeRole
 from simswarm.node import refusals
@@ -110,6 +110,8 @@ class SwarmLifecycle:
     _out: Outbox
     _entropy: Entropy
     _events: EngineEvents
+    _raft: RaftSettings = field(init=False)
+    """The configured settings; `init` may replace some for one swarm."""
     enrolment: Enrolment = field(init=False)
     membership: RaftMembershipClient = field(init=False)
     manager: Manager | None = None
@@ -138,6 +140,7 @@ class SwarmLifecycle:
     """Tasks are being removed before this manager continues alone."""
 
     def __post_init__(self) -> None:
+        self._raft = self.config.raft
         self._use_config(self.config, "enrolment")
 
     # ── boot ─────────────────────────────────────────────────────────────────────────────────
@@ -412,8 +415,8 @@ class SwarmLifecycle:
                     self._out.reply(call.id, self._info)
                 case InitSwarm(spec):
                     config = with_managers(self.config, (self.config.address,))
-                    spec = spec or self.config.cluster
-                    self._begin_joining(call.id, replace(config, cluster=spec, campaign=True))
+                    config = config if spec is None else config.with_cluster(spec)
+                    self._begin_joining(call.id, replace(config, campaign=True))
                     self._create_swarm()
                 case JoinSwarm(managers, token, availability):
                     self._begin_joining(call.id, with_managers(self.config, managers, token))
@@ -528,7 +531,7 @@ class SwarmLifecycle:
 
     def _delete_membership(self) -> Token:
         """Delete the files of the swarm, and return the last write."""
-        self._change_config(with_managers(self.config))
+        self._change_config(replace(with_managers(self.config), unlock_key="", raft=self._raft))
         self.idle = None
         self._delete_files()
         self._config_replaced = True

@@ -214,6 +214,24 @@ def key_id(certificate: bytes) -> bytes:
     return x509.SubjectKeyIdentifier.from_public_key(root_of(certificate).public_key()).digest
 
 
+def key_id_of(certificate: bytes) -> bytes:
+    """Return the identifier of a certificate's own key."""
+    return x509.SubjectKeyIdentifier.from_public_key(
+        parse_chain(certificate)[0].public_key()
+    ).digest
+
+
+def host_names_of(certificate: bytes) -> tuple[str, ...]:
+    """Return the names and addresses for which a server's certificate is valid."""
+    return tuple(
+        str(name.value).lower()
+        for extension in x509.load_pem_x509_certificate(certificate).extensions
+        if isinstance(extension.value, x509.SubjectAlternativeName)
+        for name in extension.value
+    )
+
+
+@lru_cache(maxsize=16)
 def issuer_in(trust: bytes, key: bytes) -> tuple[bytes, bytes]:
     """Return name and public key (DER) of the root whose key has this identifier, or empty bytes.
 

@@ -128,6 +128,7 @@ def build_world(
     forms."""
     level = scenario.x_trace
     world = World(seed, profile=perfect(), level=level, record_steps=record_steps, hashes=digest)
+    world.images.runs_commands = scenario.cluster.commands
     for machine in scenario.cluster.machines:
         world.add(
             _config(scenario.cluster, machine),

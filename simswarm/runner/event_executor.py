@@ -25,6 +25,7 @@ from simswarm.runner.bootstrap import joining_config
 from simswarm.runner.client import ClientRequest, Clients, current_token, docker_request
 from simswarm.runner.node_faults import MachineFault, Machines
 from simswarm.runner.operator import OperatorAction, operator_request, set_availability
+from simswarm.runner.recorded_calls import RecordedCalls
 from simswarm.runner.sim_settings import link_fault, simulated_image
 from simswarm.runner.state.targets import Resolver, absent, is_random
 from simswarm.runner.state.view import ClusterView
@@ -63,6 +64,7 @@ class EventExecutor:
         self._observe = partial(world.observe, "", "event")
         self._view = view
         self._clients = clients
+        self.calls = RecordedCalls(world)
         self._entropy = entropy
         self._drawn = scenario.drawn_events
         self._images: dict[str, ImageBehaviour] = dict(scenario.images)
@@ -222,6 +224,14 @@ class EventExecutor:
         nodes = () if request.host is None else (request.host,)
         self._record(event, nodes, f"docker {without_secrets(request.method)}")
         self._ask(event, request)
+        return Undo()
+
+    def _call(self, event: Event, action: actions.Call) -> Undo:
+        if action.node not in self._world.hosts:
+            self._record(event, (), action.text, [f"there is no node {action.node}"], idle=True)
+            return Undo()
+        self._record(event, (action.node,), action.text)
+        self.calls.perform(self._number, event.id, action)
         return Undo()
 
     # ── processes ────────────────────────────────────────────────────────────────────────────
@@ -458,7 +468,7 @@ class EventExecutor:
         text = f"container {wanted.service}.{place} exits with {action.exit}"
         for (node, task), container in self._view.truth.containers.items():
             found = container.slot if wanted.node is None else node
-            if (container.service, found) == (wanted.service, place):
+            if container.service == wanted.service and place in (found, task):
                 self._record(event, (node,), text)
                 self._world.exit_container(node, task, action.exit)
                 return Undo()
@@ -468,6 +478,7 @@ class EventExecutor:
 
 
 HANDLERS: dict[type, Callable[[EventExecutor, Event, Any], Undo]] = {
+    actions.Call: EventExecutor._call,
     actions.ChangeImages: EventExecutor._change_images,
     actions.ClockFault: EventExecutor._machine,
     actions.Crash: EventExecutor._process,

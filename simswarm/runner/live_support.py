@@ -36,6 +36,7 @@ CAN_DO = (
     "container (exit 137) · note · traffic (HTTP)"
 )
 UNSUPPORTED_ACTIONS = {
+    "call": "a recorded request names the ids of its simulated swarm",
     "disk": "a real disk can't be made wrong",
     "clock": "this machine has one clock",
     "image": "real images behave as they do; let another image stand in for it under x-live",

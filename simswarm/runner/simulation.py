@@ -36,10 +36,10 @@ from simswarm.runner.state.variables import snapshot
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.timeline import Timeline
 from simswarm.runner.traffic import TrafficRunner
-from simswarm.scenario.model import Scenario
+from simswarm.scenario.model import Event, Scenario
 from simswarm.sim.driver import Host
 from simswarm.sim.world import World
-from simswarm.store import Change
+from simswarm.store import Change, Deleted
 
 CONDITION_PERIOD: Duration = SECOND
 """The period in which conditions that name `time` are evaluated, even if nothing changed."""
@@ -59,9 +59,11 @@ class Simulation:
         self._marked = False
         self._uses_time = uses_time(scenario)
         self._wake: Instant | None = None
+        self._injections = 0
         self.monitor = Monitor(self._clock, self._on_violation)
         view = self.view = ClusterView(world, scenario.cluster.manager_names, self.monitor)
         self.monitor.stream.on_first(self.on_committed)
+        self.monitor.on_new_swarm = self._forget_swarm
         entropy = Entropy(seed).fork("scenario")
         self.clients = Clients(world, view)
         self.actions = EventExecutor(world, view, self.clients, scenario, entropy)
@@ -90,6 +92,17 @@ class Simulation:
         self._mark()
         self._plan()
 
+    def inject(self, number: int, event: Event) -> None:
+        """Add an event to the running timeline.
+
+        The run equals that of a file with this event, provided that an injected event is due now
+        and nothing else is. That run can't have planned a wake beyond now, so ours become void.
+        """
+        self.timeline.add(number, event)
+        self._injections += 1
+        self._wake = None
+        self._plan()
+
     def _clock(self) -> Instant:
         """Nanoseconds since the swarm was up; 0 before."""
         return 0 if self._origin is None else self._world.now - self._origin
@@ -100,6 +113,13 @@ class Simulation:
         """An entry is committed."""
         self.view.committed.commit(changes, self._clock())
         self._mark()
+
+    def _forget_swarm(self) -> None:
+        committed = self.view.committed
+        gone: list[Change] = [Deleted(facts.service) for facts in committed.services.values()]
+        gone += [Deleted(facts.node) for facts in committed.nodes.values()]
+        committed.commit(gone, self._clock())
+        self.view.truth.group.clear()
 
     def on_record(self, record: TraceRecord) -> None:
         """A record was added to the trace."""
@@ -160,10 +180,10 @@ class Simulation:
         if self._wake is None or at < self._wake:
             self._wake = at
             assert self._origin is not None
-            self._world.env.call_at(self._origin + at, self._on_wake, at)
+            self._world.env.call_at(self._origin + at, self._on_wake, (at, self._injections))
 
-    def _on_wake(self, at: Instant) -> None:
-        if at != self._wake:
+    def _on_wake(self, wake: tuple[Instant, int]) -> None:
+        if wake != (self._wake, self._injections):
             return  # an earlier wake has been planned since
         self._wake = None
         self.view.now = self._clock()

@@ -35,6 +35,8 @@ from simswarm.scenario.model.event import Event, Every
 from simswarm.sim.distributions import Draws, sampler
 
 UNDO, FIRE = 0, 1
+WINDOW = 2**63
+"""Stands for the nemesis' window in the agenda: a number after those of all events."""
 
 
 @dataclass(slots=True, eq=False)
@@ -62,8 +64,8 @@ class Timeline:
     ) -> None:
         """`window`: the time in which the nemesis (random faults) is active, if there is one."""
         self._window = window
-        self._plan = [_Planned(number, event) for number, event in enumerate(events)]
-        self._by_id = {one.event.id: one for one in self._plan if one.event.id is not None}
+        self._plan = {number: _Planned(number, event) for number, event in enumerate(events)}
+        self._by_id = {one.event.id: one for one in self._plan.values() if one.event.id is not None}
         self._event_times = event_times
         self._executor = executor
         self._entropy = entropy
@@ -76,7 +78,7 @@ class Timeline:
 
     def begin(self, variables: Mapping[str, Any]) -> None:
         """Schedule the events with a fixed time, and evaluate the conditions for the first time."""
-        for planned in self._plan:
+        for planned in self._plan.values():
             match planned.event.trigger:
                 case At(at):
                     self._schedule(at, planned, FIRE)
@@ -88,8 +90,18 @@ class Timeline:
                     planned.holds = condition.evaluate(variables)
                     self._waiting.append(planned)
         if self._window is not None:
-            heappush(self._agenda, (self._window.start, len(self._plan), FIRE))
-            heappush(self._agenda, (self._window.end, len(self._plan), FIRE))
+            heappush(self._agenda, (self._window.start, WINDOW, FIRE))
+            heappush(self._agenda, (self._window.end, WINDOW, FIRE))
+
+    def add(self, number: int, event: Event) -> None:
+        """Schedule one more event; it has a fixed time, and the next number in file order."""
+        assert event.at is not None
+        self._plan[number] = _Planned(number, event)
+        self._schedule(event.at, self._plan[number], FIRE)
+
+    def forget(self, number: int) -> None:
+        """Free the memory of an added event that has fired and isn't undone."""
+        del self._plan[number]
 
     def check_conditions(self, variables: Mapping[str, Any], now: Instant) -> None:
         """Evaluate the conditions; schedule the events whose condition has become true."""
@@ -113,7 +125,7 @@ class Timeline:
         """Fire and undo the events that are due."""
         while self._agenda and self._agenda[0][0] <= now:
             _, number, kind = heappop(self._agenda)
-            if number == len(self._plan):
+            if number == WINDOW:
                 self._open_or_close_window(now)
                 continue
             planned = self._plan[number]
@@ -155,7 +167,7 @@ class Timeline:
         for at, number, kind in self._agenda:
             agenda.setdefault(number, []).append((at, kind))
         ends = [self._last, 0 if self._window is None else self._window.end]
-        for planned in self._plan:
+        for planned in self._plan.values():
             trigger, undo = planned.event.trigger, planned.event.undo_after or 0
             pending = [at for at, _ in agenda.get(planned.number, ())]
             if pending and not _is_endless(planned.event):
@@ -168,7 +180,7 @@ class Timeline:
 
     def unfired(self) -> list[Event]:
         """Return the events that never fired, in file order."""
-        return [planned.event for planned in self._plan if not planned.fired]
+        return [planned.event for planned in self._plan.values() if not planned.fired]
 
     def _fire(self, planned: _Planned, now: Instant) -> None:
         event = planned.event

@@ -92,6 +92,13 @@ class SimEnvironment(Environment):
         """Return the time of the next entry, or infinity."""
         return self._queue[0][0] if self._queue else Infinity
 
+    def next_due(self) -> float:
+        """Like `peek`, but skip the stop event that `run` leaves behind."""
+        queue = self._queue
+        while queue and queue[0][1] == _RESUMED and not queue[0][4].callbacks:
+            self.step()
+        return self.peek()
+
     def step(self) -> None:
         """Process the next entry.
 

@@ -24,6 +24,8 @@ class TraceStore(Sequence[TraceRecord]):
     """A list of records that only grows. Iterating holds one block at a time."""
 
     def __init__(self) -> None:
+        self.blocks_in_memory = BLOCKS_IN_MEMORY
+        """May be lowered at any time."""
         self._kept: list[list[TraceRecord]] = []
         self._spilled = Records(SpillFile())
         self._newest: list[TraceRecord] = []
@@ -35,7 +37,7 @@ class TraceStore(Sequence[TraceRecord]):
         if len(self._newest) < BLOCK:
             return
         block, self._newest = self._newest, []
-        if len(self._kept) < BLOCKS_IN_MEMORY:
+        if len(self._kept) < self.blocks_in_memory:
             self._kept.append(block)
         else:
             self._spilled.add([_pack(block)])

@@ -83,6 +83,7 @@ class World(BaseWorld[Host]):
         shared = self._shared = WorldServices(env, entropy, boot)
         self.observers: list[Observer] = shared.observers
         """Append to this list before the first boot."""
+        self.images = shared.images
         shared.digest = Digest(record_steps, hashes=hashes)
         shared.recorder = Recorder(env, level, shared.observers)
         shared.calls = calls = Calls(env, answers)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from datetime import UTC, datetime
+from functools import lru_cache
 
 from simswarm.base.time import HOUR, MINUTE, SECOND, Duration, Instant
 
@@ -19,9 +20,13 @@ _MOMENT = re.compile(r"(\d+-\d+-\d+T\d+:\d+:\d+)(?:\.(\d{1,9}))?Z")
 def moment(instant: Instant) -> str:
     """Write an instant as the API does: RFC 3339, without trailing zeros."""
     seconds, rest = divmod(instant, SECOND)
-    text = datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%S")
     fraction = f".{rest:09}".rstrip("0") if rest else ""
-    return f"{text}{fraction}Z"
+    return f"{_whole_seconds(seconds)}{fraction}Z"
+
+
+@lru_cache(maxsize=1024)
+def _whole_seconds(seconds: int) -> str:
+    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%S")
 
 
 def log_time(instant: Instant) -> str:

@@ -114,7 +114,7 @@ class ControlApi:
             if isinstance(request, SubscribeLogs):
                 self._manager.log_broker.subscribe(caller, request, self._answers)
                 return
-            result = self._read(request)
+            result = self.read(request)
             if result is not None:
                 self._answers.answer(caller, result)
             elif self._pending >= PENDING_WRITES_LIMIT:
@@ -157,7 +157,7 @@ class ControlApi:
     def _refuse(self, caller: CallerRef, error: SimswarmError) -> None:
         self._answers.answer(caller, control.CallFailed(error.code, error.message))
 
-    def _read(self, request: control.Request) -> control.Result | None:
+    def read(self, request: control.Request) -> control.Result | None:
         """Answer a request that changes nothing. None: it is a write."""
         store = self._store
         match request:

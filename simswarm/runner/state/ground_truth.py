@@ -126,6 +126,8 @@ class GroundTruth:
                 self._role(record)
             case "node.manager" if record.get("action") == "stop":
                 self.roles.pop(record.node, None)
+            case "node.manager" if record.get("members") == ():
+                self.lost_disks.pop(record.node, None)  # it has created a swarm
             case "node.left":
                 # a manager that left still counts for the Raft group
                 self.lost_disks[record.node] = None

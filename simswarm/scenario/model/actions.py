@@ -1,7 +1,7 @@
 """Defines the actions of events, one class for each.
 
 Operator: Deploy Update Scale Rollback Remove Drain PauseNode Activate Label Promote Demote Join
-Leave Docker. Processes: Crash Restart Pause Resume Slow. Network: Partition LinkFault Heal.
+Leave Docker Call. Processes: Crash Restart Pause Resume Slow. Network: Partition LinkFault Heal.
 Nodes: DiskFault ClockFault. Containers: ChangeImages ExitContainer. And Note.
 Only where Raft runs alone (hunts of managers, the lab): Reset Replay RaftRequest.
 
@@ -14,14 +14,16 @@ Not here: carrying them out (`runner/event_executor.py`), those that can't be ru
 
 from __future__ import annotations
 
+import base64
 import re
+import zlib
 from collections.abc import Mapping
 from typing import Annotated, Any, ClassVar, Literal, TypeAlias
 
 from pydantic import ConfigDict, Field, GetJsonSchemaHandler, RootModel, model_validator
 from pydantic_core import CoreSchema
 
-from simswarm.base.errors import Unsupported
+from simswarm.base.errors import RemoteProtocolError, Unsupported
 from simswarm.base.values import Value
 from simswarm.dockercli import CommandLine, UsageError, parse
 from simswarm.scenario.grammar.durations import SignedSpan, Span, Spread
@@ -47,6 +49,8 @@ from simswarm.scenario.model.stack import SecretOrConfigDataField, StackField
 from simswarm.scenario.text.errors import did_you_mean
 from simswarm.sim.network.faults import LinkKind
 from simswarm.sim.network.kinds import FORMER_KINDS, KINDS
+from simswarm.wire import codec
+from simswarm.wire.control import LocalRequest, Request
 
 EVERYWHERE: tuple[Target, ...] = (Group.ALL,)
 
@@ -158,6 +162,43 @@ class Docker(Short):
             return parse(self.command)
         except (UsageError, Unsupported):
             return None
+
+
+FRAME_LIMIT = 16 * 2**20
+
+
+def _read_request(value: object) -> Value:
+    if not isinstance(value, Value):
+        try:
+            packed = base64.b64decode(str(value), validate=True)
+            value = codec.decode(zlib.decompressobj().decompress(packed, FRAME_LIMIT))
+        except (ValueError, zlib.error, RemoteProtocolError):
+            value = None
+    if isinstance(value, Request | LocalRequest):
+        return value
+    hint = "simswarm serve --record writes them; by hand, use docker: COMMAND"
+    raise wrong("E110", "this is not an encoded request", hint)
+
+
+def _write_request(request: Value) -> str:
+    return base64.b64encode(zlib.compress(codec.encode(request))).decode()
+
+
+class Call(Frozen):
+    """Send one request of the control API to a node, as recorded by `simswarm serve`."""
+
+    node: Text
+    text: AnyText = ""
+    """The HTTP request that caused it."""
+    request: Annotated[Value, Read(_read_request, _write_request, {"type": "string"})] | None = None
+    cancel: Text | None = None
+    """Instead of a request: the id of an earlier event whose client disconnects."""
+
+    @model_validator(mode="after")
+    def _does_one_thing(self) -> Call:
+        if (self.request is None) == (self.cancel is None):
+            raise wrong("E102", "a call needs either request or cancel")
+        return self
 
 
 # ── processes ────────────────────────────────────────────────────────────────────────────────
@@ -392,7 +433,7 @@ class ChangeImages(RootModel[Mapping[str, ImageChange]]):
 
 
 class Container(Value, frozen=True):
-    """A container by its service and its slot, or, for a global service, its node."""
+    """A container by its service and its slot; or by its node or task id, both in `node`."""
 
     service: str
     slot: int | None
@@ -477,6 +518,7 @@ Action: TypeAlias = (
     | Join
     | Leave
     | Docker
+    | Call
     | Crash
     | Restart
     | Pause

@@ -280,6 +280,8 @@ class Cluster(Frozen):
     time, and only requests and questions about networks depend on it."""
     lifeguard: Switch = True
     """False: gossip detects failures as plain SWIM does. Docker always has Lifeguard."""
+    commands: Switch = False
+    """True if containers do what simple commands say, such as `sleep 5` or `sh -c 'exit 1'`."""
     engine: Text = DEFAULT_ENGINE
     """The Docker Engine whose Swarm's rules apply where versions differ."""
     client: ClientField | None = None

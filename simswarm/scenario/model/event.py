@@ -93,6 +93,7 @@ class Event(Located):
     join: actions.Join | None = None
     leave: actions.Leave | None = None
     docker: actions.Docker | None = None
+    call: actions.Call | None = None
     crash: actions.Crash | None = None
     restart: actions.Restart | None = None
     pause: actions.Pause | None = None

@@ -328,6 +328,11 @@ def plain_scalar(text: str) -> Any:
     return Real(text) if _REAL.fullmatch(text) else text
 
 
+def is_too_large(text: str) -> bool:
+    """Return True if a text would be refused for its size."""
+    return len(text) > MOST_CHARACTERS or sum(map(text.count, _SIGNS)) > MOST_SIGNS
+
+
 def _check_size(text: str, document: Document) -> None:
     if len(text) > MOST_CHARACTERS:
         message, hint = f"more than {MOST_CHARACTERS:,} characters", ""

@@ -8,7 +8,8 @@ Invariants:
     I2. Events planned for a run (exit, health) are void once that run is over.
 
 It logs one line for each change of state, except where a real program couldn't: a process that is
-killed logs no last line. The lines are generated when somebody reads them.
+killed logs no last line. The lines are generated when somebody reads them. A container whose
+command is interpreted (`shell.py`) logs that command's output instead.
 
 Not here: commands and their order (`engine.py`), readers of the log (`logreaders.py`).
 """
@@ -27,6 +28,7 @@ from simswarm.base.engine import (
 from simswarm.base.time import SECOND, Duration, Instant
 from simswarm.model.versions import AS_IN_20_10, Rules
 from simswarm.sim.machine.images import ImageBehaviour
+from simswarm.sim.machine.shell import Output, Process
 
 CHECK_INTERVAL: Duration = 30 * SECOND
 START_INTERVAL: Duration = 5 * SECOND
@@ -91,6 +93,8 @@ class Container:
         self.sigterm_at: Instant | None = None
         """The time at which it received SIGTERM."""
         self.ended: Instant | None = None
+        self.output: list[Remark] | None = None
+        """The lines that its command has printed; None if the command isn't interpreted."""
 
     @property
     def is_checked(self) -> bool:
@@ -120,8 +124,28 @@ class Container:
         self.ran = True
         self.exit_code = exit_code
 
+    def resume(self, process: Process, now: Instant) -> Duration:
+        """Run its command up to the next pause, and return the length of that.
+
+        Raises:
+            StopIteration: the command has ended; the value is its exit code.
+            UnknownCommand: the rest of it isn't simulated.
+        """
+        try:
+            while isinstance(step := next(process), Output):
+                self.output = self.output or []
+                lines = step.data.decode(errors="replace").splitlines()
+                self.output += [Remark(now, line, step.is_error) for line in lines]
+        except StopIteration:
+            self.output = self.output or []
+            raise
+        self.output = self.output or []
+        return step
+
     def log(self) -> list[Remark]:
         """Return the lines that it has printed so far, in order."""
+        if self.output is not None:
+            return self.output
         said = []
         if self.started is not None:
             said.append(Remark(self.started, "started"))

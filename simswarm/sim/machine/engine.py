@@ -64,6 +64,7 @@ from simswarm.sim.machine.containers import (
 from simswarm.sim.machine.images import CannotCreate, CannotStart, Images, Missing, NeverHealthy
 from simswarm.sim.machine.logreaders import LogReaders
 from simswarm.sim.machine.plugins import Plugins, ask
+from simswarm.sim.machine.shell import Process, Shell, UnknownCommand, always_fails
 
 LOOKUP_TIME: Duration = 20 * MILLISECOND
 """Time to look up an image or to list the containers."""
@@ -142,6 +143,11 @@ class Engine:
         """For containers that ran on after the last crash."""
         self._back_at: Instant | None = 0
         """The time from which the engine answers (again); None: it is down and reports nothing."""
+
+    @property
+    def pulled_images(self) -> tuple[str, ...]:
+        """The names of the images on this node."""
+        return tuple(self._present)
 
     def health_of(self, name: str) -> bool | None:
         """Return the health of the container with this name; None if it has no health check."""
@@ -352,19 +358,44 @@ class Engine:
         self._sink.engine_acted("start", container.config, None)
         behaviour, task = container.behaviour, container.config.task
         container.listens_at = self._env.now + self._draw(behaviour.listen, f"{task}/listen")
-        if behaviour.exit is not None:
-            delay = self._draw(behaviour.exit.after, f"{task}/exit")
-            self._env.call_in(delay, self._on_exit, container)
+        config, fails = container.config, False
+        if self._images.runs_commands:
+            process = Shell.of(container.id, config).run(config.command + config.args)
+            self._resume((container, process))
+            if config.health is not None:
+                fails = always_fails(Shell.of(container.id, config), config.health.test)
+        else:
+            self._plan_exit(container)
         if not container.is_checked:
             return
         ready = None
-        if not isinstance(behaviour.healthy, NeverHealthy):
+        if not fails and not isinstance(behaviour.healthy, NeverHealthy):
             ready = self._draw(behaviour.healthy, f"{task}/healthy")
         delay, healthy = first_health_result(container.config.health, ready, self._rules)
         if delay:
             self._env.call_in(delay, self._on_healthy if healthy else self._on_unhealthy, container)
         else:
             self._set_health(container, healthy=healthy)
+
+    def _plan_exit(self, container: Container) -> None:
+        """Schedule the exit that the container's image declares."""
+        exit = container.behaviour.exit
+        if exit is not None:
+            delay = self._draw(exit.after, f"{container.config.task}/exit")
+            self._env.call_in(delay, self._on_exit, (container, exit.code))
+
+    def _resume(self, running: tuple[Container, Process]) -> None:
+        """Continue a container's command. Where it isn't understood, the image decides."""
+        container, process = running
+        if not container.running:
+            return
+        try:
+            self._env.call_in(container.resume(process, self._env.now), self._resume, running)
+        except StopIteration as end:
+            self._env.call_in(LOOKUP_TIME, self._on_exit, (container, end.value))
+        except UnknownCommand:
+            self._plan_exit(container)
+        self._readers.printed(container)
 
     def _set_health(self, container: Container, *, healthy: bool) -> None:
         """Set and report the result of the health check."""
@@ -389,9 +420,10 @@ class Engine:
         elif self._answers:
             self._sink.engine_event(ContainerUnhealthy(container.id, container.config.task))
 
-    def _on_exit(self, container: Container) -> None:
-        if container.running and container.behaviour.exit is not None:
-            self._die(container, container.behaviour.exit.code)
+    def _on_exit(self, ending: tuple[Container, int]) -> None:
+        container, exit_code = ending
+        if container.running:
+            self._die(container, exit_code)
 
     def _starting(self, container: Container) -> _Operation | None:
         """Return the running start command of this container, or None."""
@@ -457,14 +489,8 @@ class Engine:
             container.sigterm_at = self._env.now
             end = self._env.now + min(duration, RESTORE_GRACE)
             exit_code = 0 if duration <= RESTORE_GRACE else KILLED
-            self._env.call_at(end, self._restored, (container, exit_code))
+            self._env.call_at(end, self._on_exit, (container, exit_code))
             self._back_at = max(self._back_at, end + 1)
-
-    def _restored(self, ending: tuple[Container, int]) -> None:
-        """End a container that kept running and was stopped by the restarted engine."""
-        container, exit_code = ending
-        if container.running:
-            self._die(container, exit_code)
 
     def _draw(self, distribution: Distribution, name: str) -> Duration:
         """Draw a duration from a random stream of this name, which no other draw affects."""

@@ -65,6 +65,8 @@ class Images:
 
     def __init__(self, default: ImageBehaviour = ImageBehaviour()) -> None:  # noqa: B008 - frozen
         self._default = default
+        self.runs_commands = False
+        """True if a container's command takes precedence, as far as `shell.py` understands it."""
         self._behaviours: dict[str, ImageBehaviour] = {}
 
     def set(self, name: str, behaviour: ImageBehaviour) -> None:
@@ -74,16 +76,15 @@ class Images:
     def of(self, name: str) -> ImageBehaviour:
         """Return an image's behaviour; `name`, `name:latest`, `name@sha256:…` are one image."""
         found = self._behaviours.get(name)
+        if found is None and "@" in name:
+            return self.of(name.partition("@")[0])
         if found is None:
             found = self._behaviours.get(_other_name(name), self._default)
         return found
 
 
-def _other_name(name: str) -> str:
-    """Return the same image's name without its digest, or with or without the default tag."""
-    plain, _, digest = name.partition("@")
-    if digest:
-        return plain
+def _other_name(plain: str) -> str:
+    """Return the same image's name with or without the default tag."""
     if plain.endswith(":latest"):
         return plain.removesuffix(":latest")
     return plain if ":" in plain.rpartition("/")[2] else f"{plain}:latest"

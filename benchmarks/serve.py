@@ -1,0 +1,106 @@
+"""Measure `simswarm serve`: many connections for a long time, and lists of a large swarm.
+
+    python -m benchmarks.serve load [--connections 200] [--seconds 300]
+    python -m benchmarks.serve large [--nodes 1000]
+
+The exit code is 1 if a goal is missed.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import shutil
+import statistics
+import sys
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+import psutil
+
+from tests.engineapi.served import Served, served
+
+READS = ("/_ping", "/info", "/nodes", "/services?status=1", "/tasks", "/networks", "/swarm")
+WRITE_EVERY = 20
+GROWTH_LIMIT = 0.05
+ANSWER_LIMIT_SECONDS = 0.5
+
+
+def _client(server: Served, number: int, end: float) -> Counter[int]:
+    """Send a request each second on one connection, and count the statuses."""
+    statuses, turn, has_secret = Counter[int](), number, False
+    secret = json.dumps({"Name": f"secret-{number}", "Data": "eA=="})
+    time.sleep(number % 100 / 100)
+    with closing(server.connect()) as connection:
+        while time.monotonic() < end:
+            turn += 1
+            if turn % WRITE_EVERY:
+                connection.request("GET", READS[turn % len(READS)])
+            elif has_secret := not has_secret:
+                connection.request("POST", "/secrets/create", secret)
+            else:
+                connection.request("DELETE", f"/secrets/secret-{number}")
+            with connection.getresponse() as response:
+                response.read()
+                statuses[response.status] += 1
+            time.sleep(1)
+    return statuses
+
+
+def load(connections: int, seconds: int) -> bool:
+    with served(speed="1") as server, ThreadPoolExecutor(connections) as pool:
+        server.create("web", replicas=12)
+        end, process = time.monotonic() + seconds, psutil.Process(server.pid)
+        clients = [pool.submit(_client, server, number, end) for number in range(connections)]
+        memory = []
+        for _ in range(50):
+            time.sleep(seconds / 50)
+            memory.append(process.memory_info().rss / 2**20)
+        statuses = sum((client.result() for client in clients), Counter())
+    second, last = statistics.mean(memory[10:20]), statistics.mean(memory[40:])
+    print(
+        f"{statuses.total():,} requests on {connections} connections, by status: {dict(statuses)}"
+    )
+    print(f"memory: {second:.1f} MiB in the second fifth, {last:.1f} MiB in the last")
+    return max(statuses) < 300 and last <= second * (1 + GROWTH_LIMIT)
+
+
+def large(nodes: int, replicas: int) -> bool:
+    client, medians = shutil.which("docker") or sys.exit("this needs docker's client"), []
+    with served("--set", f"cluster.workers={nodes - 3}", speed="1") as server:
+        server.create("web", replicas=replicas)
+        server.create("small", replicas=50)
+        server.converge()
+        process = psutil.Process(server.pid)
+        for command in ("node ls", "service ls", "service ps small", "service ps web"):
+            times, before = [], sum(process.cpu_times()[:2])
+            for _ in range(3):
+                start = time.perf_counter()
+                server.shell(client, f"docker {command}").check_returncode()
+                times.append(time.perf_counter() - start)
+            cpu = (sum(process.cpu_times()[:2]) - before) / len(times)
+            medians.append(statistics.median(times))
+            print(
+                f"docker {command}: {medians[-1]:.2f} s; CPU time of the server {cpu:.2f} s",
+                flush=True,
+            )
+    return max(medians) < ANSWER_LIMIT_SECONDS
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("kind", choices=("load", "large"))
+    parser.add_argument("--connections", type=int, default=200)
+    parser.add_argument("--seconds", type=int, default=300)
+    parser.add_argument("--nodes", type=int, default=1000)
+    parser.add_argument("--replicas", type=int, default=1000)
+    options = parser.parse_args()
+    if options.kind == "load":
+        return not load(options.connections, options.seconds)
+    return not large(options.nodes, options.replicas)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

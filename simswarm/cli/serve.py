@@ -1,0 +1,143 @@
+"""`simswarm serve`: the Docker Engine API of a simulated swarm."""
+
+from __future__ import annotations
+
+import gc
+import math
+import re
+import shlex
+import sys
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from simswarm.cli.exits import Refused, guarded
+from simswarm.cli.run import SET, settings
+from simswarm.cli.state import put, put_json, say, state
+from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, variables
+
+if TYPE_CHECKING:
+    from simswarm.engineapi.server import Addresses
+    from simswarm.scenario.model import Scenario
+
+DEFAULT_FOLDER = Path(".simswarm/serve")
+DEFAULT_SCENARIO = "simswarm: 1\nname: session\n"
+FASTEST = 1e6
+
+
+@guarded
+def serve(
+    file: Annotated[
+        str | None, typer.Argument(help="A scenario; else 3 managers, 3 workers.")
+    ] = None,
+    socket: Annotated[Path | None, typer.Option(help="The main Unix socket.")] = None,
+    socket_dir: Annotated[Path | None, typer.Option(help="Folder for a socket per node.")] = None,
+    tcp: Annotated[str | None, typer.Option(help="Also listen at HOST:PORT.")] = None,
+    speed: Annotated[str, typer.Option(help="Simulated seconds per second, or 'max'.")] = "1",
+    record: Annotated[Path | None, typer.Option(help="Save the session as a scenario.")] = None,
+    no_swarm: Annotated[bool, typer.Option("--no-swarm", help="Start outside a swarm.")] = False,
+    seed: Annotated[int | None, typer.Option(help="Instead of the scenario's own.", min=0)] = None,
+    set: SET = None,
+    env: ENV = None,
+    env_file: ENV_FILE = None,
+    tls_cert: Annotated[Path | None, typer.Option(help="The certificate for --tcp.")] = None,
+    tls_key: Annotated[Path | None, typer.Option(help="The key of that certificate.")] = None,
+    tls_ca: Annotated[Path | None, typer.Option(help="The CA of clients' certificates.")] = None,
+) -> None:
+    """Serve the Docker Engine API of a simulated swarm, for docker and other clients."""
+    if sys.platform == "win32":
+        raise Refused("simswarm serve needs Unix sockets: use WSL")
+    from simswarm.engineapi.server import Addresses, Server, Tls
+    from simswarm.engineapi.session import Session
+
+    tls = Tls(tls_cert, tls_key, tls_ca) if tcp and tls_cert and tls_key and tls_ca else None
+    if tls is None and (tls_cert or tls_key or tls_ca):
+        raise Refused("TLS needs all of --tcp, --tls-cert, --tls-key and --tls-ca")
+    if socket is None:
+        socket_dir = socket_dir or DEFAULT_FOLDER
+        socket = socket_dir / "docker.sock"
+    addresses = Addresses(socket, socket_dir, None if tcp is None else _tcp_address(tcp), tls)
+    factor = _speed(speed)
+    given = settings(set or []) | variable_settings(variables(env, env_file))
+    given |= {"cluster.formed": False} if no_swarm else {}
+    scenario = _load(file, given | ({} if seed is None else {"seed": seed}))
+    if record is not None:
+        _check_writable(record, scenario.file if file else "")
+    say(f"starting {scenario.cluster.managers + scenario.cluster.workers} nodes")
+    with closing(Session(scenario, factor)) as session:
+        gc.freeze()  # a full collection of a large swarm would delay an answer
+        server = Server(session, addresses)
+        try:
+            server.run(lambda: _announce(addresses, server.tcp_port))
+        finally:
+            if record is not None and server.has_served:
+                _save(record, session.recording())
+        say(f"stopped at {session.now / 1e9:.1f} s, digest {session.world.digest}")
+
+
+def _load(file: str | None, given: dict[str, Any]) -> Scenario:
+    """Read the scenario. Containers follow their commands unless it says otherwise."""
+    from simswarm.scenario.loading.load import load_scenario
+    from simswarm.scenario.shipped import find_scenario
+
+    source = DEFAULT_SCENARIO if file is None else find_scenario(file)
+    scenario = load_scenario(source, given, runnable=True)
+    if scenario.x_mutant is not None:
+        raise Refused("a scenario with a planted bug (x-mutant) can't be served")
+    if "commands" in scenario.cluster.model_fields_set:
+        return scenario
+    cluster = scenario.cluster.model_copy(update={"commands": True})
+    return scenario.model_copy(update={"cluster": cluster})
+
+
+def _speed(text: str) -> float:
+    if text == "max":
+        return math.inf
+    with suppress(ValueError):
+        if 0 < (factor := float(text.removesuffix("x"))) <= FASTEST:
+            return factor
+    raise Refused(
+        f"--speed: expected 'max' or a factor above 0, up to {FASTEST:,.0f}, found '{text}'"
+    )
+
+
+def _tcp_address(text: str) -> tuple[str, int]:
+    found = re.fullmatch(r"(?:(.*):)?([0-9]{1,5})", text.removeprefix("tcp://"))
+    if found is None or int(found[2]) > 65535:
+        raise Refused(f"--tcp: expected HOST:PORT, such as 127.0.0.1:2375, found '{text}'")
+    return (found[1] or "127.0.0.1").strip("[]"), int(found[2])
+
+
+def _announce(addresses: Addresses, port: int) -> None:
+    host = f"unix://{addresses.socket.absolute()}"
+    folder = addresses.folder and str(addresses.folder.absolute())
+    if state.format == "text":
+        put(f"export DOCKER_HOST={shlex.quote(host)}")
+    else:
+        put_json({"host": host, "socket_dir": folder, "tcp_port": port or None})
+    sys.stdout.flush()
+    if folder:
+        say(f"each node answers as itself at {folder}/NODE.sock")
+    if port:
+        say(f"also listening on TCP port {port}")
+    say("Ctrl-C stops the swarm")
+
+
+def _check_writable(path: Path, scenario_file: str) -> None:
+    """Fail now if the recording couldn't be saved at the end."""
+    if scenario_file and path.exists() and path.samefile(scenario_file):
+        raise Refused("--record would overwrite the scenario: name another file")
+    path.touch(0o600)
+    path.open("a").close()
+
+
+def _save(path: Path, recording: str) -> None:
+    from simswarm.scenario.text.positions import is_too_large
+
+    path.write_text(recording, encoding="utf-8")
+    if is_too_large(recording):
+        say(f"warning: {path} is too large for simswarm run: record shorter sessions")
+    else:
+        say(f"repeat this session: simswarm run {shlex.quote(str(path))}")

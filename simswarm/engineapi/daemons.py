@@ -1,0 +1,191 @@
+"""The state that dockerd has and the simulation lacks: addresses, local objects, specs as sent.
+
+None of it influences the simulation, so none of it is in a recording.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from hashlib import sha256
+from ipaddress import IPv4Address
+
+from simswarm.base.effects import Effect, Input
+from simswarm.base.time import SECOND, Instant
+from simswarm.base.trace import TraceRecord
+from simswarm.dockercli.api_json import SWARM_PORT, Json
+from simswarm.engineapi.session import Session
+from simswarm.model.secrets_configs import fingerprint, stand_in
+from simswarm.node.events import HISTORY_LIMIT
+from simswarm.node.node import Node
+from simswarm.sim.driver import Host
+from simswarm.sim.machine.containers import Container
+
+FIRST_ADDRESS = IPv4Address("10.20.0.11")
+
+
+def long_id(*parts: object) -> str:
+    """Derive 64 hexadecimal digits, the form of the ids of local objects."""
+    return sha256(repr(parts).encode()).hexdigest()
+
+
+def event_json(kind: str, action: str, id: str, attributes: Json, scope: str, at: Instant) -> Json:
+    """Return an entry of `GET /events`."""
+    is_container = kind == "container"
+    return {
+        **({"status": action, "id": id, "from": attributes["image"]} if is_container else {}),
+        "Type": kind,
+        "Action": action,
+        "Actor": {"ID": id, "Attributes": attributes},
+        "scope": scope,
+        "time": at // SECOND,
+        "timeNano": at,
+    }
+
+
+@dataclass(eq=False)
+class LocalContainer:
+    """A container of a task, or one that a client has created."""
+
+    state: Container
+    created: Instant
+    """By the kernel's clock, as all times of `state`."""
+    endpoints: dict[str, Json] = field(default_factory=dict)
+    """By network name; without the networks of its task."""
+    network_mode: str = "default"
+    auto_remove: bool = False
+
+
+@dataclass(eq=False)
+class Daemon:
+    """The local state of one node's engine."""
+
+    address: str
+    port: int = SWARM_PORT
+    containers: dict[str, LocalContainer] = field(default_factory=dict)
+    """By id."""
+    networks: dict[str, Json] = field(default_factory=dict)
+    volumes: dict[str, Json] = field(default_factory=dict)
+    images: dict[str, None] = field(default_factory=dict)
+    execs: dict[str, Json] = field(default_factory=dict)
+    events: deque[tuple[int, Json]] = field(default_factory=lambda: deque(maxlen=HISTORY_LIMIT))
+    """Local events, each with a serial number."""
+    serial: int = 0
+    last_read: str = ""
+    """The URL of the last GET request."""
+
+    def new_id(self) -> str:
+        """Return an id for a new local object."""
+        self.serial += 1
+        return long_id(self.address, self.serial)
+
+    def report(self, action: str, container: Container, at: Instant, **more: str) -> None:
+        """Add an event of a container; `at` is the node's wall clock."""
+        config = container.config
+        attributes = {**dict(config.labels), "image": config.image, "name": config.name, **more}
+        if action == "die":
+            attributes["exitCode"] = str(container.exit_code)
+        self.serial += 1
+        event = event_json("container", action, container.id, attributes, "local", at)
+        self.events.append((self.serial, event))
+
+
+@dataclass(eq=False)
+class ApiState:
+    """The state of all engines, as plain data that a fork can copy."""
+
+    daemons: dict[str, Daemon] = field(default_factory=dict)
+    specs: dict[tuple[str, int | None], Json] = field(default_factory=dict)
+    """By service id and spec version. Unlike the model, they tell empty from absent fields."""
+    prune_specs_at: int = 0
+    extras: dict[str, Json] = field(default_factory=dict)
+    """Fields of swarms and networks that have no effect in the simulation, by id."""
+    payloads: dict[bytes, bytes] = field(default_factory=dict)
+    """The contents of secrets and configs, by stand-in."""
+
+    def hide(self, payload: bytes) -> bytes:
+        """Return the stand-in that the simulation and the recording get in place of a payload."""
+        name = fingerprint(payload)
+        while payload:
+            hidden = stand_in(name, len(payload))
+            if self.payloads.setdefault(hidden, payload) == payload:
+                return hidden
+            name += "+"
+        return b""
+
+    def reveal(self, data: bytes) -> bytes:
+        """Return the payload behind a stand-in, if a client has sent it."""
+        return self.payloads.get(data, data)
+
+
+class Engines:
+    """The engines of a session. Observes the world to follow their containers."""
+
+    def __init__(self, session: Session, state: ApiState | None = None) -> None:
+        self.session, self.state = session, state or ApiState()
+        self.hosts = session.world.hosts
+        for host in self.hosts.values():
+            self.on_boot(host, {}, [])
+        session.world.observers.append(self)
+
+    def node(self, name: str) -> Node | None:
+        """Return a node's process; None if it is down or paused."""
+        host = self.hosts.get(name)
+        return host.node if host and isinstance(host.node, Node) and not host.paused else None
+
+    def default_node(self) -> str:
+        """Return the node of the main socket: m1, or another manager while m1 is down."""
+        first = next(iter(self.hosts))
+        running = (
+            name
+            for name in self.hosts
+            if (node := self.node(name)) and (name == first or node.manager is not None)
+        )
+        return next(running, first)
+
+    def address(self, name: str) -> str:
+        """Return a node's IP address."""
+        return self.state.daemons[name].address
+
+    def manager_address(self, name: str) -> str:
+        """Return the address and port at which a node accepts others."""
+        address, port = self.address(name), self.state.daemons[name].port
+        return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+
+    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
+        """Give a new node its daemon, and match a known one's containers with the engine's."""
+        daemons = self.state.daemons
+        daemon = daemons.setdefault(host.name, Daemon(str(FIRST_ADDRESS + len(daemons))))
+        for id, container in list(daemon.containers.items()):
+            if id in host.engine.containers:
+                container.state = host.engine.containers[id]
+            else:
+                del daemon.containers[id]
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Turn the engine's actions on containers into events."""
+        if record.kind != "engine.container":
+            return
+        host, daemon = self.hosts[record.node], self.state.daemons[record.node]
+        action, task, now = record.get("action"), record.get("task"), self.session.world.now
+        if action == "create":
+            newest = next(reversed(host.engine.containers.values()))
+            daemon.containers[newest.id] = LocalContainer(newest, now)
+        states = (container.state for container in reversed(daemon.containers.values()))
+        state = next((state for state in states if state.config.task == task), None)
+        if state is None:
+            return  # a client has removed it
+        if action == "die" and state.sigterm_at is not None:
+            daemon.report("kill", state, host.wall(state.sigterm_at), signal="15")
+        more = {"signal": "9"} if action == "kill" else {}
+        daemon.report("destroy" if action == "remove" else action, state, host.wall(now), **more)
+        if action == "remove":
+            del daemon.containers[state.id]
+
+    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
+        """Ignore steps."""
+
+    def on_crash(self, host: Host) -> None:
+        """Forget a node's events, as dockerd does."""
+        self.state.daemons[host.name].events.clear()

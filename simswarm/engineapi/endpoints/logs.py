@@ -1,0 +1,113 @@
+"""The logs of services, tasks and containers, and `attach`."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import aclosing
+
+from starlette.responses import Response
+
+from simswarm.base.engine import LogLine
+from simswarm.dockercli.errors import rpc_error
+from simswarm.dockercli.formatters.units import log_time
+from simswarm.engineapi.daemons import LocalContainer
+from simswarm.engineapi.endpoints.container_views import find_container
+from simswarm.engineapi.endpoints.services import find_service, find_task
+from simswarm.engineapi.errors import ApiError
+from simswarm.engineapi.request import ApiRequest, Routes
+from simswarm.engineapi.streams import (
+    ENGINE_ERROR,
+    POLL_SECONDS,
+    STDERR,
+    STDOUT,
+    Chunks,
+    RawStream,
+    Stream,
+    frame,
+)
+from simswarm.model.specs import TaskSpec
+from simswarm.wire.control import CallFailed
+from simswarm.wire.logs import LogLines, LogOptions, LogSelector, SubscribeLogs
+
+
+def _options(request: ApiRequest, status: int) -> LogOptions:
+    if not (request.flag("stdout") or request.flag("stderr")):
+        raise ApiError(status, "Bad parameters: you must choose at least one stream")
+    return LogOptions(request.flag("follow"), request.count("tail"), request.instant("since") or 0)
+
+
+def _encode(request: ApiRequest, line: LogLine, details: str, *, tty: bool) -> bytes:
+    if not request.flag("stderr" if line.is_error and not tty else "stdout"):
+        return b""
+    words = [log_time(line.at + request.session.shift())] if request.flag("timestamps") else []
+    words += [details] if request.flag("details") else []
+    text = " ".join([*words, line.text]) + "\n"
+    return frame(STDERR if line.is_error else STDOUT, text.encode(), tty=tty)
+
+
+async def _of_service(request: ApiRequest) -> Response:
+    options, service = _options(request, 500), await find_service(request, request.ref)
+    subscription = SubscribeLogs(LogSelector(services=(service.id,)), options)
+    return Stream(_from_swarm(request, subscription, service.spec.task))
+
+
+async def _of_task(request: ApiRequest) -> Response:
+    options, task = _options(request, 500), await find_task(request)
+    subscription = SubscribeLogs(LogSelector(tasks=(task.id,)), options)
+    return Stream(_from_swarm(request, subscription, task.spec))
+
+
+async def _from_swarm(request: ApiRequest, subscription: SubscribeLogs, spec: TaskSpec) -> Chunks:
+    tty, follows = spec.container.options.has_tty, subscription.options.follow
+    parts = request.session.follow(request.name, subscription, request.text, is_endless=follows)
+    async with aclosing(parts):
+        async for part in parts:
+            if isinstance(part, CallFailed):
+                text = f"Error grabbing logs: {rpc_error(part.code, part.message)}\n"
+                yield frame(ENGINE_ERROR, text.encode(), tty=tty)
+            if not isinstance(part, LogLines):
+                return
+            ids = {"node": part.node_id, "service": part.service_id, "task": part.task_id}
+            details = ",".join(f"com.docker.swarm.{kind}.id={id}" for kind, id in ids.items())
+            yield b"".join(_encode(request, line, details, tty=tty) for line in part.lines)
+
+
+async def _of_container(request: ApiRequest) -> Response:
+    options, container = _options(request, 400), find_container(request, request.ref)
+    skipped = 0 if options.tail is None else max(0, len(container.state.log()) - options.tail)
+    return Stream(_from_container(request, container, options, skipped))
+
+
+async def _attach(request: ApiRequest) -> Response:
+    container = find_container(request, request.ref)
+    skipped = 0 if request.flag("logs") else len(container.state.log())
+    options = LogOptions(follow=request.flag("stream"))
+    return RawStream(lambda stdin: _from_container(request, container, options, skipped))
+
+
+async def _from_container(
+    request: ApiRequest, container: LocalContainer, options: LogOptions, seen: int
+) -> Chunks:
+    tty = container.state.config.options.has_tty
+    while True:
+        state = container.state
+        is_over = state.exit_code is not None or state.id not in request.daemon.containers
+        lines = [
+            LogLine(request.host.wall(at), text, error) for at, text, error in state.log()[seen:]
+        ]
+        seen += len(lines)
+        yield b"".join(
+            _encode(request, line, "", tty=tty) for line in lines if line.at >= options.since
+        )
+        if is_over or not options.follow:
+            return
+        with request.session.streaming():
+            await asyncio.sleep(POLL_SECONDS)
+
+
+ROUTES: Routes = {
+    "GET /services/{ref}/logs": _of_service,
+    "GET /tasks/{ref}/logs": _of_task,
+    "GET /containers/{ref}/logs": _of_container,
+    "POST /containers/{ref}/attach": _attach,
+}

@@ -1,0 +1,131 @@
+"""`/simswarm/`: time, scenario events, the trace and the recording. `server.py` adds forks."""
+
+from __future__ import annotations
+
+import asyncio
+from fnmatch import fnmatchcase
+
+from starlette.responses import Response
+
+from simswarm.base.time import HOUR, MINUTE, SECOND, Duration, parse_duration
+from simswarm.dockercli.api_json import Json
+from simswarm.engineapi.errors import ApiError
+from simswarm.engineapi.request import RETURN_TIME, ApiRequest, Routes
+from simswarm.engineapi.session import MAX
+from simswarm.engineapi.streams import POLL_SECONDS, Chunks, Stream
+from simswarm.scenario.loading.load import load_data
+from simswarm.scenario.text.positions import Document
+
+BATCH = 1000
+LONGEST_ADVANCE: Duration = 365 * 24 * HOUR
+CONVERGENCE_LIMIT: Duration = 10 * MINUTE
+
+
+async def _status(request: ApiRequest) -> Json:
+    session = request.session
+    simulation = session.runner.simulation
+    return {
+        "time": session.now / SECOND,
+        "speed": "max" if session.speed == MAX else session.speed,
+        "digest": session.world.digest,
+        "leader": simulation.view.truth.leader or None,
+        "converged": simulation.convergence.is_stable(session.now),
+        "violations": [
+            f"{invariant.name}: {violation}"
+            for invariant in session.runner.invariants
+            for violation in invariant.violations
+        ],
+    }
+
+
+def _mapping(request: ApiRequest, example: str) -> Json:
+    """Read a body of JSON or YAML."""
+    data = Document(request.content.decode(errors="replace").strip() or "{}", "request").data
+    if not isinstance(data, dict):
+        raise ApiError(400, f"expected keys and values, such as {example}")
+    return data
+
+
+def _duration(value: object) -> Duration:
+    try:
+        span = parse_duration(str(value))
+    except ValueError as error:
+        raise ApiError(400, f"{error}, found '{value}'") from None
+    if not 0 <= span <= LONGEST_ADVANCE:
+        raise ApiError(400, f"expected a duration between 0s and a year, found '{value}'")
+    return span
+
+
+async def _advance(request: ApiRequest) -> Json:
+    example = "{by: 30s}, {until: 5m} or {until: converged}"
+    session, convergence = request.session, request.session.runner.simulation.convergence
+    match dict(request.http.query_params) | _mapping(request, example):
+        case {"until": "converged", **rest} if rest.keys() <= {"by"}:
+            end = session.now + (_duration(rest["by"]) if rest else CONVERGENCE_LIMIT)
+            await session.advance(SECOND)
+            while not convergence.is_stable(session.now):
+                if session.now >= end:
+                    raise ApiError(409, f"not converged: {convergence.what_lacks()}")
+                await session.advance(SECOND)
+        case {"until": moment, **rest} if not rest:
+            await session.advance(_duration(moment) - session.now)
+        case {"by": span, **rest} if not rest:
+            await session.advance(_duration(span))
+        case _:
+            raise ApiError(400, f"expected {example}")
+    return await _status(request)
+
+
+async def _inject(request: ApiRequest) -> Json:
+    session, given = request.session, _mapping(request, "{crash: leader, for: 30s}")
+    if given.keys() & {"after", "every", "when"}:
+        hint = "put events with after, every or when in the scenario file"
+        raise ApiError(400, f"an injected event fires now, or at the time of its 'at'; {hint}")
+    if "call" in given or str(given.get("id")).startswith("stream-"):
+        raise ApiError(400, "'call' and ids that begin with 'stream-' are reserved for recordings")
+    scenario = session.runner.scenario
+    data = scenario.model_dump(include={"simswarm", "name", "cluster", "env"}, exclude_none=True)
+    earlier = [{"id": id, "at": "0s", "note": "earlier"} for id in session.event_ids]
+    event = load_data(data | {"events": [*earlier, {"at": "0s", **given}]}).events[-1]
+    if "at" in given and (event.at or 0) < session.now:
+        raise ApiError(400, f"'at' is in the past: the time is {session.now / SECOND:.3f}s")
+    warnings = session.runner.simulation.actions.warnings
+    warnings.clear()
+    session.inject(event, event.at)
+    remarks = [warning.partition(": ")[2] for warning in warnings]
+    await session.spend(RETURN_TIME)
+    return await _status(request) | {"warnings": remarks}
+
+
+async def _trace(request: ApiRequest) -> Response:
+    kind, node = request.query("kind") or "*", request.query("node")
+    last = request.http.headers.get("last-event-id", "")
+    follows = not request.query("follow") or request.flag("follow")
+
+    async def records(position: int) -> Chunks:
+        while True:
+            batch = request.session.world.trace[position : position + BATCH]
+            for number, record in enumerate(batch, position):
+                position = number + 1
+                if fnmatchcase(record.kind, kind) and node in ("", record.node):
+                    yield b"id: %d\ndata: %b\n\n" % (number, record.line())
+            if len(batch) < BATCH and not follows:
+                return
+            await asyncio.sleep(POLL_SECONDS if len(batch) < BATCH else 0)
+
+    return Stream(records(int(last[:18]) + 1 if last.isdecimal() else 0), "text/event-stream")
+
+
+async def _save(request: ApiRequest) -> Response:
+    return Response(request.session.recording(), media_type="application/yaml")
+
+
+ROUTES: Routes = {
+    "GET /simswarm/": _status,
+    "GET /simswarm/status": _status,
+    "POST /simswarm/advance": _advance,
+    "POST /simswarm/inject": _inject,
+    "GET /simswarm/trace": _trace,
+    "GET /simswarm/save": _save,
+    "POST /simswarm/save": _save,
+}

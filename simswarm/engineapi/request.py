@@ -1,0 +1,249 @@
+"""One HTTP request to one node's engine: its parameters, and its way to the swarm."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, TypeAlias, TypeVar
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from simswarm.base.errors import SimswarmError
+from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.dockercli.api_json import Json, head
+from simswarm.dockercli.filters import Filters
+from simswarm.dockercli.flags import FALSE, TRUE
+from simswarm.dockercli.formatters.units import moment
+from simswarm.dockercli.script import answer
+from simswarm.engineapi.bodies import decode, parse_json
+from simswarm.engineapi.daemons import Daemon, Engines
+from simswarm.engineapi.errors import ApiError
+from simswarm.engineapi.session import Session
+from simswarm.engineapi.streams import json_line
+from simswarm.manager.controlapi.api import ControlApi
+from simswarm.model import objects
+from simswarm.node.node import Node
+from simswarm.sim.driver import Host
+from simswarm.store import Store
+from simswarm.wire import control
+
+ResultT = TypeVar("ResultT", bound=control.Result)
+ObjectT = TypeVar("ObjectT", bound=objects.StoredObject)
+
+RETURN_TIME: Duration = 30 * MILLISECOND
+"""Time from a commit to its answer. It stands for the time that a real client needs before its next
+request, in which the allocator completes a new object."""
+NEVER = "0001-01-01T00:00:00Z"
+
+
+@dataclass(eq=False)
+class ApiRequest:
+    """A request whose body has been read."""
+
+    http: Request
+    engines: Engines
+    name: str
+    """The node that is asked."""
+    path: str
+    """Without the version."""
+    api_version: tuple[int, ...]
+    content: bytes
+    ref: str = ""
+    """The name or id in the path."""
+
+    @property
+    def session(self) -> Session:
+        return self.engines.session
+
+    @property
+    def host(self) -> Host:
+        return self.engines.hosts[self.name]
+
+    @property
+    def daemon(self) -> Daemon:
+        return self.engines.state.daemons[self.name]
+
+    @property
+    def node(self) -> Node:
+        """The node's process; raises `ApiError` if it doesn't run."""
+        node = self.engines.node(self.name)
+        if node is None:
+            raise self.no_answer()
+        return node
+
+    @property
+    def text(self) -> str:
+        """The request in short, for the trace."""
+        return f"{self.http.method} {self.path[:200]}"
+
+    def no_answer(self) -> ApiError:
+        """Return the error for a node that is down."""
+        return ApiError(503, f"The simulated node {self.name} is down or paused.")
+
+    # ── parameters ───────────────────────────────────────────────────────────────────────────
+
+    def body(self, kind: str) -> Json:
+        """Decode the body as a type of `bodies.py`."""
+        return dict(decode(parse_json(self.content.decode(errors="replace")), kind))
+
+    def query(self, key: str) -> str:
+        """Return a parameter; empty if it is missing."""
+        return self.http.query_params.get(key, "")
+
+    def flag(self, key: str) -> bool:
+        """Read a switch for which every word but a few means true."""
+        return self.query(key).strip().lower() not in ("", "0", "no", "false", "none")
+
+    def count(self, key: str) -> int | None:
+        """Read a number of items; None for `all`, -1 and the like."""
+        return int(self.query(key)) if re.fullmatch("[0-9]{1,18}", self.query(key)) else None
+
+    def strict_flag(self, key: str, *, with_reason: bool = True) -> bool:
+        """Read a switch that must be a boolean of Go."""
+        text = self.query(key)
+        if text and text not in (*TRUE, *FALSE):
+            reason = f': strconv.ParseBool: parsing "{text}": invalid syntax' if with_reason else ""
+            raise ApiError(400, f"invalid value for {key}: {text}{reason}")
+        return text in TRUE
+
+    def object_version(self, kind: str) -> int:
+        """Read the version of the object to update."""
+        text = self.query("version")
+        if re.fullmatch("[0-9]{1,20}", text) and int(text) < 2**64:
+            return int(text) or 2**63  # 0 is out of sequence, too; the control API calls it missing
+        reason = f" '{text}': strconv.ParseUint: parsing \"{text}\": invalid syntax"
+        raise ApiError(400, f"invalid {kind} version{reason * (kind not in ('secret', 'config'))}")
+
+    def filters(self, known: Collection[str] | None, status: int = 500) -> Filters:
+        """Read `filters` in either encoding. `status`: for invalid JSON; it differs by endpoint."""
+        given = parse_json(self.query("filters").strip() or "{}", status)
+        if isinstance(given, dict):
+            given = {key: [*item] if type(item) is dict else item for key, item in given.items()}
+        by_key = decode(given, "map[string][]string")
+        for key in by_key:
+            if known is not None and key not in known:
+                raise ApiError(400, f"Invalid filter '{key}'")
+        return tuple((key, value) for key, values in by_key.items() for value in values)
+
+    def instant(self, key: str) -> Instant | None:
+        """Read seconds since 1970 by the client's clock, as a time of simulated wall clocks."""
+        text = self.query(key)
+        found = re.fullmatch(r"([0-9]{1,10})(?:\.([0-9]+))?", text)
+        if text and found is None:
+            raise ApiError(500, f'strconv.ParseInt: parsing "{text}": invalid syntax')
+        if found is None:
+            return None
+        nanoseconds = int(found[1]) * SECOND + int((found[2] or "")[:9].ljust(9, "0"))
+        return max(0, nanoseconds - self.shift)
+
+    # ── time ─────────────────────────────────────────────────────────────────────────────────
+
+    @cached_property
+    def shift(self) -> Duration:
+        """The lead of the client's clock; the same for all timestamps of one answer."""
+        return self.session.shift()
+
+    @property
+    def wall(self) -> Instant:
+        """The time of the node's wall clock."""
+        return self.host.wall(self.session.world.now)
+
+    def timestamp(self, wall: Instant) -> str:
+        """Write a time of a simulated wall clock for the client."""
+        return moment(max(0, wall + self.shift))
+
+    def head(self, item: objects.StoredObject) -> Json:
+        """Return an object's id, version and times for the client."""
+        times = (max(0, at + self.shift) for at in (item.meta.created_at, item.meta.updated_at))
+        return head(item.id, objects.Meta(item.meta.version, *times))
+
+    # ── the swarm ────────────────────────────────────────────────────────────────────────────
+
+    def require_manager(self) -> None:
+        """Refuse the request unless the node is a manager."""
+        if self.node.manager is None:
+            raise ApiError(503, self.node.lifecycle.refusal)
+
+    async def ask(
+        self, message: control.Request | control.LocalRequest, expected: type[ResultT]
+    ) -> ResultT:
+        """Send a request to the node; raise `Refusal` unless it is answered as expected."""
+        return answer(await self.send(message), expected)
+
+    async def send(self, message: control.Request | control.LocalRequest) -> control.Result:
+        """Send a request to the node, and return its answer.
+
+        A read is taken from the leader's store directly if the node can reach the leader. Polling
+        clients then neither change the digest nor fill the recording.
+        """
+        if isinstance(message, control.Request) and not isinstance(message, control.UnlockSwarm):
+            self.require_manager()
+            leader = self._leader()
+            try:
+                if leader is not None and (found := leader.read(message)) is not None:
+                    return found
+            except SimswarmError as error:
+                return control.CallFailed(error.code, error.message)
+        result = await self.session.call(self.name, message, self.text)
+        if result is None:
+            raise self.no_answer()
+        await self.session.spend(RETURN_TIME)
+        return result
+
+    def _leader(self) -> ControlApi | None:
+        assert self.node.manager is not None
+        name = self.node.manager.replica.consensus.remote_leader or self.name
+        leader, view = self._peer(name), self.session.runner.simulation.view
+        if leader is None or leader.manager is None:
+            return None
+        is_reachable = name == self.name or view.can_talk(self.name, name)
+        return leader.manager.control_api if is_reachable else None
+
+    def _peer(self, name: str) -> Node | None:
+        """Return a running node of the same swarm."""
+        own, other = self.node.credentials, self.engines.node(name)
+        if own is None or other is None or other.credentials is None:
+            return None
+        return other if other.credentials.cluster_id == own.cluster_id else None
+
+    @property
+    def store(self) -> Store | None:
+        """Some manager's store, for details that a real node gets with its tasks."""
+        peers = map(self._peer, (self.name, *self.node.lifecycle.config.managers))
+        return next((peer.manager.store for peer in peers if peer and peer.manager), None)
+
+
+Handler: TypeAlias = Callable[[ApiRequest], Awaitable[Any]]
+"""Returns a response, a value to send as JSON, or None for an empty answer."""
+Routes: TypeAlias = Mapping[str, Handler]
+"""Handlers by method and path: `GET /nodes/{ref}`. The first one that matches is used."""
+
+
+def json_response(value: object, status: int = 200) -> Response:
+    """Return a value as JSON."""
+    return Response(json_line(value), status, media_type="application/json")
+
+
+def resolve(kind: str, ref: str, items: Sequence[ObjectT]) -> ObjectT:
+    """Find an object by its id, else by its name, else by a prefix of its id.
+
+    Raises:
+        ApiError: there is none, or several.
+    """
+    found = (
+        [item for item in items if item.id == ref]
+        or [item for item in items if _name(item).lower() == ref.lower()]
+        or [item for item in items if item.id.startswith(ref)]
+    )
+    if len(found) > 1:
+        raise ApiError(400, f"{kind} {ref} is ambiguous ({len(found)} matches found)")
+    if not found:
+        raise ApiError(404, f"{kind} {ref} not found")
+    return found[0]
+
+
+def _name(item: objects.StoredObject) -> str:
+    return item.name if isinstance(item, objects.Node | objects.Task) else item.spec.name

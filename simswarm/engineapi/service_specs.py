@@ -1,0 +1,261 @@
+"""Converts a service's spec from JSON to the model: the reverse of `api_service_json.py`.
+
+The functions complete the JSON in place with the defaults that dockerd stores.
+
+Source: moby daemon/cluster/convert/service.go and container.go, as recorded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from copy import deepcopy
+from enum import IntEnum
+from typing import Any, TypeVar
+
+from simswarm.base.engine import ContainerOptions, HealthCheck, OpenStdin, Ulimit, Windows
+from simswarm.base.values import labels
+from simswarm.dockercli.api_json import Json, dashed, filled
+from simswarm.dockercli.values import MOST_REPLICAS
+from simswarm.engineapi.bodies import decode
+from simswarm.engineapi.errors import ApiError, not_simulated
+from simswarm.model import specs
+from simswarm.model.defaults import RESTART_DELAY, STOP_GRACE, UPDATE_MONITOR
+from simswarm.model.networks import NetworkReference
+from simswarm.model.secrets_configs import Reference
+
+Member = TypeVar("Member", bound=IntEnum)
+_PROPAGATIONS = ("rprivate", "private", "rshared", "shared", "rslave", "slave")
+
+
+def service_spec(body: Json) -> specs.ServiceSpec:
+    """Convert a decoded `ServiceSpec` whose networks are given by id.
+
+    Raises:
+        ApiError: dockerd refuses it before it asks the swarm.
+    """
+    return specs.ServiceSpec(
+        name=body.get("Name", ""),
+        task=_task(body["TaskTemplate"], body.get("Networks", ())),
+        labels=labels(body["Labels"]),
+        update=_update_config(body.get("UpdateConfig")),
+        rollback=_update_config(body.get("RollbackConfig")),
+        endpoint=_endpoint(body.get("EndpointSpec")),
+        mode=_mode(body["Mode"]),
+    )
+
+
+def with_defaults(body: Json) -> Json:
+    """Return a spec with the values that `insertDefaults` adds."""
+    body = deepcopy(body)
+    task = body["TaskTemplate"]
+    task["ContainerSpec"] = {"StopGracePeriod": STOP_GRACE, "DNSConfig": {}} | task["ContainerSpec"]
+    task.setdefault("Resources", {})
+    task.setdefault("Placement", {})
+    task.setdefault("RestartPolicy", {"Condition": "any"}).setdefault("Delay", RESTART_DELAY)
+    for key in ("UpdateConfig", "RollbackConfig"):
+        body.setdefault(key, {"Parallelism": 1, "FailureAction": "pause", "Order": "stop-first"})
+        body[key].setdefault("Monitor", UPDATE_MONITOR)
+    return dict(decode(body, "ServiceSpec"))
+
+
+def member(body: Json, key: str, default: Member, error: str) -> Member:
+    """Read a word of an enumeration. `error` is the message for an unknown one, with `{}`."""
+    members: dict[str, Member] = {dashed(item): item for item in (default, *type(default))}
+    return members[_word(body, key, list(members), error)]
+
+
+def _word(body: Json, key: str, known: Sequence[str], error: str = "") -> Any:
+    """Read one of the known words. The first is the default; without `error` also if unknown."""
+    word = body.get(key, known[0]).lower()
+    if word not in known and error:
+        raise ApiError(400, error.format(body[key]))
+    body[key] = word if word in known else known[0]
+    return body[key]
+
+
+def _task(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
+    runtime = task.setdefault("Runtime", "container")
+    if runtime == "plugin":
+        raise not_simulated("services that run plugins")
+    if runtime != "container":
+        raise ApiError(400, "unsupported runtime")
+    if "ContainerSpec" not in task:
+        raise ApiError(400, "mismatched Runtime and *Spec fields")
+    resources, placement = task.get("Resources", {}), task.get("Placement", {})
+    return specs.TaskSpec(
+        container=_container(task),
+        reservations=_resources(resources.get("Reservations", {})),
+        limits=_resources(resources.get("Limits", {})),
+        restart=_restart_policy(task.get("RestartPolicy")),
+        placement=specs.Placement(
+            tuple(placement.get("Constraints", ())),
+            tuple(item["Spread"]["SpreadDescriptor"] for item in placement.get("Preferences", ())),
+            placement.get("MaxReplicas", 0),
+            tuple(
+                (platform.get("OS", ""), platform.get("Architecture", ""))
+                for platform in placement.get("Platforms", ())
+            ),
+        ),
+        networks=tuple(
+            NetworkReference(
+                item["Target"], tuple(item.get("Aliases", ())), labels(item.get("DriverOpts", {}))
+            )
+            for item in task.get("Networks", deprecated_networks)
+        ),
+        force_update=task["ForceUpdate"],
+        log_driver=task.get("LogDriver", {}).get("Name", ""),
+    )
+
+
+def _container(task: Json) -> specs.ContainerSpec:
+    body = task["ContainerSpec"]
+    dns, tty = body.get("DNSConfig", {}), body.get("TTY", False)
+    configs = [item for item in body.get("Configs", ()) if "Runtime" not in item]
+    options = ContainerOptions(
+        user=body.get("User", ""),
+        directory=body.get("Dir", ""),
+        groups=tuple(body.get("Groups", ())),
+        init=body.get("Init"),
+        tty=OpenStdin(tty) if "OpenStdin" in body else tty,
+        read_only="ReadOnly" in body,
+        isolation=_isolation(body),
+        pids=task.get("Resources", {}).get("Limits", {}).get("Pids", 0),
+        hosts=tuple(body.get("Hosts", ())),
+        nameservers=tuple(dns.get("Nameservers", ())),
+        dns_search=tuple(dns.get("Search", ())),
+        dns_options=tuple(dns.get("Options", ())),
+        sysctls=labels(body.get("Sysctls", {})),
+        capabilities_add=tuple(body.get("CapabilityAdd", ())),
+        capabilities_drop=tuple(body.get("CapabilityDrop", ())),
+        ulimits=tuple(
+            Ulimit(item["Name"], item["Soft"], item["Hard"]) for item in body.get("Ulimits", ())
+        ),
+        log_options=labels(task.get("LogDriver", {}).get("Options", {})),
+    )
+    return specs.ContainerSpec(
+        image=body.get("Image", ""),
+        command=tuple(body.get("Command", ())),
+        args=tuple(body.get("Args", ())),
+        env=tuple(body.get("Env", ())),
+        hostname=body.get("Hostname", ""),
+        labels=labels(body.get("Labels", {})),
+        health=_health_check(body.get("Healthcheck")),
+        stop_grace=body.get("StopGracePeriod"),
+        stop_signal=body.get("StopSignal", ""),
+        mounts=tuple(map(_mount, body.get("Mounts", ()))),
+        secrets=tuple(_reference("Secret", item) for item in body.get("Secrets", ())),
+        configs=tuple(_reference("Config", item) for item in configs),
+        options=options,
+    )
+
+
+def _isolation(container: Json) -> str | Windows:
+    word = _word(container, "Isolation", ("default", "process", "hyperv"))
+    isolation = "" if word == "default" else word
+    credentials = container.get("Privileges", {}).get("CredentialSpec") or {}
+    for source, place in filled(**credentials).items():
+        names = (item["ConfigName"] for item in container.get("Configs", ()) if "Runtime" in item)
+        return Windows(isolation, f"{source.lower()}://{place}", next(names, ""))
+    return isolation
+
+
+def _health_check(body: Json | None) -> HealthCheck | None:
+    if body is None:
+        return None
+    numbers = (body.get(key, 0) for key in ("Interval", "Timeout", "Retries", "StartPeriod"))
+    return HealthCheck(tuple(body.get("Test", ())), *numbers)
+
+
+def _mount(body: Json) -> specs.Mount:
+    kind = _word(body, "Type", ("bind", "volume", "tmpfs", "npipe"), 'invalid MountType: "{}"')
+    if "BindOptions" in body:
+        _word(body["BindOptions"], "Propagation", _PROPAGATIONS, 'invalid MountPropagation: "{}"')
+    bind, volume, tmpfs = (body.get(f"{key}Options", {}) for key in ("Bind", "Volume", "Tmpfs"))
+    driver = volume.get("DriverConfig", {})
+    settings = {
+        "bind.propagation": bind.get("Propagation"),
+        "bind.nonrecursive": bind.get("NonRecursive"),
+        "volume.nocopy": volume.get("NoCopy"),
+        "tmpfs.size": tmpfs.get("SizeBytes"),
+        "tmpfs.mode": tmpfs.get("Mode"),
+    }
+    options = {key: str(value).lower() for key, value in settings.items() if value}
+    options |= filled(driver=driver.get("Name"))  # as in stacks, the plugin is taken to be there
+    options |= {f"labels.{key}": value for key, value in volume.get("Labels", {}).items()}
+    options |= {f"driver_opts.{key}": value for key, value in driver.get("Options", {}).items()}
+    source, target = body.get("Source", ""), body.get("Target", "")
+    return specs.Mount(kind, source, target, "ReadOnly" in body, options=labels(options))
+
+
+def _reference(kind: str, body: Json) -> Reference:
+    file = body.get("File")
+    target = (file["Name"], file["UID"], file["GID"], file["Mode"]) if file else ()
+    return Reference(body[f"{kind}ID"], body[f"{kind}Name"], *target)
+
+
+def _resources(body: Json) -> specs.Resources:
+    generic = tuple(
+        specs.GenericResource(resource.get("Kind", ""), value=resource.get("Value", ""))
+        if key == "NamedResourceSpec"
+        else specs.GenericResource(resource.get("Kind", ""), resource.get("Value", 0))
+        for item in body.get("GenericResources", ())
+        for key, resource in item.items()
+    )
+    return specs.Resources(body.get("NanoCPUs", 0), body.get("MemoryBytes", 0), generic)
+
+
+def _restart_policy(body: Json | None) -> specs.RestartPolicy | None:
+    if body is None:
+        return None
+    error = 'invalid RestartCondition: "{}"'
+    condition = member(body, "Condition", specs.RestartCondition.ANY, error)
+    return specs.RestartPolicy(
+        condition, body.get("Delay"), body["MaxAttempts"], body.get("Window")
+    )
+
+
+def _update_config(body: Json | None) -> specs.UpdateConfig | None:
+    if body is None:
+        return None
+    error = "unrecognized update failure action {}"
+    return specs.UpdateConfig(
+        body["Parallelism"],
+        body.get("Delay", 0),
+        member(body, "FailureAction", specs.FailureAction.PAUSE, error),
+        body.get("Monitor"),
+        float(body["MaxFailureRatio"]),
+        member(body, "Order", specs.UpdateOrder.STOP_FIRST, "unrecognized update order {}"),
+    )
+
+
+def _endpoint(body: Json | None) -> specs.EndpointSpec | None:
+    if body is None:
+        return None
+    ports = tuple(
+        specs.Port(
+            port.get("TargetPort", 0),
+            port.get("PublishedPort", 0),
+            _word(port, "Protocol", ("tcp", "udp", "sctp")),
+            _word(port, "PublishMode", ("ingress", "host")),
+            port.get("Name", ""),
+        )
+        for port in body.get("Ports", ())
+    )
+    mode = member(body, "Mode", specs.EndpointMode.VIP, 'invalid resolution mode: "{}"')
+    return specs.EndpointSpec(mode, ports)
+
+
+def _mode(body: Json) -> specs.ServiceMode:
+    if len(body) > 1:
+        raise ApiError(400, "must specify only one service mode")
+    if any(count > MOST_REPLICAS for counts in body.values() for count in counts.values()):
+        raise not_simulated(f"services with more than {MOST_REPLICAS:,} replicas")
+    match body:
+        case {"Global": _}:
+            return specs.Global()
+        case {"GlobalJob": _}:
+            return specs.GlobalJob()
+        case {"ReplicatedJob": job}:
+            concurrent = job.setdefault("MaxConcurrent", 1)
+            return specs.ReplicatedJob(concurrent, job.setdefault("TotalCompletions", concurrent))
+    return specs.Replicated(body.setdefault("Replicated", {}).setdefault("Replicas", 1))

@@ -1,0 +1,68 @@
+"""Carries out `call` events: single requests of the control API, as `simswarm serve` makes them.
+
+A served session and the replay of its recording both send their requests through this module.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from simswarm.base.time import Instant
+from simswarm.pki.tokens import without_secrets
+from simswarm.runner.client import FOREVER, RESPONSE_TIMEOUT
+from simswarm.scenario.model import actions
+from simswarm.sim.calls import OnReply
+from simswarm.sim.world import World
+from simswarm.wire.control import CallFailed, Result
+from simswarm.wire.logs import SubscribeLogs
+from simswarm.wire.watch import FollowEvents
+
+
+class RecordedCalls:
+    """The `call` events of one run."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self._open: dict[str, int] = {}
+        """Call ids by event id."""
+        self.listeners: dict[int, OnReply] = {}
+        """Receivers of the answers, by event number."""
+
+    def perform(self, number: int, id: str | None, action: actions.Call) -> None:
+        """Send the event's request, or cancel that of an earlier event."""
+        if action.request is None:
+            self._world.cancel_call(self._open.pop(action.cancel or "", 0))
+            return
+        timeout = FOREVER if _is_stream(action) else RESPONSE_TIMEOUT
+        on_reply = partial(self._on_reply, number, id, action, self._world.t)
+        call = self._world.call(action.node, action.request, on_reply, timeout)
+        if id is not None:
+            self._open[id] = call
+
+    def _on_reply(
+        self,
+        number: int,
+        id: str | None,
+        action: actions.Call,
+        sent: Instant,
+        result: Result | None,
+    ) -> None:
+        error = without_secrets(result.message) if isinstance(result, CallFailed) else None
+        if error or not _is_stream(action):
+            self._world.observe(
+                action.node,
+                "call",
+                client="api",
+                event=id,
+                method=action.text,
+                target=action.node,
+                result="",
+                error=f"{action.node} does not answer" if result is None else error,
+                duration=(self._world.t - sent) / 1e9,
+            )
+        if number in self.listeners:
+            self.listeners[number](result)
+
+
+def _is_stream(action: actions.Call) -> bool:
+    return isinstance(action.request, FollowEvents | SubscribeLogs)

@@ -1,0 +1,86 @@
+"""The server answers as a real engine did."""
+
+import json
+import time
+
+import pytest
+
+import simswarm
+from simswarm.dockercli.api_service_json import spec_json
+from simswarm.engineapi.bodies import decode
+from simswarm.engineapi.service_specs import service_spec
+from tests.engineapi import gaps
+from tests.engineapi.recordings import Player, play, records
+
+
+def unexplained(player):
+    found = player.differences.items()
+    return [(id, text) for id, texts in found for text in texts if not gaps.reason(id, text)]
+
+
+@pytest.mark.slow
+def test_recorded_requests_get_the_recorded_answers(tmp_path):
+    file = tmp_path / "session.yaml"
+    player = play(None, "--record", file)
+    assert unexplained(player) == []
+    assert player.counts["answers"] > 1500
+    assert f"x-digest: {simswarm.run(file).digest}\n" in file.read_text()
+
+
+@pytest.mark.slow
+def test_the_real_client_prints_what_it_printed_with_a_real_engine(client):
+    player = play(client)
+    assert unexplained(player) == []
+    assert player.counts["client commands"] == 65
+
+
+@pytest.mark.parametrize(
+    "own", [{"A": 2, "B": []}, {"A": True, "B": []}, {"A": 1}, {"A": 1, "B": [1]}]
+)
+def test_another_value_type_field_or_item_is_a_difference(own):
+    player = Player(None)
+    player.record = {"id": "node-001"}
+    player.compare("/nodes", {"A": 1, "B": []}, own)
+    assert len(unexplained(player)) == 1
+
+
+def without_empty(value):
+    if isinstance(value, dict):
+        return {key: kept for key, item in value.items() if (kept := without_empty(item))}
+    return [without_empty(item) for item in value] if isinstance(value, list) else value
+
+
+def test_the_simulation_gets_every_setting_that_answers_show():
+    """Answers repeat a spec as it was sent, which would hide a field that is lost on the way."""
+    bodies = [
+        decode(exchange["request_body"], "ServiceSpec")
+        for record in records()
+        for exchange in record["exchanges"]
+        if exchange["method"] == "POST"
+        and "/services/" in exchange["path"]
+        and exchange["status"] < 300
+    ]
+    assert len(bodies) == 98
+    for body in bodies:
+        stored = spec_json(service_spec(body))
+        assert without_empty(stored) == without_empty(body)
+
+
+def test_the_recorded_operations_cause_the_recorded_events(server, client):
+    first = next(record for record in records() if record["id"] == "events-001")
+    for line in first["note"].partition(": ")[2].split(" ; "):
+        if line.startswith("sleep"):
+            server.advance("20s")
+        else:
+            assert server.shell(client, line).returncode == 0
+
+    def kinds(events):
+        return {
+            (event["Type"], event["Action"], *sorted(event), *sorted(event["Actor"]["Attributes"]))
+            for event in events
+            if (event["Type"], event["scope"]) != ("network", "local")
+            if event["Actor"]["Attributes"].get("com.docker.swarm.service.name", "ev") == "ev"
+        }
+
+    own = kinds(map(json.loads, server.get(f"/events?until={time.time() + 1:.0f}").splitlines()))
+    assert kinds(first["exchanges"][-1]["response_body"]["$json_stream"]) - own == set()
