@@ -212,7 +212,7 @@ class RunView {
     const mistaken = status && Boolean(outage) === (status === "ready");
     setChildren(card,
       html("div", "name", html("h3", {}, name), role ? roleBadge(node) : html("span", "muted", node.kind)),
-      faultsOf(node).map((fault) => html("p", "alarm", fault)),
+      faultsOf(node).map((fault) => html("p", fault === node.links ? "links" : "alarm", fault)),
       html("p", mistaken ? "alarm" : "muted", beliefAbout(node)),
       availability && availability !== "active" && html("b", "badge undecided", availability),
       this.chips(node.tasks, limit));
@@ -364,7 +364,8 @@ function roleBars(states, until, end) {
     const share = ((spans[number + 1]?.[0] ?? until) - t) / end;
     const style = { left: `${(100 * t) / end}%`, width: `${100 * share}%` };
     const title = `${text} from ${seconds(t)}`;
-    return role && html("span", { class: `role ${role}`, style, title }, share > 0.07 && text);
+    const label = share > 0.12 ? text : share > 0.05 && text.split(",")[0];
+    return role && html("span", { class: `role ${role}`, style, title }, label);
   });
 }
 
@@ -623,7 +624,7 @@ class ProtocolPage {
         paths.push(svg("path", { class: `${current ? "current" : ""} ${step.duplicate ? "duplicate" : ""}`, d }));
       }
       for (const [target, , arrival, dropped] of step.sent ?? []) {
-        if (arrival !== null || !this.heads.has(target) || (!dropped && step === this.steps.at(-1))) continue;
+        if (arrival !== null || !this.heads.has(target) || (!dropped && step.t === this.steps.at(-1).t)) continue;
         const reach = x(target) - x(step.node);
         const d = `M${x(step.node)} ${y(number)}l${reach - Math.sign(reach) * 22} 9m-3 -3l6 6m0 -6l-6 6`;
         paths.push(svg("path", { class: "lost", d }));
@@ -670,6 +671,7 @@ function memberCard(name, state, log, longest) {
       html("small", {}, `${index}`)));
   }
   const earlier = compacted ? [`snapshot up to ${compacted}`] : [];
+  if (!last) earlier.push("empty log");
   let index = compacted;
   for (const [term, count] of state.log) {
     if (index < base) earlier.push(`${index + 1}–${Math.min(index + count, base)} of term ${term}`);
