@@ -85,4 +85,6 @@ class Replays:
         if self._left < 0 or target is None or not target.up or copy.send.after > durable:
             return
         self.heard += 1
+        if (tap := self._world.message_tap) is not None:
+            tap.record("net.delivered", copy.source, target.name, copy.send.frame)
         target.give(Deliver(copy.source, Identity(copy.source), copy.send.frame))

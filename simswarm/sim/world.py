@@ -90,8 +90,10 @@ class World(BaseWorld[Host]):
         self.external_cas = shared.https_servers = SimulatedCAs(env, entropy)
         """External certificate authorities."""
         shared.network = Network(env, entropy, self.profile)
+        self.message_tap: MessageTap | None = None
+        """Records messages at level full."""
         if level == "full":
-            shared.network.tap = MessageTap(shared.recorder)
+            self.message_tap = shared.network.tap = MessageTap(shared.recorder)
             shared.observers.append(LogTap(shared.recorder))
         super().__init__(env, shared.recorder, shared.network.faults, calls, shared.digest)
 

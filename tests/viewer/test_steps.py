@@ -62,7 +62,7 @@ def test_each_message_ends_once_under_the_id_with_which_it_was_sent(outage):
 
 def test_equal_datagrams_keep_their_ids_when_reordered_and_duplicated():
     world = formed().world
-    tap = world._shared.network.tap
+    tap = world.message_tap
     flow = Datagrams(world.env, world.host("m1").port, world.host("m2").port, Channel.DATAGRAM, tap)
     first, second = bytes(bytearray(b"same")), bytes(bytearray(b"same"))
     for frame in (first, second):
@@ -123,13 +123,16 @@ def test_steps_are_folded_unless_they_change_a_state_or_cause_a_change():
     assert key_steps(steps) == [0, 1, 4, 5, 7]
 
 
-def test_the_steps_of_a_hunt_include_faults_and_answers_to_clients():
+def test_the_steps_of_a_hunt_include_faults_replays_and_answers_to_clients():
     run = simswarm.run(
         "simswarm: 1\ncluster: {workers: 0, network: perfect, raft: {tick: 50ms}}\n"
-        "events: [{at: 2s, crash: m2, for: 200ms}]\nx-hunt: {violated: ''}\n"
+        "events: [{at: 2s, crash: m2, for: 200ms},\n"
+        "  {at: 1s, replay: {share: 50%, delay: 100ms}, for: 1s}]\nx-hunt: {violated: ''}\n"
     )
     records = run.recording().records
     assert trace_digest(records) == run.result["trace_digest"]
     steps = raft_steps(records)
     assert [step.node for step in steps if step.fault and step.state] == ["m2"]
+    deliveries = Counter(step.received for step in steps if step.received is not None)
+    assert max(deliveries.values()) == 2
     assert any(step.text.startswith("answers client 1: ") for step in steps)

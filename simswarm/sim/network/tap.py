@@ -14,8 +14,10 @@ from simswarm.sim.recorder import Recorder
 from simswarm.wire import codec
 from simswarm.wire.summaries import raft_summary
 
-_Frames = dict[tuple[Stream | Datagrams, bytes], list[tuple[bytes, int]]]
-"""Equal frames of one flow, such as heartbeats, each with its id, oldest first."""
+_Key = tuple[str, str, bytes]
+"""Source, target and frame."""
+_Frames = dict[_Key, list[tuple[bytes, int]]]
+"""Equal frames between two nodes, such as heartbeats, each with its id, oldest first."""
 
 
 class MessageTap:
@@ -26,39 +28,40 @@ class MessageTap:
         self._ids = count(1)
         self._under_way: _Frames = defaultdict(list)
         self._ended: _Frames = defaultdict(list)
-        """Datagrams that have arrived or were dropped; a duplicate may still follow."""
+        """Frames that have arrived or were dropped; a duplicate or a replay may still follow."""
 
     def __call__(self, kind: str, flow: Stream | Datagrams, frame: bytes, why: str) -> None:
+        self.record(kind, flow.source.name, flow.target.name, frame, why)
+
+    def record(self, kind: str, source: str, target: str, frame: bytes, why: str = "") -> None:
         """Record the fate of a frame; `why` it was dropped, or empty."""
         name, summary = describe_frame(frame)
-        sent = kind == "net.sent"
+        key, sent = (source, target, frame), kind == "net.sent"
         fields = (
-            ("source", flow.source.name),
-            ("target", flow.target.name),
+            ("source", source),
+            ("target", target),
             ("message", name),
             ("size", len(frame)),
             ("why", why),
-            ("id", self._new_id(flow, frame) if sent else self._find_id(flow, frame)),
+            ("id", self._new_id(key, frame) if sent else self._find_id(key, frame)),
             ("summary", summary),
         )
-        self._recorder.record((flow.source if sent else flow.target).name, kind, fields)
+        self._recorder.record(source if sent else target, kind, fields)
 
-    def _new_id(self, flow: Stream | Datagrams, frame: bytes) -> int:
+    def _new_id(self, key: _Key, frame: bytes) -> int:
         number = next(self._ids)
-        self._under_way[flow, frame].append((frame, number))
+        self._under_way[key].append((frame, number))
         return number
 
-    def _find_id(self, flow: Stream | Datagrams, frame: bytes) -> int | None:
+    def _find_id(self, key: _Key, frame: bytes) -> int | None:
         # Equal datagrams may overtake each other, so frames are compared by identity.
-        key = flow, frame
         waiting = self._under_way.get(key, [])
         for position, (sent, number) in enumerate(waiting):
             if sent is frame:
                 del waiting[position]
                 if not waiting:
                     del self._under_way[key]
-                if isinstance(flow, Datagrams):
-                    self._ended[key].append((frame, number))
+                self._ended[key].append((frame, number))
                 return number
         ended = reversed(self._ended.get(key, []))
         return next((number for sent, number in ended if sent is frame), None)
