@@ -6,5 +6,6 @@
 
 `history` holds the events of both sides, `steps` the commands and faults, `phases` aligns the steps
 of both sides, `facts` extracts what is compared, `judging` decides whether two sides differ,
-`sides` opens both sides and runs the seeds.
+`sides` opens both sides and runs the seeds. `networks` and `network_facts` add names, gossip and
+requests.
 """

@@ -265,12 +265,11 @@ def _durations(
 
 def _openings(view: _View, task: TaskHistory) -> Iterator[float]:
     """Return when the node of a global service's task became available again."""
-    where = next((change.node for change in task.changes if change.node), "")
     for change in view.history.nodes:
-        if change.node == where and change.status == "ready" and view.within(change.t):
+        if change.node == task.node and change.status == "ready" and view.within(change.t):
             yield change.t
     for step in view.history.steps:
-        if step.subject == where and step.on_node and view.within(step.effect):
+        if step.subject == task.node and step.on_node and view.within(step.effect):
             yield step.effect
 
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from simswarm.fidelity.networks import Networks
 from simswarm.fidelity.steps import Step
 
 ENDED = frozenset({"complete", "shutdown", "failed", "rejected", "remove", "orphaned"})
@@ -45,6 +46,12 @@ class TaskHistory:
     created: float
     changes: tuple[TaskChange, ...]
     gone: float | None = None
+    id: str = ""
+
+    @cached_property
+    def node(self) -> str:
+        """The task's node; empty if it never had one."""
+        return next((change.node for change in self.changes if change.node), "")
 
     @cached_property
     def _times(self) -> list[float]:
@@ -127,6 +134,9 @@ class History:
     blur: float = 0.0
     labels: tuple[tuple[float, str, str, str | None], ...] = field(default=())
     """(t, node, label, value)."""
+    networks: Networks = field(default_factory=Networks)
+    clients: frozenset[str] = frozenset()
+    """Services that may stand for a recording's clients: global ones, and sources of traffic."""
 
     def leader(self, t: float) -> str:
         """Return the leader at a time, as far as known."""

@@ -20,6 +20,7 @@ from typing import Any, Literal
 
 from simswarm.fidelity.facts import JOINED, Facts, Kind, Name, Value, facts, is_settled
 from simswarm.fidelity.history import History
+from simswarm.fidelity.network_facts import as_observed, network_facts, unobserved, wrong_names
 from simswarm.fidelity.phases import Phase, Program, differing, program, split_into_phases
 from simswarm.fidelity.recorded import POLL
 
@@ -94,6 +95,8 @@ def compare(
         simulated: runs of one scenario, one per seed.
         given: a single run to check.
     """
+    simulated = [as_observed(history, recorded[0]) for history in simulated]
+    given = None if given is None else as_observed(given, recorded[0])
     sides = [*simulated, *([given] if given else [])]
     played = program(recorded, sides)
     differences = _step_differences(recorded, sides)
@@ -111,6 +114,7 @@ def _step_differences(recorded: Sequence[History], sides: Sequence[History]) -> 
             f"'{verb}' of {whom} was recorded, not simulated" for verb, whom in missing
         )
         differences.update(f"'{verb}' of {whom} was simulated, not recorded" for verb, whom in more)
+        differences.update(unobserved(side, recorded[0]))
     all_of_them = len(sides)
     return tuple(
         text if count >= all_of_them else f"{text} in {count} of {all_of_them} runs"
@@ -135,11 +139,12 @@ class _Judge:
     def phase(self, number: int) -> list[Row]:
         """Return the rows for all facts of one phase."""
         reals, samples, owns = [], [], []
-        whole = [facts(history, own[number], own[number].end) for history, own in self._simulated]
+        whole = [_cut(history, own[number], None) for history, own in self._simulated]
         for history, own in self._recorded:
             phase = own[number]
-            reals.append(facts(history, phase, phase.end))
-            length = None if is_settled(history, phase.end) else phase.end - phase.last
+            reals.append(_cut(history, phase, None))
+            settled = is_settled(history, phase.end) and not wrong_names(history, phase.end)
+            length = None if settled else phase.end - phase.last
             samples.append(
                 whole if length is None
                 else [_cut(side, parts[number], length) for side, parts in self._simulated]
@@ -155,7 +160,7 @@ class _Judge:
 def _cut(history: History, phase: Phase, length: float | None) -> Facts:
     """Return the facts of a phase, until `length` seconds after its last step at most."""
     end = phase.end if length is None else min(phase.end, phase.last + length)
-    return facts(history, phase, end)
+    return facts(history, phase, end) | network_facts(history, phase, end)
 
 
 def _row(

@@ -1,8 +1,8 @@
 """Reads recordings of a real swarm: one JSON object per line, with several runs in a file.
 
-These kinds are read: `cmd` (a docker command), `fault`, `task`, `task_gone`, `node`, `service`. All
-others are context. Task states have exact times (`ts`); changes by orchestrators were seen by
-polling (`t`).
+These kinds are read: `cmd` (a docker command), `fault`, `task`, `task_gone`, `node`, `service`, and
+those of `networks.py`. Task states have exact times (`ts`); changes by orchestrators were seen
+by polling (`t`).
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ from simswarm.fidelity.history import (
     UpdateChange,
     successive,
 )
-from simswarm.fidelity.steps import Step, label_changes, of_command, of_fault
+from simswarm.fidelity.networks import recorded_networks
+from simswarm.fidelity.steps import ANSWER, END_CONTAINER, Step, label_changes, of_command, of_fault
 from simswarm.userfiles import open_file, read_lines, unpacked_lines
 
 POLL = 2.0
@@ -34,6 +35,8 @@ POLL = 2.0
 BLUR = 0.5
 """Precision in seconds: polling every 0.2 s on a busy machine."""
 POLLED = frozenset({"task", "node", "service"})
+ATTACHMENT = "attachment"
+"""The service of the tasks that connect plain containers to a network."""
 Record = dict[str, Any]
 
 
@@ -87,6 +90,7 @@ def _history(name: str, records: list[Record]) -> History:
         managers=frozenset(record["node"] for record in nodes if record["role"] == "manager"),
         end=max(record["t"] for record in records),
         blur=BLUR,
+        networks=recorded_networks(seen),
         labels=tuple(
             (record["t"], *change)
             for record in commands
@@ -96,7 +100,7 @@ def _history(name: str, records: list[Record]) -> History:
     )
 
 
-def _steps(records: Iterable[Record]) -> Iterator[Step]:
+def _steps(records: list[Record]) -> Iterator[Step]:
     """Return the steps. A command counts from its first attempt."""
     tried: dict[str, float] = {}
     for record in records:
@@ -108,6 +112,21 @@ def _steps(records: Iterable[Record]) -> Iterator[Step]:
                 del tried[record["cmd"]]
                 took = record["t"] + record.get("took", 0.0) - began
                 yield from of_command(began, record["cmd"], record["host"], took)
+                yield from _ended_containers(record, records)
+
+
+def _ended_containers(command: Record, records: list[Record]) -> Iterator[Step]:
+    """Return a step for each task that `docker stop` or `docker kill` ended, at its last signal."""
+    words = command["cmd"].removeprefix("docker ").removeprefix("container ")
+    if words.startswith(("stop ", "kill ")):
+        signals = {
+            record["task"]: record["t"]
+            for record in records
+            if record.get("action") == "kill" and "task" in record and record["task"] in words
+        }
+        for task, t in signals.items():
+            sent = max(command["t"], t - ANSWER)  # The event follows the signal.
+            yield Step(sent, END_CONTAINER, task.partition(".")[0], words)
 
 
 def _of_nodes(steps: Iterable[Step], nodes: Iterable[Record]) -> Iterator[Step]:
@@ -130,7 +149,7 @@ def _tasks(records: Iterable[Record]) -> Iterator[TaskHistory]:
     polls = sorted({record["t"] for record in records if record["kind"] in POLLED})
     before = {t: max(earlier, t - POLL) for earlier, t in pairwise(polls)}
     for record in records:
-        if record["kind"] == "task":
+        if record["kind"] == "task" and record["service"] != ATTACHMENT:
             by_task.setdefault(record["task"], []).append(record)
         elif record["kind"] == "task_gone":
             gone[record["task"]] = record["t"]
@@ -144,6 +163,7 @@ def _tasks(records: Iterable[Record]) -> Iterator[TaskHistory]:
             created=first["created"],
             changes=tuple(_changes(seen, before)),
             gone=gone.get(name),
+            id=name,
         )
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from itertools import groupby
 
 from simswarm.fidelity.judging import Comparison, Row, as_text
+from simswarm.fidelity.network_facts import FAILED_REQUESTS
 
 KINDS = {"count": "counts", "words": "texts", "order": "orders", "timer": "times"}
 
@@ -41,7 +42,8 @@ def summary(comparison: Comparison) -> str:
 
 def is_telling(row: Row) -> bool:
     """Return True if a row deserves a line of its own."""
-    return row.verdict == "different" or row.name.kind in ("timer", "work")
+    is_measure = row.name.kind in ("timer", "work") or row.name.what == FAILED_REQUESTS
+    return is_measure or row.verdict == "different"
 
 
 def rest(rows: list[Row]) -> str:

@@ -85,7 +85,7 @@ def of_bundle(bundle: Bundle) -> History:
     scenario = load_locked(bundle.lock)
     try:
         end = float(bundle.result["simulated_seconds"])
-        return read_trace(bundle.path.name, bundle.records(), end, _labels(scenario))
+        return read_trace(bundle.path.name, bundle.records(), end, scenario)
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         raise ScenarioError(
             f"{bundle.path}: can't be compared, a part is damaged ({error!r})"
@@ -128,8 +128,4 @@ def _play(scenario: Scenario, seed: int) -> History:
     decode = msgspec.json.Decoder().decode
     records = (decode(record.line()) for record in run.records if record.kind in USED_KINDS)
     end = float(run.result["simulated_seconds"])
-    return read_trace(f"seed {seed}", records, end, _labels(scenario))
-
-
-def _labels(scenario: Scenario) -> dict[str, dict[str, str]]:
-    return {name: dict(node.labels) for name, node in scenario.cluster.nodes.items()}
+    return read_trace(f"seed {seed}", records, end, scenario)

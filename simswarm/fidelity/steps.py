@@ -23,6 +23,8 @@ FAULTS = {
 """Verb → beginnings of a fault's description in recordings."""
 NODE_VERBS = {"promote": "promote", "demote": "demote", "rm": "remove node"}
 SERVICE_VERBS = {"update": "update", "rollback": "roll back", "rm": "remove"}
+END_CONTAINER = "end a container"
+"""The verb for a container that is ended behind the back of the swarm."""
 ANSWER = 0.25
 """Maximum time in seconds from a command's effect to its answer: 0.21 s in 102 recorded
 commands."""

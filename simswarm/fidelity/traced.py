@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from simswarm.base.time import SECOND
 from simswarm.fidelity.history import (
     History,
     NodeChange,
@@ -13,7 +14,10 @@ from simswarm.fidelity.history import (
     UpdateChange,
     successive,
 )
-from simswarm.fidelity.steps import Step, label_changes, of_command
+from simswarm.fidelity.networks import traced_networks
+from simswarm.fidelity.steps import END_CONTAINER, Step, label_changes, of_command
+from simswarm.report import knowledge
+from simswarm.scenario.model import Scenario
 
 Record = Mapping[str, Any]
 FAULTS = {
@@ -27,32 +31,39 @@ USED_KINDS = frozenset(
         *FAULTS,
         *("task.state", "task.removed", "task.message", "node.state", "node.removed", "node.role"),
         *("service.spec", "service.update", "raft.role", "call", "event", "network.partition"),
-        *("network.heal", "swarm.up"),
+        *("network.heal", "swarm.up", "gossip.member", "request.failed"),
+        *knowledge.KINDS,
     }
 )
 """The kinds of records that are used."""
 
 
-def read_trace(
-    name: str, records: Iterable[Record], end: float, labels: Mapping[str, Mapping[str, str]]
-) -> History:
+def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scenario) -> History:
     """Return the history in trace records.
 
     Args:
         name: the name of the run.
         records: the records as JSON objects.
         end: when the run ended.
-        labels: the labels of nodes at the beginning.
+        scenario: the scenario that was run.
     """
     seen = [record for record in records if record["kind"] in USED_KINDS]
-    given = [(0.0, node, key, value) for node, own in labels.items() for key, value in own.items()]
+    given = [
+        (0.0, node, key, value)
+        for node, own in scenario.cluster.nodes.items()
+        for key, value in dict(own.labels).items()
+    ]
+    rates: dict[str, float] = {}
+    for flow in scenario.traffic:
+        rates[flow.to] = rates.get(flow.to, 0.0) + SECOND / flow.rate.interval
+    tasks = tuple(_tasks(seen))
     calls = [record for record in seen if record["kind"] == "call" and not record.get("error")]
     roles = [record for record in seen if record["kind"] == "node.role"]
     leads = [record for record in seen if record["kind"] == "raft.role"]
     return History(
         name=name,
         steps=tuple(sorted(_steps(seen), key=lambda step: step.t)),
-        tasks=tuple(_tasks(seen)),
+        tasks=tasks,
         nodes=tuple(_nodes(seen)),
         updates=tuple(
             UpdateChange(record["t"], record["service"], record["to"], record["message"])
@@ -67,6 +78,11 @@ def read_trace(
             + [lead["node"] for lead in leads]
         ),
         end=end,
+        networks=traced_networks(seen, rates),
+        clients=frozenset(
+            [flow.source for flow in scenario.traffic]
+            + [task.service for task in tasks if not task.slot.isdigit()]
+        ),
         labels=(
             *given,
             *((call["t"], *change) for call in calls for change in label_changes(call["method"])),
@@ -91,6 +107,9 @@ def _steps(records: Iterable[Record]) -> Iterator[Step]:
             # created by a command, or by the scenario's own stack
             name = record["service"]
             yield Step(t, "create", name, f"service create {name}")
+        elif kind == "event" and record["action"] == "container" and record["targets"]:
+            service = record["text"].removeprefix("container ").partition(".")[0]
+            yield Step(t, END_CONTAINER, service, record["text"])
         elif kind in FAULTS:
             for node in record["targets"]:
                 yield Step(t, FAULTS[kind], node, f"{FAULTS[kind]} {node}", on_node=True)
@@ -126,7 +145,9 @@ def _tasks(records: Iterable[Record]) -> Iterator[TaskHistory]:
         if changes:
             slot = str(first["slot"] or first["assigned"] or "")
             image = first.get("image", "")
-            yield TaskHistory(first["service"], slot, image, first["t"], tuple(changes), gone)
+            yield TaskHistory(
+                first["service"], slot, image, first["t"], tuple(changes), gone, first["task"]
+            )
 
 
 def _nodes(records: Iterable[Record]) -> Iterator[NodeChange]:

@@ -81,6 +81,8 @@ class Story:
         self._members: dict[str, None] = {}
         """The members of the Raft group."""
         self._managers: dict[str, None] = {}
+        self._dropped: dict[str, set[str]] = {}
+        """Node → the nodes that have dropped it from their gossip group."""
         self._up = False
         self._told: dict[str, int] = {}
         self._indexes: dict[int, None] = {}
@@ -101,6 +103,7 @@ class Story:
             "call": self._on_call,
             "invariant": self._on_invariant,
             "connection.broken": self._on_broken,
+            "gossip.member": self._on_gossip,
             "traffic.state": self._on_traffic,
             "task.state": self._services.on_task,
             "task.removed": self._services.on_removed,
@@ -149,6 +152,20 @@ class Story:
         service, cause = record.get("service"), record.get("cause")
         text = f"a connection to {service} through {record.node} breaks: {cause}"
         self._say_rarely(record.t, f"connection {service} {cause}", text, "")
+
+    def _on_gossip(self, record: TraceRecord) -> None:
+        """Tell when the first node drops another one, and when the last one has it back."""
+        subject, state = str(record.get("subject")), record.get("to")
+        dropped_by, text = self._dropped.setdefault(subject, set()), ""
+        if state in ("dead", "left"):
+            if not dropped_by and state == "dead":
+                text = f"gossip: {record.node} declares {subject} dead and forgets its tasks"
+            dropped_by.add(record.node)
+        elif record.node in dropped_by:
+            dropped_by.remove(record.node)
+            text = "" if dropped_by else f"gossip: {subject} is back in the group"
+        if text:
+            self._say_rarely(record.t, f"gossip {subject}", text, "")
 
     def _on_simple(self, record: TraceRecord) -> None:
         text = SENTENCES[record.kind](record)

@@ -15,6 +15,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
+from simswarm.base.effects import Shutdown
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import SECOND
@@ -282,7 +283,9 @@ class EventExecutor:
         return ()
 
     def _crash(self, action: actions.Crash, name: str) -> None:
-        if action.at_effect is None:
+        if action.graceful:
+            self._world.host(name).give(Shutdown())
+        elif action.at_effect is None:
             self._world.crash(name, action.lose, containers=action.containers)
         else:
             self._world.crash_at_effect(name, action.at_effect, action.lose)

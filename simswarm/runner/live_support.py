@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 
 from simswarm.base.time import SECOND
 from simswarm.live.engine import real_image
+from simswarm.runner.simulation import asks_about_gossip
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario, actions
@@ -86,6 +87,8 @@ def _actions(scenario: Scenario) -> Iterator[_Finding]:
             case actions.Crash(containers="stop"):
                 message = "a live node has no dockerd that could stop its containers later"
                 yield "E401", path, message, "containers: run"
+            case actions.Crash(graceful=True):
+                yield "E401", path, "a live node can only be killed", "lose: nothing"
             case actions.Crash(lose="unsynced"):
                 message = "a killed process loses no writes: 'lose: unsynced' acts like 'nothing'"
                 yield "W401", path, message, ""
@@ -99,6 +102,8 @@ def _settings(scenario: Scenario) -> Iterator[_Finding]:
     if cluster.network not in (Network(profile="lan"), Network(profile="perfect")):
         message = "a live swarm's network is this machine's loopback"
         yield "E402", ("cluster", "network"), message, "use a link event"
+    if not cluster.lifeguard or asks_about_gossip(scenario):
+        yield "E402", ("cluster",), "live nodes don't gossip", "simulate this scenario"
     for name, message in UNSUPPORTED_SETTINGS.items():
         if getattr(cluster, name):
             yield "E402", ("cluster", name), message, ""

@@ -48,7 +48,7 @@ from simswarm.runner.results.result import (
 )
 from simswarm.runner.results.run import Run
 from simswarm.runner.sim_settings import network_profile, simulated_image
-from simswarm.runner.simulation import Simulation
+from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
 from simswarm.scenario.loading.load import load_scenario
@@ -93,7 +93,7 @@ class ScenarioRunner:
         result has digests."""
         self.seed = scenario.seed if seed is None else seed
         scenario = expand(scenario, self.seed)
-        if scenario.traffic and not scenario.cluster.gossip:
+        if (scenario.traffic or asks_about_gossip(scenario)) and not scenario.cluster.gossip:
             cluster = scenario.cluster.model_copy(update={"gossip": True})
             scenario = scenario.model_copy(update={"cluster": cluster})
         self.scenario = scenario

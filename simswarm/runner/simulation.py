@@ -193,7 +193,17 @@ class Simulation:
 
 def uses_time(scenario: Scenario) -> bool:
     """True if any condition of a scenario depends on the time itself."""
+    return any(path[0] == "time" for path in _variables(scenario))
+
+
+def asks_about_gossip(scenario: Scenario) -> bool:
+    """True if any condition of a scenario depends on gossip."""
+    return any(str(path[-1]).startswith("gossip_") for path in _variables(scenario))
+
+
+def _variables(scenario: Scenario) -> list[Sequence[object]]:
+    """Return the paths of all variables that the conditions name."""
     conditions = [getattr(one.check, "condition", None) for one in scenario.expect]
     conditions += [event.when for event in scenario.events]
     paths = [path for condition in conditions if condition is not None for path in condition.paths]
-    return any(path.parts[0] == "time" for path in paths)
+    return [path.parts for path in paths]

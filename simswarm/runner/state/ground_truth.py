@@ -14,6 +14,7 @@ Not here: what is committed (`committed.py`).
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -75,6 +76,12 @@ class GroundTruth:
     """("secret" or "config", name) → nodes whose agents hold it."""
     last_commands: dict[str, dict[str, str]] = field(default_factory=dict)
     """Node → the newest command that a client sent there, its output and its error."""
+    gossip_members: dict[str, dict[str, bool]] = field(default_factory=dict)
+    """Node → other node → True if it is in the first one's gossip group."""
+    gossip_tasks: dict[str, set[tuple[str, str]]] = field(default_factory=dict)
+    """Node → networks and tasks that its names and load balancers lead to."""
+    gossip_deaths: Counter[str] = field(default_factory=Counter)
+    """Node → the number of times that some node took it for dead."""
 
     def is_up(self, node: str) -> bool:
         """True if a node's process runs and is not paused."""
@@ -129,12 +136,16 @@ class GroundTruth:
             case "node.manager" if record.get("members") == ():
                 self.lost_disks.pop(record.node, None)  # it has created a swarm
             case "node.left":
+                self._forget_gossip(record.node)
                 # a manager that left still counts for the Raft group
                 self.lost_disks[record.node] = None
             case "raft.member":
                 self._member(record)
             case "process.crash":
                 self._crashed(record)
+                self._forget_gossip(record.node)
+            case "gossip.member" | "overlay.record":
+                self._gossip(record)
             case "secret.delivered" | "config.delivered":
                 self.secret_holders.setdefault(_secret_or_config(record), {})[record.node] = None
             case "secret.removed" | "config.removed":
@@ -156,6 +167,24 @@ class GroundTruth:
             case _:
                 return
         self.revision += 1
+
+    def _forget_gossip(self, node: str) -> None:
+        self.gossip_members.pop(node, None)
+        self.gossip_tasks.pop(node, None)
+
+    def _gossip(self, record: TraceRecord) -> None:
+        if record.kind == "overlay.record":
+            listed = self.gossip_tasks.setdefault(record.node, set())
+            change = listed.add if record.get("action") == "add" else listed.discard
+            change((record.get("network", ""), record.get("task", "")))
+            return
+        subject, state = record.get("subject", ""), record.get("to")
+        self.gossip_members.setdefault(record.node, {})[subject] = state in ("alive", "suspect")
+        self.gossip_deaths[subject] += state == "dead"
+
+    def gossip_group_size(self, node: str) -> int:
+        """Count the members of a node's gossip group, with itself; 0 if it is down."""
+        return (node not in self.down) + sum(self.gossip_members.get(node, {}).values())
 
     def _container(self, record: TraceRecord) -> None:
         key = (record.node, record.get("task", ""))

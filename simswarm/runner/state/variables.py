@@ -129,6 +129,9 @@ _NODE: dict[str, Compute] = {
     "tasks": lambda view, node: node.occupied,
     "up": lambda view, node: view.truth.is_up(node.node.name),
     "leader": lambda view, node: view.truth.leader == node.node.name,
+    "gossip_members": lambda view, node: view.truth.gossip_group_size(node.node.name),
+    "gossip_tasks": lambda view, node: len(view.truth.gossip_tasks.get(node.node.name, ())),
+    "gossip_deaths": lambda view, node: view.truth.gossip_deaths[node.node.name],
     "last_command": lambda view, node: view.truth.last_commands.get(node.node.name, {}),
 }
 

@@ -49,6 +49,9 @@ NODE: dict[str, Variable] = {
     "tasks": Variable(2, "tasks assigned to it that have not ended"),
     "up": Variable(True, "its process runs"),
     "leader": Variable(False, "it leads"),
+    "gossip_members": Variable(6, "nodes in its gossip group, with itself"),
+    "gossip_tasks": Variable(6, "tasks in its tables, once for each network"),
+    "gossip_deaths": Variable(0, "times that another node's gossip took it for dead"),
 }
 """`nodes.NAME.…`; and `last_command`: the last docker command that was sent to it."""
 LAST_COMMAND = "last_command"

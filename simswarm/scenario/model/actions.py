@@ -237,18 +237,29 @@ class Crash(OnNodes):
     containers: Literal["die", "stop", "run"] = "die"
     """They end with the node; or only dockerd dies, and they run on until it is back and stops them
     (as it does in Swarm mode), or run on all the time. Then the disk loses nothing."""
+    graceful: Flag = False
+    """dockerd is stopped, as by `systemctl stop docker`: it first leaves the gossip group."""
 
     @model_validator(mode="before")
     @classmethod
     def _lose_nothing(cls, data: object) -> object:
-        runs_on = isinstance(data, Mapping) and data.get("containers") in ("stop", "run")
-        return {"lose": "nothing", **data} if runs_on and isinstance(data, Mapping) else data
+        has_power = isinstance(data, Mapping) and (
+            data.get("containers") in ("stop", "run") or data.get("graceful") is True
+        )
+        return {"lose": "nothing", **data} if has_power and isinstance(data, Mapping) else data
 
     @model_validator(mode="after")
     def _can_be(self) -> Crash:
         if self.containers != "die" and (self.lose != "nothing" or self.at_effect is not None):
             hint = "a machine that loses power takes them with it"
             raise wrong("E125", "containers run on only where dockerd alone dies", hint)
+        if self.graceful and (self.lose, self.at_effect, self.containers) != (
+            "nothing",
+            None,
+            "die",
+        ):
+            hint = "leave out lose, at_effect and containers"
+            raise wrong("E125", "a graceful stop loses nothing, and ends all containers", hint)
         if sum(key is not None for key in (self.at_effect, self.on, self.corrupt)) > 1:
             raise wrong("E125", "a crash has only one of at_effect, on and corrupt")
         if self.nth is not None and self.on is None:

@@ -1,0 +1,23 @@
+# Question: does a task's name go before its container does?
+# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# The service `client` stands for the containers that looked names up and sent requests there, one on each host.
+simswarm: 1
+name: nd-names-drain
+title: Names while a node is drained
+cluster: {managers: 3, workers: 3}
+images:
+  lab/client:v1: {pull: 0s}
+  lab/web:v1: &web {pull: 0s, start: {p50: 1s, p99: 4s}, stop: 30ms..300ms}
+  lab/deaf:v1: {<<: *web, stop: 60s}  # ignores SIGTERM
+traffic:
+  - {to: web, rate: 40/s, via: dnsrr, from: client, timeout: 1s}
+  - {to: deaf, rate: 40/s, via: dnsrr, from: client, timeout: 1s}
+events:
+  - {at: 0s, docker: network create -d overlay --attachable appnet}
+  - {at: 1s, docker: service create --name client --mode global --network appnet lab/client:v1}
+  - {at: 4s, docker: service create --name web --replicas 6 --network appnet --endpoint-mode dnsrr lab/web:v1}
+  - {at: 10s, docker: service create --name deaf --replicas 6 --network appnet --endpoint-mode dnsrr lab/deaf:v1}
+  - {at: 19s, docker: node update --availability drain w2}
+until: 42s
+expect:
+  - {name: as many as asked, at_end: services.deaf.running == 6}

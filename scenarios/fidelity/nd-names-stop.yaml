@@ -1,0 +1,26 @@
+# Question: what do clients notice when a container ends behind the back of the swarm?
+# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# The service `client` stands for the containers that looked names up and sent requests there, one on each host.
+simswarm: 1
+name: nd-names-stop
+title: Containers are stopped and killed on their host
+cluster: {managers: 3, workers: 3}
+images:
+  lab/client:v1: {pull: 0s}
+  lab/web:v1: &web {pull: 0s, start: {p50: 1s, p99: 4s}, stop: 30ms..300ms}
+  lab/deaf:v1: {<<: *web, stop: 60s}  # ignores SIGTERM
+traffic:
+  - {to: web, rate: 40/s, via: dnsrr, from: client, timeout: 1s}
+  - {to: deaf, rate: 40/s, via: dnsrr, from: client, timeout: 1s}
+events:
+  - {at: 0s, docker: network create -d overlay --attachable appnet}
+  - {at: 1s, docker: service create --name client --mode global --network appnet lab/client:v1}
+  - {at: 4s, docker: service create --name web --replicas 3 --network appnet --endpoint-mode dnsrr --constraint node.role==worker lab/web:v1}
+  - {at: 9s, docker: service create --name deaf --replicas 3 --network appnet --endpoint-mode dnsrr --constraint node.role==worker lab/deaf:v1}
+  - {at: 16s, container: {target: web.2, exit: 0}}
+  - {at: 30s, container: {target: deaf.2, exit: 137}}
+  - {at: 44s, container: {target: deaf.2, exit: 137}}
+  - {at: 58s, docker: service scale deaf=1}
+until: 76s
+expect:
+  - {name: as many as asked, at_end: services.deaf.running == 1}
