@@ -2,6 +2,7 @@
 
     python -m benchmarks.alarms control-plane --hunts 10000
     python -m benchmarks.alarms consensus --hunts 100000
+    python -m benchmarks.alarms gossip --hunts 10000
 
 It uses two processes (`-j`) and prints its progress every 30 s. A journal for each version of the
 code records finished hunts, so the same command continues after Ctrl-C. Every alarm is printed at
@@ -30,6 +31,7 @@ TARGETS: dict[str, tuple[str, str]] = {
         "control-plane",
         "simswarm hunt control-plane --seeds {0}..{0} --between 0s..75s",
     ),
+    "gossip": ("gossip", "simswarm hunt gossip --seeds {0}..{0}"),
     "consensus": ("swarm", "simswarm hunt --seeds {0}..{0}"),
 }
 """The target's name in its catalogue, and the command that hunts one seed again."""

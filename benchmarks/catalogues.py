@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from benchmarks.situations import FAULT_KINDS, PROBES
 from simswarm.base.time import SECOND
 from simswarm.hunt.draw import PROFILES
-from simswarm.hunt.mutants import MUTANTS, OF_SWARMS, Mutant
+from simswarm.hunt.mutants import MUTANTS, OF_CONTROL_PLANE, OF_GOSSIP, Mutant
 from simswarm.hunt.swarm.target import Swarm
 from simswarm.hunt.target import Managers, Target
 from simswarm.scenario.loading.load import load_scenario
@@ -71,13 +71,21 @@ def _swarm(bug: str) -> Target:
 
 CONTROL_PLANE = Catalogue(
     "control plane",
-    OF_SWARMS,
+    OF_CONTROL_PLANE,
     {"main": _swarm},
     {"control-plane": _swarm("")},
     (),
     (),
 )
-CATALOGUES = (CONSENSUS, CONTROL_PLANE)
+
+
+def _gossip(bug: str) -> Target:
+    """Return the swarm in which bugs of gossip are hunted."""
+    return Swarm(lock(load_scenario(find_scenario("gossip"), {"x-mutant": bug} if bug else {})))
+
+
+GOSSIP = Catalogue("gossip", OF_GOSSIP, {"main": _gossip}, {"gossip": _gossip("")}, (), ())
+CATALOGUES = (CONSENSUS, CONTROL_PLANE, GOSSIP)
 
 BUGS = {id: catalogue for catalogue in CATALOGUES for id in catalogue.bugs}
 """Bug id → its catalogue."""

@@ -127,6 +127,8 @@ class Monitor:
         self.secrecy = nodes.SecretsOnlyWhereNeeded(history)
         self.trust = Trust(history)
         self.released = AddressesAreReleased(given)
+        self.gossip: tuple[Invariant, ...] = ()
+        """Those of a `GossipMonitor`, if nodes gossip."""
         self.stream.on_each(self.on_applied)
         self._swarm = ""
         """The id of the swarm that `stream` follows."""
@@ -139,7 +141,7 @@ class Monitor:
     def invariants(self) -> tuple[Invariant, ...]:
         """All invariants, in the order of the results."""
         watching = (self.forgetting, self.secrecy, *self.trust.invariants, self.released)
-        return (*self._consensus, *self.tasks, *watching)
+        return (*self._consensus, *self.tasks, *watching, *self.gossip)
 
     @property
     def inside(self) -> tuple[Invariant, ...]:

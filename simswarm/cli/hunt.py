@@ -36,8 +36,8 @@ if TYPE_CHECKING:
     from simswarm.hunt.search import Figures, Search
     from simswarm.hunt.target import Counterexample, Target
 
-CONTROL_PLANE = "control-plane"
-"""The shipped scenario in which bugs of the control plane are hunted."""
+SCENARIOS = {"O": "control-plane", "Q": "gossip"}
+"""The shipped scenarios in which planted bugs are hunted, by the first letter of their ids."""
 HUNTS = Path(".simswarm/hunts")
 SEEDS_WITHOUT_BUDGET = 1000
 MOST_SEEDS = 1 << 31
@@ -122,7 +122,7 @@ def hunt(
     for_files: dict[str, object] = {"--set": set, "--env": env, "--env-file": env_file}
     for_files |= {"--between": between, "--no-quorum": not keep_quorum}
     if file is None and _shows_in_swarms(mutant):
-        file = CONTROL_PLANE
+        file = SCENARIOS[mutant[0].upper()]
     if file is None:
         for flag, value in for_files.items():
             if value:

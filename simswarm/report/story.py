@@ -297,6 +297,8 @@ class Story:
     # ── processes, network, nodes ────────────────────────────────────────────────────────────
 
     def _on_crash(self, record: TraceRecord) -> None:
+        for dropped_by in self._dropped.values():
+            dropped_by.discard(record.node)
         node = record.node
         self._down[node] = None
         if record.get("reason"):

@@ -23,6 +23,7 @@ from simswarm.base.effects import Effect, Input
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import SECOND, Duration, Instant
 from simswarm.base.trace import TraceRecord
+from simswarm.check.gossip import GossipMonitor
 from simswarm.check.invariant import Invariant, Violation
 from simswarm.check.monitor import Monitor
 from simswarm.runner.client import Clients
@@ -81,6 +82,10 @@ class Simulation:
         self.traffic = TrafficRunner(world, view, scenario.traffic, entropy)
         world.observers.append(self.monitor)
         world.observers.append(self)
+        if scenario.cluster.gossip:
+            gossip = GossipMonitor(self._clock, self._world_time, self._on_violation)
+            self.monitor.gossip = gossip.invariants
+            world.observers.append(gossip)
 
     def begin(self) -> None:
         """Start the timeline, when the swarm is up and t = 0 has been marked."""
@@ -102,6 +107,9 @@ class Simulation:
         self._injections += 1
         self._wake = None
         self._plan()
+
+    def _world_time(self) -> Instant:
+        return self._world.now
 
     def _clock(self) -> Instant:
         """Nanoseconds since the swarm was up; 0 before."""

@@ -3,6 +3,7 @@
 Reading order: `patch` (how a bug is planted), then the groups. Bugs of consensus: `elections`,
 `replication`, `disks`, `snapshots`, `membership`, `reads`. Bugs of the control plane, which only
 whole swarms show: `orchestration`, `placement`, `workers`, `services`; their ids begin with O.
+Those of `gossip` begin with Q.
 Ids are those of the catalogue of published consensus bugs; rules without a public report have our
 own numbers. Three of the catalogue are missing because Swarm itself behaves like that: O02 (jobs
 that overshoot create nothing more), O24 (attempts within a window no longer than the delay), O37
@@ -22,6 +23,7 @@ from simswarm.base.errors import InvalidSpec
 from simswarm.hunt.mutants import (  # noqa: F401 - they fill the table
     disks,
     elections,
+    gossip,
     membership,
     orchestration,
     placement,
@@ -33,12 +35,23 @@ from simswarm.hunt.mutants import (  # noqa: F401 - they fill the table
 )
 from simswarm.hunt.mutants.patch import ALL, Mutant, Patch
 
-OF_SWARMS: dict[str, Mutant] = {id: ALL[id] for id in ALL if id.startswith("O")}
+OF_CONTROL_PLANE: dict[str, Mutant] = {id: ALL[id] for id in ALL if id.startswith("O")}
+OF_GOSSIP: dict[str, Mutant] = {id: ALL[id] for id in ALL if id.startswith("Q")}
+OF_SWARMS = OF_CONTROL_PLANE | OF_GOSSIP
 """Those that are hunted in whole swarms."""
 MUTANTS: dict[str, Mutant] = {id: ALL[id] for id in sorted(ALL) if id not in OF_SWARMS}
 """Those that are hunted in managers alone."""
 
-__all__ = ["MUTANTS", "OF_SWARMS", "Mutant", "Patch", "mutant", "planted"]
+__all__ = [
+    "MUTANTS",
+    "OF_CONTROL_PLANE",
+    "OF_GOSSIP",
+    "OF_SWARMS",
+    "Mutant",
+    "Patch",
+    "mutant",
+    "planted",
+]
 
 
 def mutant(id: str) -> Mutant:
