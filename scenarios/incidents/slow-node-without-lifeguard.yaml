@@ -19,3 +19,4 @@ until: 70s
 expect:
   - name: healthy nodes are declared dead
     at_end: nodes.m1.gossip_deaths + nodes.w2.gossip_deaths + nodes.w3.gossip_deaths + nodes.w4.gossip_deaths + nodes.w5.gossip_deaths >= 5
+  - {name: requests fail, at_end: services.web.failed_requests > 35}  # about 27 while the tasks start

@@ -24,6 +24,7 @@ from typing import TypeAlias
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.base.values import Value
+from simswarm.gossip.broadcasts import BroadcastQueue
 from simswarm.gossip.memberlist import (
     Alive,
     Dead,
@@ -130,7 +131,7 @@ class GossipAgent:
         tuning: Tuning = DOCKER,
     ) -> None:
         """`tables` and `members` follow the changes that other nodes cause."""
-        self.name = name
+        self.name, self._address = name, address
         self._send, self._entropy, self._observer = send, entropy, members
         self.db = NetworkDB(name, address, tables)
         self.members = MemberList(name, address, entropy.fork("members"), self, now, tuning)
@@ -178,6 +179,18 @@ class GossipAgent:
         for member in self.members.probe_order:
             if not member.is_gone:
                 self._send(member.address, Packet(self.name, parts), False)
+
+    def assume_formed(self, members: Iterable[Alive], networks: NetworkState, now: Instant) -> None:
+        """Start as a member of a group that has been quiet for long, instead of joining it."""
+        for alive in members:
+            self.members.on_alive(alive, now)
+        self.db.merge(networks)
+        self.members.broadcasts = BroadcastQueue(is_named=True)
+        self.db.network_queue = BroadcastQueue()
+        self.members.start_probe_round(now)
+        interval = push_pull_interval(len(self.members.members))
+        self._exchange_ticks = Ticks(interval, now + self._entropy.integer(1, interval))
+        self._next_upkeep = self._arm_upkeep(now)
 
     def on_unreachable(self, address: str) -> None:
         """Handle a stream that was refused or has timed out."""
@@ -475,13 +488,11 @@ class GossipAgent:
         for address in addresses:
             self._send(address, self._state(joins=True), True)
 
-    @property
-    def _address(self) -> str:
-        return self.members.members[self.name].address
-
     def _must_retry(self) -> bool:
         """True if a node has failed, or if this node hasn't joined yet."""
-        return self.db.has_failed or (len(self.db.nodes) == 1 and bool(self._bootstrap))
+        if self.db.has_failed:
+            return self.members.tuning.reconnects
+        return len(self.db.nodes) == 1 and bool(self._bootstrap)
 
     def _retry(self, now: Instant) -> None:
         """Try to join again, or to reach a random node that has failed."""
@@ -524,7 +535,9 @@ class GossipAgent:
 
     def on_member(self, member: Member, *, was_gone: bool) -> None:
         """Pass a change of another member's state on to NetworkDB and the observer."""
-        if member.name == self.name:
+        if member.address == self._address:
+            # This node, or its name before a restart. Docker's NetworkDB takes the old name for
+            # its successor, but has nothing to lose yet: it enters networks only after the join.
             return
         if was_gone:
             self.db.on_member_up(member.name, member.address)

@@ -42,6 +42,8 @@ class Tuning(Value, frozen=True):
     """SWIM's k: the number of members that are asked to ping a silent one."""
     fan_out: int = 3
     """The number of members that get news of members at each tick. 0: it only rides on probes."""
+    reconnects: bool = True
+    """Keep trying to reach failed nodes. NetworkDB does that; memberlist alone doesn't."""
 
 
 DOCKER = Tuning()

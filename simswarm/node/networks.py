@@ -20,13 +20,13 @@ from collections.abc import Collection, Iterable
 import msgspec
 
 from simswarm.base.effects import Address, Channel, Outbox, TimerKey
-from simswarm.base.entropy import Entropy
+from simswarm.base.entropy import Entropy, new_id
 from simswarm.base.time import Instant
 from simswarm.base.values import Value
 from simswarm.gossip.agent import GossipAgent, GossipMessage
 from simswarm.gossip.discovery import Endpoint, IngressPort, ServiceDiscovery
 from simswarm.gossip.memberlist import Member, MemberState
-from simswarm.gossip.networkdb import Change, Key
+from simswarm.gossip.networkdb import Change, Key, NodeState
 from simswarm.gossip.overlay import OverlayPeers, Peer
 from simswarm.gossip.timing import Tuning
 from simswarm.model.networks import OVERLAY, Attachment
@@ -86,6 +86,9 @@ class NodeNetworks:
         )
         self._balancers: dict[str, str] = {}
         """By network: the address of this node's load balancer there."""
+        self._balancer_ids: dict[str, str] = {}
+        """By network: the id of that endpoint, which is new at every join."""
+        self._entropy = entropy.fork("endpoints")
         self._clients: dict[str, bool] = {}
         """The networks of clients that are no tasks; True once they are attached."""
         self._published: dict[str, tuple[Task, bool]] = {}
@@ -122,11 +125,12 @@ class NodeNetworks:
             if network not in self._balancers:
                 self._enter(network)
                 self._balancers[network] = address
-                self._join(network, address, self._address)
+                self._balancer_ids[network] = new_id(self._entropy)
+                self._join(network, address, self._balancer_ids[network])
         for network, address in list(self._balancers.items()):
             if network not in wanted:
                 del self._balancers[network]
-                self._leave(network, address, self._address)
+                self._leave(network, address, self._balancer_ids.pop(network))
                 if not self.is_on(network):
                     self._observe_network(network, "leave")
                     self.gossip.db.leave_network(network)
@@ -260,11 +264,15 @@ class NodeNetworks:
         """Record the state of another node: the best one of its gossip names."""
         states = self._members.setdefault(member.address, {})
         before = min(states.values(), default=None)
-        for name in [name for name, state in states.items() if state >= MemberState.DEAD]:
-            del states[name]
         states[member.name] = member.state
-        after = min(states.values())
-        if after is not before and member.address != self._address:
+        for name, state in list(states.items()):
+            node = self.gossip.db.nodes.get(name)
+            if node is None or (name != member.name and state >= MemberState.DEAD):
+                del states[name]
+            elif node.state is NodeState.LEFT:  # Only the name that was heard of last counts.
+                states[name] = MemberState.LEFT
+        after = min(states.values(), default=MemberState.LEFT)
+        if after is not before:
             change = {
                 "from": None if before is None else before.name.lower(),
                 "to": after.name.lower(),

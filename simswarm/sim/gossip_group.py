@@ -20,7 +20,6 @@ from typing import NamedTuple, TypeAlias
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import MICROSECOND, Duration, Instant
 from simswarm.gossip.agent import GossipAgent, GossipMessage
-from simswarm.gossip.broadcasts import BroadcastQueue
 from simswarm.gossip.memberlist import Alive, Member, MemberState
 from simswarm.gossip.networkdb import Change, Key, NetworkEvent, NetworkState
 from simswarm.gossip.timing import DOCKER, NEVER, Tuning
@@ -95,14 +94,7 @@ class GossipGroup:
             agent = self.nodes[name] = self._new_agent(name, tuning)
             if number < len(attachments):
                 agent.join_network(NETWORK, 0)
-            for alive in members:
-                agent.members.on_alive(alive, 0)
-            agent.db.merge(NetworkState(name, 1, attachments))
-            agent.members.broadcasts, agent.db.network_queue = (
-                BroadcastQueue(is_named=True),
-                BroadcastQueue(),
-            )
-            agent.members.start_probe_round(0)
+            agent.assume_formed(members, NetworkState(name, 1, attachments), 0)
             self.member_news.clear()
             self.schedule(name)
 

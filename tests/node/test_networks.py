@@ -74,3 +74,25 @@ def test_gossip_changes_nothing_in_the_control_plane(name):
     ]
     assert without == others
     assert len(runs[1].trace) > len(others)
+
+
+def test_a_node_that_restarts_before_its_old_name_is_dead_stays_on_its_networks(swarm):
+    swarm.crash("w3", lose="nothing")
+    swarm.restart("w3")
+    swarm.advance("15s")
+    assert len(names(swarm, "w3", "tasks.web")) == 4
+    swarm.docker("service rm web")
+    swarm.advance("10s")
+    assert networks(swarm, "w3").discovery.names == []
+
+
+@pytest.mark.parametrize(("graceful", "members"), [("true", 2), ("false", 3)])
+def test_only_a_graceful_stop_is_noticed_at_once(graceful, members):
+    run = simswarm.run(f"""
+simswarm: 1
+cluster: {{managers: 1, workers: 2}}
+events: [{{at: 3s, crash: {{target: w1, graceful: {graceful}}}}}]
+until: 4s
+expect: [{{at_end: nodes.m1.gossip_members == {members} && !nodes.w1.up}}]
+""")
+    assert run.verdict == "pass"

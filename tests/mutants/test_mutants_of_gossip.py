@@ -1,0 +1,35 @@
+"""Hunts find every planted bug of gossip, by the invariant that it breaks."""
+
+import pytest
+
+import simswarm
+from benchmarks.catalogues import GOSSIP
+from simswarm.base.time import SECOND
+from simswarm.hunt.mutants import OF_GOSSIP
+from simswarm.hunt.swarm.failures import run_scenario
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("id", OF_GOSSIP)
+def test_a_hunt_finds_the_planted_bug(id):
+    target = GOSSIP.targets["main"](id)
+    short = (
+        target.scenario(seed).model_copy(update={"until": 80 * SECOND}) for seed in range(1, 31)
+    )
+    failures = (run_scenario(scenario, digest=False).failure for scenario in short)
+    found = next(failure for failure in failures if failure and failure.kind != "expectation")
+    assert found.name in OF_GOSSIP[id].caught_by
+
+
+@pytest.mark.slow
+def test_hunts_of_the_correct_code_hold():
+    outcomes = GOSSIP.control["gossip"].outcomes(range(1, 6))
+    assert [outcome.verdict for _, outcome in outcomes] == ["held"] * 5
+
+
+def test_every_invariant_of_gossip_has_a_bug_that_breaks_it():
+    off, on = (
+        {rule.name for rule in simswarm.run(f"simswarm: 1\nuntil: 1s\n{cluster}").invariants}
+        for cluster in ("", "cluster: {gossip: on}")
+    )
+    assert on - off == {name for bug in OF_GOSSIP.values() for name in bug.caught_by}
