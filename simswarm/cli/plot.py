@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -12,8 +13,10 @@ from simswarm.cli.state import put, put_result, say
 
 if TYPE_CHECKING:
     from simswarm.report.figure import Drawing
+    from simswarm.runner.results.bundle import Bundle
 
-OF_SWEEP, OF_RUN = ("ecdf",), ("tasks", "roles", "requests", "exposure", "topology")
+OF_GOSSIP = ("spread", "views", "stale")
+OF_SWEEP, OF_RUN = ("ecdf",), ("tasks", "roles", "requests", "exposure", "topology", *OF_GOSSIP)
 
 
 @guarded
@@ -25,7 +28,8 @@ def plot(
         str | None,
         typer.Option(
             help="ecdf (of a sweep); tasks, roles, requests, exposure (of a run); topology "
-            "(of a run or a scenario file). Default: ecdf, tasks."
+            "(of a run or a scenario file); spread, views, stale (of a run's gossip). "
+            "Default: ecdf, tasks."
         ),
     ] = None,
     metric: Annotated[
@@ -33,6 +37,9 @@ def plot(
     ] = None,
     by: Annotated[
         str | None, typer.Option(help="A path of the grid: one curve a value; default: a cell.")
+    ] = None,
+    at: Annotated[
+        str | None, typer.Option(help="The time of views, or from which spread takes a change.")
     ] = None,
     out: Annotated[Path | None, typer.Option(help="Where to, without ending.")] = None,
 ) -> None:
@@ -44,11 +51,13 @@ def plot(
     if chosen not in known:
         what = "a sweep" if of_sweep else "one run"
         raise Refused(f"--kind {chosen}: of {what} there are {', '.join(known)}")
+    if at is not None and chosen not in ("spread", "views"):
+        raise Refused("--at goes with --kind spread or --kind views")
     if of_sweep:
         metric, drawing = _ecdf(source, metric, by)
         target = out or source / f"{metric}-ecdf"
     else:
-        drawing = _topology(source) if chosen == "topology" else _of_run(source, chosen)
+        drawing = _topology(source) if chosen == "topology" else _of_run(source, chosen, at)
         target = out or source.with_name(f"{source.stem}-{chosen}")
     paths = [str(path) for path in drawing.save(target)]
     put_result({"files": paths}, lambda: put("\n".join(paths)))
@@ -128,12 +137,35 @@ def _topology(source: Path) -> Drawing:
     return topology(load_locked(open_bundle(str(source)).lock).cluster)
 
 
-def _of_run(bundle: Path, kind: str) -> Drawing:
+def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     from simswarm.cli.bundles import open_bundle, trusting
+    from simswarm.cli.run import span_of
+    from simswarm.report.gossip_plots import spread, views
     from simswarm.report.plots import PLOTS
 
     kept = open_bundle(str(bundle))
     with trusting(kept):
         records = list(kept.records())
         end = float(kept.result["simulated_seconds"])
-        return PLOTS[kind](records, end)
+        seconds = None if at is None else span_of(at, "--at") / 1e9
+        if seconds is not None and seconds > end:
+            raise Refused(f"--at {at}: the run ends at {end:g} s")
+        if kind in OF_GOSSIP and all(record["kind"] != "overlay.network" for record in records):
+            records = _with_gossip(kept, end)
+        if seconds is None:
+            return PLOTS[kind](records, end)
+        return {"spread": spread, "views": views}[kind](records, end, seconds)
+
+
+def _with_gossip(bundle: Bundle, end: float) -> list[dict[str, Any]]:
+    """Repeat a run with gossip, which changes nothing in the control plane; return its records."""
+    from simswarm.hunt.api import is_hunt, run
+    from simswarm.scenario.loading.load import load_locked
+
+    if "live" in bundle.result or is_hunt(bundle.lock):
+        raise Refused(f"{bundle.path}: only simulated runs of a whole swarm have gossip")
+    say("this run had no gossip: repeating it with gossip")
+    scenario = load_locked(bundle.lock)
+    cluster = scenario.cluster.model_copy(update={"gossip": True})
+    again = run(scenario.model_copy(update={"cluster": cluster}), bundle.result["seed"], until=end)
+    return [json.loads(record.line()) for record in again.records]

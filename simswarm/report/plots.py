@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from simswarm.report.figure import Drawing
+from simswarm.report.gossip_plots import spread, stale_entries, views
 from simswarm.report.timeline import Record, exposure, failed_requests, roles, running_tasks
 
 PLOTS: dict[str, Callable[[Sequence[Record], float], Drawing]] = {
@@ -12,4 +13,7 @@ PLOTS: dict[str, Callable[[Sequence[Record], float], Drawing]] = {
     "roles": roles,
     "requests": failed_requests,
     "exposure": exposure,
+    "spread": spread,
+    "views": views,
+    "stale": stale_entries,
 }

@@ -1,0 +1,58 @@
+"""The plots of gossip show who listed which task, and for how long that was wrong."""
+
+import pytest
+
+import simswarm
+from simswarm.base.errors import InvalidSpec
+from simswarm.cli.app import run
+from simswarm.report.figure import read_csv
+from simswarm.report.gossip_plots import spread, stale_entries, views
+
+TASK = {"kind": "overlay.record", "network": "n", "task": "x", "name": "web.1.x", "service": "web"}
+RECORDS = [
+    *(
+        {"t": 0, "node": n, "kind": "overlay.network", "network": "n", "action": "join"}
+        for n in "abc"
+    ),
+    {"t": 1, "node": "a", "action": "add", **TASK},
+    {"t": 2, "node": "b", "action": "add", **TASK},
+    {"t": 4, "node": "c", "action": "add", **TASK},
+    {"t": 5, "node": "a", "kind": "process.crash", "targets": ["a"], "lose": "nothing"},
+    {"t": 9, "node": "b", "action": "remove", **TASK},
+]
+
+
+def values(drawing):
+    return [tuple(row.values()) for row in drawing.rows]
+
+
+def test_spread_shows_the_first_change_from_a_time_on():
+    assert values(spread(RECORDS, 10)) == [("b", 1), ("c", 3)]
+    assert values(spread(RECORDS, 10, 2)) == [("b", 4)]
+    with pytest.raises(InvalidSpec, match="from 6 s on"):
+        spread(RECORDS, 10, 6)
+
+
+def test_views_tell_listed_missing_and_stale_apart():
+    assert [row[-1] for row in values(views(RECORDS, 10, 3))] == ["listed", "listed", "missing"]
+    assert values(views(RECORDS, 10)) == [("n", "web.1.x", "c", "stale")]
+
+
+def test_wrong_entries_are_counted_over_time():
+    rows = values(stale_entries(RECORDS, 10))
+    assert [row[1:] for row in rows if row[0] == "stale"] == [(0, 0), (5, 2), (9, 1)]
+    assert [row[1:] for row in rows if row[0] == "missing"] == [(0, 0), (1, 2), (2, 1), (4, 0)]
+
+
+def test_plot_repeats_a_run_that_had_no_gossip(tmp_path):
+    bundle = simswarm.run("""
+simswarm: 1
+cluster: {managers: 1, workers: 1}
+stack: {services: {web: {image: "web:1", ports: ["80:80"], deploy: {replicas: 2}}}}
+events: [{at: 5s, crash: w1}]
+until: 8s
+""").save(folder=tmp_path)
+    command = ["plot", str(bundle), "--kind", "views", "--out", str(tmp_path / "views")]
+    assert run([*command, "--at", "6s"]) == 0
+    assert sorted(row["status"] for row in read_csv(tmp_path / "views.csv")) == ["listed", "stale"]
+    assert run([*command, "--at", "9s"]) == 2
