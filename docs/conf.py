@@ -14,7 +14,7 @@ html_copy_source = html_show_sourcelink = False
 
 # The source folder is the repository, so that links between its pages work as they do there.
 root_doc = "README"
-include_patterns = ["*.md", "docs/*.md", "results/*.md"]
+include_patterns = ["*.md", "docs/*.md", "results/*.md", "results/papers/*.md"]
 include_patterns += [
     "benchmarks/README.md",
     "tools/README.md",
@@ -23,8 +23,9 @@ include_patterns += [
 ]
 CONTENTS = {
     "Use": "scenario-format networks pages docker-cli conditions testing hunting lab lab-programs "
-    "teaching histories serve live api",
-    "Trust": "model-card invariants hunted-members formal security sources /results/*",
+    "teaching gossip histories serve live api",
+    "Trust": "model-card invariants hunted-members formal security sources /results/* "
+    "/results/papers/*",
     "Develop": "/ARCHITECTURE /simswarm/raft/README /simswarm/gossip/README /CONTRIBUTING "
     "style glossary trace-format /benchmarks/README /tools/README /CHANGELOG",
 }

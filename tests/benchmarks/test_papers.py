@@ -1,0 +1,52 @@
+"""The experiments of the papers run at small sizes, resume, and can disagree."""
+
+import pytest
+
+from benchmarks.gossip import group_cost, swarm_cost
+from tools.papers import demers, lifeguard
+from tools.papers.__main__ import main
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "swim --members 6 --trials 5",
+        "demers --sites 50 --trials 3",
+        "lifeguard --members 8 -C 1 -D 6000 -I 64 --seconds 10 --threshold 9000",
+        "raft --timeouts 150-300 --trials 5",
+        "refloated --timeouts 150-155 --candidate 23-46 --backoff --trials 5",
+    ],
+)
+def test_a_second_call_prints_the_same_without_running_anything(command, tmp_path, capsys):
+    arguments = [*command.split(), "--journal", str(tmp_path), "--out", str(tmp_path)]
+    assert main(arguments) == 0
+    first = capsys.readouterr()
+    assert main(arguments) == 0
+    assert first.err
+    assert capsys.readouterr() == (first.out, "")
+    assert (tmp_path / f"{arguments[0]}.md").read_text() == first.out
+
+
+def test_a_wrong_algorithm_differs_from_the_paper(tmp_path, capsys, monkeypatch):
+    command = (
+        f"demers --variants pull-feedback-counter -k 1 --trials 5 --fresh --journal {tmp_path}"
+    )
+    main(command.split())
+    assert "**differs**" not in capsys.readouterr().out
+    right = demers.epidemic
+    monkeypatch.setattr(demers, "epidemic", lambda variant, k, *rest: right(variant, k + 1, *rest))
+    main(command.split())
+    assert "**differs**" in capsys.readouterr().out
+
+
+def test_lifeguard_prevents_most_false_positives():
+    (plain, *_), (guarded, *_) = (
+        lifeguard.interval(lifeguard.Setup(config, 16, 5, 6), 2, 16384, 64, 60, 0)
+        for config in ("swim", "lifeguard")
+    )
+    assert plain > 2 * guarded
+
+
+def test_the_benchmark_of_gossip_measures_groups_and_swarms():
+    for cost in (group_cost(10, 5, 2), swarm_cost(3, 1)):
+        assert cost.total > cost.syncs

@@ -1,0 +1,1 @@
+"""Repeats published experiments on gossip and Raft, and compares the results."""

@@ -1,0 +1,70 @@
+"""Repeats a published experiment, and prints its results beside the published ones.
+
+    python -m tools.papers swim --out results/papers
+    python -m tools.papers lifeguard --alpha 4 --beta 6 --configs swim lifeguard
+    python -m tools.papers raft --timeouts 12-24 25-50
+
+The defaults are the paper's parameters. A journal records finished runs, so the same command
+continues after Ctrl-C, and a larger sample reuses a smaller one.
+"""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+import sys
+from pathlib import Path
+
+from simswarm.base.errors import SimswarmError
+from simswarm.campaign.journal import locked_folder
+from tools.papers import demers, elections, lifeguard, swim
+from tools.papers.experiment import Runs
+
+EXPERIMENTS = {
+    "swim": (swim.add_options, swim.report),
+    "lifeguard": (lifeguard.add_options, lifeguard.report),
+    "demers": (demers.add_options, demers.report),
+    "raft": (elections.RAFT.add_options, elections.RAFT.report),
+    "refloated": (elections.REFLOATED.add_options, elections.REFLOATED.report),
+}
+
+
+def main(arguments: list[str]) -> int:
+    """Run the command."""
+    parser = argparse.ArgumentParser(
+        "python -m tools.papers",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    commands = parser.add_subparsers(dest="paper", required=True)
+    for name, (add_options, _) in EXPERIMENTS.items():
+        command = commands.add_parser(name, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+        add_options(command)
+        command.add_argument("--out", type=Path, help="also write the page into this folder")
+        command.add_argument(
+            "--journal", type=Path, default=Path(".simswarm/papers"), help="folder"
+        )
+        command.add_argument("--fresh", action="store_true", help="forget finished runs")
+    options = parser.parse_args(arguments)
+    _, report = EXPERIMENTS[options.paper]
+    folder = options.journal / options.paper
+    try:
+        with locked_folder(folder):
+            runs = Runs(folder, fresh=options.fresh)
+            title, *parts = report(options, runs)
+    except SimswarmError as error:
+        parser.error(error.message)
+    except KeyboardInterrupt:
+        print("stopped; the same command continues", file=sys.stderr)
+        return 130
+    origin = f"Written by `{parser.prog} {shlex.join(arguments)}` in {runs.cpu:.0f} CPU seconds."
+    page = "\n\n".join([title, origin, *parts])
+    print(page)
+    if options.out is not None:
+        options.out.mkdir(parents=True, exist_ok=True)
+        (options.out / f"{options.paper}.md").write_text(page + "\n")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,211 @@
+"""The time without a leader: figure 16 of the Raft paper, and its reproduction in Raft Refloated.
+
+`simswarm.raft` casts and counts the votes. The experiment runs the election timers itself, because
+the papers draw them from any range, and Swarm from whole ticks between T and 2T.
+"""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from random import Random
+from statistics import fmean
+from typing import NamedTuple
+
+from simswarm.base.entropy import Entropy
+from simswarm.base.errors import InvalidSpec
+from simswarm.base.time import MILLISECOND, SECOND
+from simswarm.raft import RaftConfig, RawNode
+from simswarm.raft.messages import Entry, HardState, RaftMessage, RequestVoteReply
+from simswarm.raft.ready import Role
+from simswarm.sim.kernel import SimEnvironment
+from tools.papers.experiment import Runs, at_least, beside, quantile, table
+
+Range = tuple[int, int]
+"""Milliseconds."""
+GIVE_UP = 20 * SECOND
+SHARES = (0.1, 0.5, 0.9)
+
+
+class Setup(NamedTuple):
+    """The parameters of an election, apart from the followers' timeout. Times are in ms."""
+
+    servers: int
+    failed: int
+    eligible: int
+    delay: float
+    deviation: float
+    write: float
+    candidate: Range | None = None
+    backoff: bool = False
+
+
+class Election:
+    """Followers that all heard their leader for the last time at 0."""
+
+    def __init__(self, setup: Setup, timeout: Range, seed: int) -> None:
+        self._setup, self._timeout = setup, timeout
+        self._random, self._env = Random(f"{timeout} {seed}"), SimEnvironment()
+        self._nodes: dict[int, RawNode] = {}
+        self._deadlines: dict[int, int] = {}
+        self._rejections: Counter[tuple[int, int]] = Counter()
+        self._backoff: Counter[int] = Counter()
+        self._has_leader = False
+        members, entropy = tuple(range(1, setup.servers + 1)), Entropy(seed)
+        for id in members[: setup.servers - setup.failed]:
+            config = RaftConfig(id, members, check_quorum=False)
+            log = [Entry(1, 1, b"")] if id <= setup.eligible else []
+            self._nodes[id] = RawNode(config, entropy, hard_state=HardState(1, 0, 0), entries=log)
+            self._reset_timer(id)
+
+    def run(self) -> float | None:
+        """Return the ms from the crash until there is a leader; None if that takes too long."""
+        while not self._has_leader and self._env.now < GIVE_UP:
+            self._env.step()
+        crash = self._random.uniform(0, self._timeout[0] / 2)  # within one heartbeat interval
+        return self._env.now / MILLISECOND - crash if self._has_leader else None
+
+    def _reset_timer(self, id: int) -> None:
+        low, high = self._timeout
+        if self._nodes[id].raft.role is Role.CANDIDATE:
+            low, high = self._setup.candidate or self._timeout
+            low, high = low << self._backoff[id], high << self._backoff[id]
+        self._deadlines[id] = self._env.now + round(self._random.uniform(low, high) * MILLISECOND)
+        self._env.call_at(self._deadlines[id], self._on_timer, id)
+
+    def _on_timer(self, id: int) -> None:
+        if self._env.now == self._deadlines[id]:
+            self._nodes[id].campaign()
+            self._reset_timer(id)
+            self._send(id)
+
+    def _deliver(self, message: RaftMessage) -> None:
+        id, node = message.target, self._nodes[message.target]
+        was_candidate, term = node.raft.vote == id, node.raft.term
+        node.step(message)
+        if self._setup.backoff and isinstance(message, RequestVoteReply) and not message.granted:
+            self._rejections[id, message.term] += 1
+            self._backoff[id] += self._rejections[id, message.term] == self._setup.servers // 2 + 1
+        self._has_leader = node.raft.role is Role.LEADER
+        if was_candidate and node.raft.term > term:
+            self._reset_timer(id)
+        self._send(id)
+
+    def _send(self, id: int) -> None:
+        for outgoing in self._nodes[id].ready().messages:
+            message, delay = outgoing.message, -1.0
+            while delay < 0:
+                delay = self._random.gauss(self._setup.delay, self._setup.deviation)
+            if type(message) is RequestVoteReply and message.granted:
+                self._reset_timer(id)
+                delay += self._setup.write
+            # With few eligible servers a shorter log alone wouldn't keep the others from winning.
+            if message.target in self._nodes and (
+                type(message) is not RequestVoteReply or message.target <= self._setup.eligible
+            ):
+                self._env.call_in(round(delay * MILLISECOND), self._deliver, message)
+
+
+def downtime(setup: Setup, timeout: Range, seed: int) -> float | None:
+    """Run one election."""
+    return Election(setup, timeout, seed).run()
+
+
+def _range(text: str) -> Range:
+    low, _, high = text.partition("-")
+    if not (low.isdigit() and high.isdigit() and 0 < int(low) <= int(high)):
+        raise ArgumentTypeError(f"expected milliseconds such as 150-300, found '{text}'")
+    return int(low), int(high)
+
+
+@dataclass(frozen=True)
+class Paper:
+    """A published experiment."""
+
+    title: str
+    note: str
+    setup: Setup
+    published: Mapping[Range, tuple[float | None, ...]]
+    """By timeout: the quantiles of `SHARES`, and the mean."""
+
+    def add_options(self, parser: ArgumentParser) -> None:
+        """Add the paper's parameters."""
+        add = parser.add_argument
+        add("--timeouts", type=_range, nargs="+", default=list(self.published), help="as 150-300")
+        add("--servers", type=at_least(3), help="the size of the group")
+        add("--failed", type=at_least(0), help="servers that are down")
+        add("--eligible", type=at_least(1), help="servers whose logs let them win")
+        add("--delay", type=float, help="mean one-way delay in ms, normally distributed")
+        add("--deviation", type=float, help="its standard deviation in ms")
+        add("--write", type=float, help="ms to store a vote")
+        add("--candidate", type=_range, help="another timeout for candidates, such as 23-46")
+        add("--backoff", action="store_true", help="double it when a majority rejects a candidate")
+        add("--trials", type=at_least(1), default=1000, help="elections for each timeout")
+        parser.set_defaults(**self.setup._asdict())
+
+    def report(self, options: Namespace, runs: Runs) -> Iterator[str]:
+        """Yield the paragraphs of the page."""
+        setup = Setup(*(getattr(options, name) for name in Setup._fields))
+        if 2 * setup.failed >= setup.servers or min(setup.delay, setup.deviation, setup.write) < 0:
+            raise InvalidSpec("a majority of the servers must be up, and no time may be negative")
+        rows = [self._row(setup, timeout, options.trials, runs) for timeout in options.timeouts]
+        yield f"# {self.title}"
+        yield (
+            f"Milliseconds without a leader, with `simswarm.raft`: {setup.servers} servers, "
+            f"{setup.failed} down, {setup.eligible} eligible; one-way delay {setup.delay} ± "
+            f"{setup.deviation} ms, {setup.write} ms to store a vote. {self.note}"
+        )
+        yield "Published values are in brackets. Agreement: within 15 %."
+        yield table(("timeout", "trials", "10 %", "median", "90 %", "mean", "99 %", "worst"), rows)
+
+    def _row(self, setup: Setup, timeout: Range, trials: int, runs: Runs) -> list[object]:
+        low, high = timeout
+        count = min(trials, 10) if low == high else trials  # Equal timers always split the vote.
+        times = runs.trials(count, downtime, setup, timeout)
+        published = (setup == self.setup and self.published.get(timeout)) or [None] * 4
+        if None in times:
+            text = f"no leader within {GIVE_UP // SECOND} s in {times.count(None)} trials"
+            median = f"({published[1]:,}) **differs**" if published[1] else ""
+            return [f"{low}-{high}", count, text, median, *[""] * 4]
+        ours = [*(quantile(times, share) for share in SHARES), fmean(times)]
+        cells = [beside(own, theirs, 0.15) for own, theirs in zip(ours, published, strict=True)]
+        return [f"{low}-{high}", count, *cells, round(quantile(times, 0.99)), round(max(times))]
+
+
+RAFT = Paper(
+    "Raft: figure 16",
+    "The paper gives only a broadcast time of 15 ms. The default split into delay and write is "
+    "fitted by hand to this figure, and the narrow ranges depend on it. Simulated timers are "
+    "exact: without a range the vote is split for ever, whereas real ones drifted apart after 10 "
+    "s or more.",
+    Setup(servers=5, failed=1, eligible=2, delay=2.0, deviation=1.0, write=11.0),
+    {
+        (150, 150): (19_800, 40_800, 84_100, 54_000),
+        (150, 151): (435, 1198, 3125, 1534),
+        (150, 155): (120, 288, 610, 346),
+        (150, 175): (107, 142, 292, 164),
+        (150, 200): (111, 147, 194, 157),
+        (150, 300): (125, 172, 245, 181),
+        (12, 24): (None, None, None, 35),
+    },
+)
+REFLOATED = Paper(
+    "Raft Refloated: elections",
+    "The defaults are those of the authors' simulator (ocaml-raft). Another version of it has 5 "
+    "eligible servers and 7 ± 2 ms, which agrees less. Its variants "
+    "are `--candidate 23-46`, `--backoff`, both, and `--eligible`.",
+    Setup(servers=5, failed=0, eligible=3, delay=5.0, deviation=3.0, write=0.0),
+    {
+        (12, 24): (17, 28, 64, 36.1),
+        (25, 50): (26, 34, 65, 40.0),
+        (50, 100): (43, 57, 75, 60.8),
+        (100, 200): (78, 106, 139, 108.5),
+        (150, 151): (745, 1780, 4031, 2117),
+        (150, 155): (147, 460, 1055, 566.8),
+        (150, 175): (97, 131, 269, 154.2),
+        (150, 200): (101, 132, 167, 138.0),
+        (150, 300): (111, 150, 194, 152.2),
+    },
+)
