@@ -34,6 +34,8 @@ REASONS: dict[str, str] = {
     "included: how long the node is disconnected depends on the requests at that moment",
     "removed-by-force": "in one run the orchestrator created a task for the "
     "node that was being removed",
+    "nd-names-stop": "Docker needs about 0.1 s to remove the name of a killed container, and "
+    "simswarm no time, so about one request fewer fails",
     "rolled-back": "the number of ended tasks in a slot depends on how fast containers fail",
 }
 """Recording → the reason why its facts differ."""

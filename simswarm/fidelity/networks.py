@@ -15,6 +15,9 @@ from simswarm.fidelity.steps import of_fault
 from simswarm.node.networks import INGRESS
 from simswarm.report.knowledge import Knowledge, Periods, Record
 
+BY_LABEL = "*"
+"""Stands for the service of requests to a label. They are taken to go to one at a time."""
+
 
 @dataclass(frozen=True)
 class Requests:
@@ -96,7 +99,7 @@ def _rate(by_second: Counter[int]) -> float:
 
 
 def traced_networks(records: Sequence[Record], rates: Mapping[str, float]) -> Networks:
-    """Read the records of a trace. `rates`: requests per second by `to` of the traffic."""
+    """Read the records of a trace. `rates`: requests per second by service."""
     knowledge = Knowledge(records)
     found = Networks(died=knowledge.ended)
     had_address: set[tuple[str, str]] = set()
@@ -117,10 +120,8 @@ def traced_networks(records: Sequence[Record], rates: Mapping[str, float]) -> Ne
             case "gossip.member":
                 absent = found.absent.setdefault((host, record["subject"]), Periods())
                 absent.set(t, record["to"] in ("dead", "left"))
-    # Requests to a label are taken to go to one service at a time.
-    by_label = sum(rate for to, rate in rates.items() if "==" in to)
     for service in dict.fromkeys(task.service for task in knowledge.tasks.values()):
-        if rate := rates.get(service, by_label):
+        if rate := rates.get(service, rates.get(BY_LABEL)):
             found.requests[service] = Requests(rate, tuple(failed.get(service, ())))
     return found
 

@@ -14,9 +14,10 @@ from simswarm.fidelity.history import (
     UpdateChange,
     successive,
 )
-from simswarm.fidelity.networks import traced_networks
+from simswarm.fidelity.networks import BY_LABEL, traced_networks
 from simswarm.fidelity.steps import END_CONTAINER, Step, label_changes, of_command
 from simswarm.report import knowledge
+from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Scenario
 
 Record = Mapping[str, Any]
@@ -55,7 +56,8 @@ def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scena
     ]
     rates: dict[str, float] = {}
     for flow in scenario.traffic:
-        rates[flow.to] = rates.get(flow.to, 0.0) + SECOND / flow.rate.interval
+        to = flow.to.name if isinstance(flow.to, Named) else BY_LABEL
+        rates[to] = rates.get(to, 0.0) + SECOND / flow.rate.interval
     tasks = tuple(_tasks(seen))
     calls = [record for record in seen if record["kind"] == "call" and not record.get("error")]
     roles = [record for record in seen if record["kind"] == "node.role"]
