@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import logging
 import os
 import resource
 import signal
@@ -120,7 +121,8 @@ class Server:
             resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
         with self._cleanup, asyncio.Runner() as runner:
             for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-                runner.get_loop().add_signal_handler(number, self._stop)
+                if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup
+                    runner.get_loop().add_signal_handler(number, self._stop)
             runner.run(self._serve(on_ready))
 
     def _stop(self) -> None:
@@ -130,7 +132,8 @@ class Server:
         self._clocks.append(asyncio.create_task(self._engines.session.run()))
         try:
             self._open_tcp()
-            nodes = self._open_nodes(0)
+            self._open_nodes(0)
+            nodes = len(self._engines.hosts)
             self._listen([self._bind(self._addresses.socket, Target(self._engines))])
             self.has_served = True
             on_ready()
@@ -140,19 +143,22 @@ class Server:
                 )
                 for task in ended:
                     task.result()  # raises the error of a simulation or listener
-                nodes = self._open_nodes(nodes)
+                try:
+                    self._open_nodes(nodes)
+                except OSError as error:
+                    logging.getLogger(__name__).warning("a new node has no socket: %s", error)
+                nodes = len(self._engines.hosts)
         finally:
             for listener in self._listeners:
                 listener.stop()
             await asyncio.gather(*self._listeners.values(), return_exceptions=True)
 
-    def _open_nodes(self, opened: int) -> int:
-        """Open the sockets of nodes that have none yet; return the number of nodes."""
+    def _open_nodes(self, opened: int) -> None:
+        """Open the sockets of all nodes but the first `opened`."""
         names, folder = list(self._engines.hosts), self._addresses.folder
         if folder is not None and names[opened:]:
             paths = {name: folder / f"{quote(name, safe='')}.sock" for name in names[opened:]}
             self._listen([self._bind(paths[name], Target(self._engines, name)) for name in paths])
-        return len(names)
 
     def _open_tcp(self) -> None:
         tcp, tls = self._addresses.tcp, self._addresses.tls

@@ -45,8 +45,10 @@ def test_a_stack_converges_survives_a_second_deploy_and_is_removed(server, sh, s
 def test_create_shows_progress_and_exec_sees_secrets(server, sh, client):
     sh("printf hunter2 | docker secret create pw -")
     flags = "--name web --mode global --secret pw --update-monitor 1ms"
-    assert "6 out of 6 tasks" in sh(f"docker service create {flags} app sh -c 'echo hi; sleep 1d'")
-    assert sh("docker service logs --raw web") == "hi\n" * 6
+    assert "6 out of 6 tasks" in sh(
+        f"docker service create {flags} app sh -c 'cat /run/secrets/pw; sleep 1d'"
+    )
+    assert sh("docker service logs --raw web") == "hunter2\n" * 6
     container = sh("docker ps -q").strip()
     assert (
         sh(f"docker exec {container} sh -c 'ls /run/secrets; cat /run/secrets/pw'") == "pw\nhunter2"

@@ -41,8 +41,12 @@ def _encode(request: ApiRequest, line: LogLine, details: str, *, tty: bool) -> b
         return b""
     words = [log_time(line.at + request.session.shift())] if request.flag("timestamps") else []
     words += [details] if request.flag("details") else []
-    text = " ".join([*words, line.text]) + "\n"
-    return frame(STDERR if line.is_error else STDOUT, text.encode(), tty=tty)
+    prefix, stream = (
+        "".join(f"{word} " for word in words).encode(),
+        STDERR if line.is_error else STDOUT,
+    )
+    texts = request.engines.state.reveal(line.text.encode()).splitlines() or [b""]
+    return b"".join(frame(stream, prefix + text + b"\n", tty=tty) for text in texts)
 
 
 async def _of_service(request: ApiRequest) -> Response:
