@@ -133,14 +133,20 @@ def test_a_session_with_concurrent_requests_replays_to_the_same_digest(tmp_path,
     assert file.stat().st_mode & 0o777 == 0o600
 
 
-@pytest.mark.parametrize("pause_at", [19_500_000_000, 15 * SECOND - 1])
-def test_ties_with_timers_and_scenario_events_are_broken_as_in_the_replay(pause_at):
-    """m2 ticks at whole seconds after its restart, and crashes at such a tick."""
-    events = "[{at: 5s, crash: m2, for: 5s}, {at: 20s, crash: m2}]"
+@pytest.mark.parametrize("is_in_file", [True, False])
+def test_a_crash_at_the_instant_of_a_step_is_ordered_as_in_the_replay(is_in_file):
+    with closing(Session(load_scenario("simswarm: 1\nseed: 1\n"), MAX)) as probe:
+        probe.runner.advance(10 * SECOND)
+        steps = probe.world.steps
+        while probe.world.steps == steps:
+            probe.world.env.step()
+        tie = probe.world.t
+    events = f"[{{at: {tie}ns, crash: all}}]" if is_in_file else "[]"
     with closing(Session(load_scenario(f"simswarm: 1\nevents: {events}\n"), MAX)) as session:
-        session.runner.advance(pause_at)
-        session.inject(Event.model_validate({"at": "0s", "pause": "m2", "for": "1ms"}))
-        session.runner.advance(25 * SECOND)
+        session.runner.advance(tie - (10 if is_in_file else 1))
+        action = {"note": "just before"} if is_in_file else {"crash": "all"}
+        session.inject(Event.model_validate({"at": "0s", **action}))
+        session.runner.advance(15 * SECOND)
         assert simswarm.run(session.recording()).digest == session.world.digest
 
 
