@@ -7,7 +7,9 @@
     pending tasks are scheduled       within `TIME_LIMIT`, if they fit on a node
 
 The first three apply only at the moment of the assignment, as in swarmkit's scheduler. A node may
-shrink or lose a label later; the constraint enforcer handles that.
+shrink or lose a label later; the constraint enforcer handles that. swarmkit doesn't check a node
+again when it writes an assignment, so for constraints and eligibility the node's previous state
+is accepted too, if it changed within `RACE_WINDOW`.
 
 Constraints and filters are implemented here a second time, on purpose: a checker that calls the
 scheduler's own code would share its mistakes.
@@ -47,7 +49,7 @@ _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
 def newly_assigned(history: CommittedHistory) -> Iterator[Task]:
-    """Return the tasks that this entry assigns to a node."""
+    """Return the tasks that the latest committed Raft entry assigns to a node."""
     for task, old, is_deleted in history.task_changes:
         if not is_deleted and on_node(task) and (old is None or not on_node(old)):
             yield task
@@ -67,15 +69,15 @@ class NodeResources(HistoryInvariant):
                 continue
             if not (wanted.nano_cpus or wanted.memory_bytes):
                 continue
-            has = node.description.resources
+            capacity = node.description.resources
             taken = [other.spec.reservations for other in self._history.tasks_on(node.id)]
             cpus = sum(reserved.nano_cpus for reserved in taken)
             memory = sum(reserved.memory_bytes for reserved in taken)
             brings = f"{describe(task)} brings the reservations on {node.name} to"
-            if wanted.nano_cpus and cpus > has.nano_cpus:
-                self.broken(f"{brings} {cpus / 1e9:g} of {has.nano_cpus / 1e9:g} CPUs")
-            if wanted.memory_bytes and memory > has.memory_bytes:
-                self.broken(f"{brings} {memory} of {has.memory_bytes} bytes of memory")
+            if wanted.nano_cpus and cpus > capacity.nano_cpus:
+                self.broken(f"{brings} {cpus / 1e9:g} of {capacity.nano_cpus / 1e9:g} CPUs")
+            if wanted.memory_bytes and memory > capacity.memory_bytes:
+                self.broken(f"{brings} {memory} of {capacity.memory_bytes} bytes of memory")
 
 
 class ConstraintsHold(HistoryInvariant):
@@ -198,7 +200,7 @@ class PendingTasksAreScheduled(HistoryInvariant):
                         self._forget(task.id)
         if self._waiting and self._has_new_room:
             self._has_new_room = False
-            self._find_room()
+            self._update_deadlines()
 
     def _forget(self, task_id: str) -> None:
         if task_id in self._waiting:
@@ -211,23 +213,24 @@ class PendingTasksAreScheduled(HistoryInvariant):
         service = self._history.services.get(task.service_id)
         return service is not None and service.spec_version == task.spec_version
 
-    def _find_room(self) -> None:
+    def _update_deadlines(self) -> None:
+        """Set a deadline for pending tasks that fit on a node; cancel it for those that don't."""
         deadlines = self._history.deadlines
         for task_id in list(self._waiting)[:MAX_EXAMINED]:
-            if self._place_for(task_id) is None:
+            if self._node_for(task_id) is None:
                 deadlines.met(self, task_id)
             else:
                 deadlines.expect(self, task_id, TIME_LIMIT)
 
     def overdue(self, key: str) -> None:
         """Report a task that fitted on a node and is still pending."""
-        node = self._place_for(key)
+        node = self._node_for(key)
         if node is not None:
             self.checked += 1
             message = f"is still pending after {TIME_LIMIT // SECOND} s, but fits on {node.name}"
             self.broken(f"{describe(self._history.tasks[key])} {message}")
 
-    def _place_for(self, task_id: str) -> Node | None:
+    def _node_for(self, task_id: str) -> Node | None:
         """Return a node that the task fits on."""
         history = self._history
         task = history.tasks[task_id]
@@ -250,23 +253,23 @@ def has_room(history: CommittedHistory, task: Task, node: Node) -> bool:
         return False  # only the scheduler knows which volumes are available on the node
     if not (wanted.nano_cpus or wanted.memory_bytes or wanted.generic):
         return True
-    has, others = node.description.resources, list(history.tasks_on(node.id))
+    capacity, others = node.description.resources, list(history.tasks_on(node.id))
     taken = [other.spec.reservations for other in others if other.id != task.id]
     return (
         not wanted.generic  # only the scheduler tracks named and counted resources
-        and wanted.nano_cpus + sum(reserved.nano_cpus for reserved in taken) <= has.nano_cpus
+        and wanted.nano_cpus + sum(reserved.nano_cpus for reserved in taken) <= capacity.nano_cpus
         and wanted.memory_bytes + sum(reserved.memory_bytes for reserved in taken)
-        <= has.memory_bytes
+        <= capacity.memory_bytes
     )
 
 
 def obstacle(history: CommittedHistory, task: Task, node: Node, later: Container[str] = ()) -> str:
-    """Return why a node isn't eligible for a task; empty if it is. Tasks in `later` don't count
-    yet."""
+    """Return why a node isn't eligible for a task; empty if it is. Tasks in `later` are ignored:
+    the same Raft entry assigns them after this one."""
     description = node.description
     if node.status.state != NodeState.READY or node.spec.availability != Availability.ACTIVE:
         return "is not ready or not active"
-    if task.spec.placement.platforms and not _is_platform(task, description):
+    if task.spec.placement.platforms and not _matches_platform(task, description):
         return "has another platform"
     if description is not None and (description.engine_version or description.plugins):
         for mount in task.spec.container.mounts:
@@ -283,9 +286,10 @@ def obstacle(history: CommittedHistory, task: Task, node: Node, later: Container
 def _conflict_with_tasks(
     history: CommittedHistory, task: Task, node: Node, later: Container[str]
 ) -> str:
+    """Return why the node's other tasks exclude this one; empty if they don't."""
     limit = task.spec.placement.max_replicas
     ports = _host_ports(task)
-    named = [piece for piece in task.generic if piece.value]
+    named = [resource for resource in task.generic if resource.value]
     if not (limit or ports or named):
         return ""
     others = [
@@ -298,13 +302,13 @@ def _conflict_with_tasks(
         return f"already has {len(same)} of its tasks (limit {limit})"
     if any(port in _host_ports(other) for other in others for port in ports):
         return "has its host port in use"
-    held: list[GenericResource] = [piece for other in others for piece in other.generic]
-    if any(piece in held for piece in named):
+    held: list[GenericResource] = [resource for other in others for resource in other.generic]
+    if any(resource in held for resource in named):
         return "has given its resource to another"
     return ""
 
 
-def _is_platform(task: Task, description: NodeDescription | None) -> bool:
+def _matches_platform(task: Task, description: NodeDescription | None) -> bool:
     if description is None:
         return False
     here = _ARCHITECTURES.get(description.architecture, description.architecture)

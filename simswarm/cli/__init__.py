@@ -1,7 +1,7 @@
 """The command line.
 
 `app` lists the commands; each has a module of its own that imports what it needs when it is
-called, so that `simswarm --help` is quick. `show` is what people read, on stderr; results go to
+called, so that `simswarm --help` is quick. `show` prints text for people on stderr; results go to
 stdout. `exits` turns errors into exit codes.
 """
 
@@ -16,9 +16,9 @@ from contextlib import suppress
 
 def main() -> None:
     """Entry point of `simswarm`."""
-    _mend_streams()
+    _prepare_streams()
     if sys.argv[1:] == ["--version"]:
-        # before anything is loaded that takes longer than the answer
+        # answer before the slow imports
         from simswarm import __version__
         from simswarm.base.edition import ENGINE
 
@@ -34,15 +34,15 @@ def main() -> None:
     state.owns_process = True
     code = run(sys.argv[1:])
     if "multiprocessing" in sys.modules:
-        sys.exit(code)  # worker processes are waited for
+        sys.exit(code)  # a normal exit waits for worker processes
     with suppress(OSError):
         sys.stdout.flush()
         sys.stderr.flush()
     os._exit(code)  # freeing every object would take a tenth of a short run
 
 
-def _mend_streams() -> None:
-    """Have somewhere to write to: streams may be closed, or know too few characters."""
+def _prepare_streams() -> None:
+    """Replace missing stdout and stderr, and escape characters that they can't encode."""
     for name in ("stdout", "stderr"):
         stream = getattr(sys, name)
         if stream is None:

@@ -42,15 +42,18 @@ def compare(
     path = Path(bundle)
     side = sides.open_compared(path if path.exists() else open_bundle(bundle).path)
     if side.given is not None:
-        program(recorded, [side.given])  # refuses two different stories before any is played
-    simulated = _play(side, read_seeds(seeds), workers)
-    found = judging.compare(recorded, simulated, side.given)
-    answer = {"reference": str(reference), "compared": bundle, **found.fields()}
-    put_result(answer, lambda: _show(reference.name, side, found))
-    raise typer.Exit(OK if found.same else FAILED)
+        program(recorded, [side.given])  # fail early if the runs had different steps
+    simulated = _simulate_seeds(side, read_seeds(seeds), workers)
+    comparison = judging.compare(recorded, simulated, side.given)
+    answer = {"reference": str(reference), "compared": bundle, **comparison.fields()}
+    put_result(answer, lambda: _show(reference.name, side, comparison))
+    raise typer.Exit(OK if comparison.same else FAILED)
 
 
-def _play(side: ComparedRun, seeds: list[int] | None, workers: int | None) -> list[History]:
+def _simulate_seeds(
+    side: ComparedRun, seeds: list[int] | None, workers: int | None
+) -> list[History]:
+    """Simulate the run's scenario once per seed; return nothing for a live run."""
     from simswarm.campaign.executor import process_pool
     from simswarm.fidelity.sides import sample
 
@@ -62,10 +65,10 @@ def _play(side: ComparedRun, seeds: list[int] | None, workers: int | None) -> li
         return sample(side.lock, chosen, pool)
 
 
-def _show(reference: str, side: ComparedRun, found: Comparison) -> None:
+def _show(reference: str, side: ComparedRun, comparison: Comparison) -> None:
     from simswarm.fidelity.showing import lines, summary
 
-    put(f"{reference}, {found.runs} recorded runs; {side.name}, {found.seeds} seeds")
-    for line in lines(found, everything=state.verbose):
+    put(f"{reference}, {comparison.runs} recorded runs; {side.name}, {comparison.seeds} seeds")
+    for line in lines(comparison, everything=state.verbose):
         put(line)
-    put(f"{'SAME' if found.same else 'DIFFERENT'}  {summary(found)}")
+    put(f"{'SAME' if comparison.same else 'DIFFERENT'}  {summary(comparison)}")

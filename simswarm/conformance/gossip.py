@@ -1,4 +1,6 @@
-"""Answers cases about gossip: one member `n0` is real, the others are only messages.
+"""Runs the gossip components on recorded test cases, so that results can be compared.
+
+Only the member `n0` runs; the case supplies the messages of all others.
 
 Each step returns what happened, and as `state` a flat map of facts (name -> text).
 """
@@ -110,7 +112,7 @@ def _queued(members: ml.MemberList, name: str) -> str:
 
 
 def broadcast_queue(case: Json) -> Json:
-    """Return the packets that the queue fills, and what leaves it."""
+    """Return the packets that the queue fills, and the messages that it is finished with."""
     queue: BroadcastQueue[str] = BroadcastQueue(is_named=True)
     steps = []
     for step in case["steps"]:
@@ -174,7 +176,7 @@ class _ProbeRun:
     """One probe, with answers that come when the case says so."""
 
     def __init__(self, case: Json) -> None:
-        self._given = case
+        self._case = case
         self._relays = {relay["node"]: relay for relay in case.get("relays") or ()}
         self._members = _member_list(Recorder())
         self._members.receive(ml.Alive(case["target"], "10.1.0.1", 1), 0)
@@ -191,8 +193,8 @@ class _ProbeRun:
         self._sent: list[str] = []
 
     def run(self) -> Json:
-        members, target = self._members, self._members.members[self._given["target"]]
-        entropy = _EachInTurn("relays")
+        members, target = self._members, self._members.members[self._case["target"]]
+        entropy = _RoundRobin("relays")
         probe = swim.Probe(members, target, 1, entropy, self._send, 0)
         handlers: dict[str, Callable[[], None]] = {
             "ack": probe.on_ack,
@@ -224,7 +226,7 @@ class _ProbeRun:
         match message:
             case swim.Ping(_, target, is_stream):
                 self._sent.append(f"{at} {'tcp ' if is_stream else ''}ping {target}")
-                self._answer(self._given, "tcp" if is_stream else "ack")
+                self._answer(self._case, "tcp" if is_stream else "ack")
             case ml.Suspect(_, incarnation, accuser):
                 self._sent.append(f"{at} suspect {incarnation} by {accuser} to {to.name}")
             case swim.IndirectPing(_, target, wants_nack):
@@ -240,7 +242,7 @@ class _ProbeRun:
             heapq.heappush(self._answers, (at, len(self._answers), kind))
 
 
-class _EachInTurn(Entropy):
+class _RoundRobin(Entropy):
     """Draws every member once before it draws one again, so that all relays are asked."""
 
     _next = 0

@@ -1,4 +1,6 @@
-"""Answers cases about rolling updates, with a simulated agent and a recorder.
+"""Runs rolling updates on test cases recorded from swarmkit, so that results can be compared.
+
+The orchestrator runs alone on a `Bench` (a store, a clock and timers), with a simulated agent.
 
 The agent reports state changes in order of time. Changes that are due at the same time are separate
 transactions, and the control loops run after each. So when two tasks fail together, the first may
@@ -30,7 +32,7 @@ SETTLE_TIME = round(0.45 * SECOND)
 STALL_TIME = round(2.5 * SECOND)
 """Time without a change after which an unfinished update is taken to be stuck."""
 
-Plan = tuple[int, int, str, TaskState, bool]
+PlannedReport = tuple[int, int, str, TaskState, bool]
 """Time, sequence number, task id, state to report, and whether the task fails afterwards."""
 
 
@@ -45,8 +47,10 @@ class Recorder:
         self.most_at_once = 0
         self._labels: dict[str, str] = {}
         self._counts: Counter[int] = Counter()
-        self._first: dict[int, str] = {}
-        self._open: dict[int, None] = {}
+        self._first_new_task: dict[int, str] = {}
+        """Slot → id of its first new task."""
+        self._updating_slots: dict[int, None] = {}
+        """Slots whose first new task is still starting."""
         self._last = ("", "")
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
@@ -74,10 +78,10 @@ class Recorder:
             self._counts[task.slot] += 1
             label = self._labels[task.id] = f"new{self._counts[task.slot]}"
             sequence.append(f"create {label} version {task.spec_version} desired {desired}")
-            if task.slot not in self._first:
-                self._first[task.slot] = task.id
-                self._open[task.slot] = None
-                self.most_at_once = max(self.most_at_once, len(self._open))
+            if task.slot not in self._first_new_task:
+                self._first_new_task[task.slot] = task.id
+                self._updating_slots[task.slot] = None
+                self.most_at_once = max(self.most_at_once, len(self._updating_slots))
         elif isinstance(change, Updated):
             label, old = self._labels.get(task.id, "old"), change.old
             assert isinstance(old, Task)
@@ -85,8 +89,11 @@ class Recorder:
                 sequence.append(f"{label} desired {desired}")
             if task.status.state != old.status.state:
                 sequence.append(f"{label} state {observed}")
-            if self._first.get(task.slot) == task.id and task.status.state >= TaskState.RUNNING:
-                self._open.pop(task.slot, None)
+            if (
+                self._first_new_task.get(task.slot) == task.id
+                and task.status.state >= TaskState.RUNNING
+            ):
+                self._updating_slots.pop(task.slot, None)
 
     def outcome(self) -> Json:
         """Return the record in the form of a recorded answer."""
@@ -108,8 +115,8 @@ class Agent:
         self._orders: dict[str, str] = {}
         self._failures = 0
         self._planned = 0
-        self._due: deque[Plan] = deque()
-        self.plans: list[Plan] = []
+        self._due: deque[PlannedReport] = deque()
+        self.plans: list[PlannedReport] = []
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         for change in changes:
@@ -128,8 +135,8 @@ class Agent:
             and task.id not in self._orders
         ):
             self._orders[task.id] = "run"
-            mine = task.spec_version == self.version or self._behaviour["fail_any_version"]
-            fails = bool(mine) and self._failures < self._behaviour["fail_first"]
+            may_fail = task.spec_version == self.version or self._behaviour["fail_any_version"]
+            fails = bool(may_fail) and self._failures < self._behaviour["fail_first"]
             self._failures += fails
             early = fails and self._behaviour["fail_when"] == "before_running"
             reached = objects.state(self._behaviour["fail_state"]) if early else TaskState.RUNNING
@@ -149,7 +156,7 @@ class Agent:
         self._bench.take_timers()
 
     def on_outcome(self, write: object, outcome: Outcome) -> None:
-        """Send the next report, behind the writes that are queued by now."""
+        """Send the next report, after the writes that are already queued."""
         assert outcome.error is None
         self._report_next()
 
@@ -182,7 +189,7 @@ def updater(data: Json) -> Json:
     bench.store.watch(recorder)
     bench.store.watch(agent)
     bench.start(ReplicatedOrchestrator(bench.lead()))
-    _write(bench, service)
+    _update_service(bench, service)
     second: Any = data.get("second_update")
     second_at: int | None = None
     changed_at, commits = bench.out.now.mono, len(bench.proposer.committed)
@@ -204,12 +211,12 @@ def updater(data: Json) -> Json:
             replacement = objects.service(second["service"])
             assert replacement.spec_version is not None
             agent.version, second = replacement.spec_version, None
-            _write(bench, replacement)
+            _update_service(bench, replacement)
         elif agent.plans and min(agent.plans)[0] <= bench.out.now.mono:
             agent.act()
 
 
-def _write(bench: Bench, new: Service) -> None:
+def _update_service(bench: Bench, new: Service) -> None:
     """Write the service as the control API writes an update."""
 
     def write(tx: Tx) -> None:

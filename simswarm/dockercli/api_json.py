@@ -55,12 +55,12 @@ def head(id: str, meta: Meta) -> Json:
 
 
 def word(state: IntEnum) -> str:
-    """Write a member of an enumeration as the API does."""
+    """Return the API's name of an enum member: its name in lower case."""
     return state.name.lower()
 
 
 def dashed(state: IntEnum) -> str:
-    """Likewise, for words that the API writes with a dash."""
+    """Return the name of an enum member in lower case, with dashes for underscores."""
     return word(state).replace("_", "-")
 
 
@@ -80,9 +80,9 @@ def mapping(labels: Labels) -> dict[str, str]:
 
 def network_json(network: Network) -> Json:
     """Convert a network; it has no driver and addresses before they are allocated."""
-    spec, state, plan = network.spec, network.state, network.addresses
-    subnets = [_subnet_json(one) for one in network.subnets]
-    source = None if plan is None else plan.driver
+    spec, state, ipam = network.spec, network.state, network.addresses
+    subnets = [_subnet_json(subnet) for subnet in network.subnets]
+    ipam_driver = None if ipam is None else ipam.driver
     return {
         "Name": spec.name,
         "Id": network.id,
@@ -91,11 +91,11 @@ def network_json(network: Network) -> Json:
         "Driver": "" if state is None else state.name,
         "EnableIPv6": spec.ipv6,
         "IPAM": {
-            "Driver": "" if source is None else source.name,
-            "Options": {**mapping(source.options), SERIAL: "true"}
-            if source is not None and source.options
+            "Driver": "" if ipam_driver is None else ipam_driver.name,
+            "Options": {**mapping(ipam_driver.options), SERIAL: "true"}
+            if ipam_driver is not None and ipam_driver.options
             else None,
-            "Config": None if plan is None else subnets,
+            "Config": None if ipam is None else subnets,
         },
         "Internal": spec.internal,
         "Attachable": spec.attachable,
@@ -145,22 +145,22 @@ def node_json(node: Node, manager: ManagerStatus | None = None) -> Json:
     return shown
 
 
-def _description(told: NodeDescription) -> Json:
-    resources = told.resources
+def _description(description: NodeDescription) -> Json:
+    resources = description.resources
     return {
-        **filled(Hostname=told.hostname),
-        "Platform": {"Architecture": told.architecture, "OS": told.os},
+        **filled(Hostname=description.hostname),
+        "Platform": {"Architecture": description.architecture, "OS": description.os},
         "Resources": filled(
             NanoCPUs=resources.nano_cpus,
             MemoryBytes=resources.memory_bytes,
-            GenericResources=[generic_json(one) for one in resources.generic],
+            GenericResources=[generic_json(resource) for resource in resources.generic],
         ),
         "Engine": filled(
-            EngineVersion=told.engine_version,
-            Labels=mapping(told.engine_labels),
-            Plugins=[{"Type": kind, "Name": name} for kind, name in told.plugins],
+            EngineVersion=description.engine_version,
+            Labels=mapping(description.engine_labels),
+            Plugins=[{"Type": kind, "Name": name} for kind, name in description.plugins],
         ),
-        "TLSInfo": trust_json(told.tls),
+        "TLSInfo": trust_json(description.tls),
     }
 
 
@@ -182,8 +182,8 @@ def cluster_spec_json(spec: ClusterSpec) -> Json:
             "NodeCertExpiry": spec.certificate_lifetime,
             **filled(
                 ExternalCAs=[
-                    {"Protocol": "cfssl", "URL": one.url, "CACert": one.certificate.decode()}
-                    for one in spec.external_cas
+                    {"Protocol": "cfssl", "URL": ca.url, "CACert": ca.certificate.decode()}
+                    for ca in spec.external_cas
                 ]
             ),
         },
@@ -240,9 +240,9 @@ def volume_json(volume: Volume) -> Json:
     spec, driver = volume.spec, volume.spec.driver
     assert driver is not None, "no volume is without"
     info = volume.info
-    made = {} if info is None else {"Info": _info_json(info.volume_id, info.accessible)}
+    info_field = {} if info is None else {"Info": _info_json(info.volume_id, info.accessible)}
     published = [
-        {"NodeID": one.node_id, "State": _STATES[one.state]} for one in volume.publications
+        {"NodeID": status.node_id, "State": _STATES[status.state]} for status in volume.publications
     ]
     created = pretty_time(moment(volume.meta.created_at)).removesuffix("utc") + "UTC"
     return {
@@ -250,7 +250,7 @@ def volume_json(volume: Volume) -> Json:
             **head(volume.id, volume.meta),
             "Spec": _spec_json(spec),
             **filled(PublishStatus=published),
-            **made,
+            **info_field,
         },
         "CreatedAt": created,
         "Driver": driver.name,
@@ -264,13 +264,17 @@ def volume_json(volume: Volume) -> Json:
 
 def _spec_json(spec: VolumeSpec) -> Json:
     assert spec.access is not None, "no volume is without"
-    needs = filled(Requisite=_places(spec.required), Preferred=_places(spec.preferred))
+    needs = filled(
+        Requisite=_topologies_json(spec.required), Preferred=_topologies_json(spec.preferred)
+    )
     return {
         **filled(Group=spec.group),
         "AccessMode": _access_json(spec.access),
         "AccessibilityRequirements": needs,
         "CapacityRange": {"RequiredBytes": spec.required_bytes, "LimitBytes": spec.limit_bytes},
-        **filled(Secrets=[{"Key": one.key, "Secret": one.secret_id} for one in spec.secrets]),
+        **filled(
+            Secrets=[{"Key": secret.key, "Secret": secret.secret_id} for secret in spec.secrets]
+        ),
         "Availability": word(spec.availability),
     }
 
@@ -281,8 +285,8 @@ def _access_json(access: AccessMode) -> Json:
 
 
 def _info_json(id: str, accessible: Sequence[Topology]) -> Json:
-    return filled(VolumeID=id, AccessibleTopology=_places(accessible))
+    return filled(VolumeID=id, AccessibleTopology=_topologies_json(accessible))
 
 
-def _places(places: Sequence[Topology]) -> list[Json]:
-    return [{"Segments": mapping(one)} for one in places]
+def _topologies_json(topologies: Sequence[Topology]) -> list[Json]:
+    return [{"Segments": mapping(topology)} for topology in topologies]

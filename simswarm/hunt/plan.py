@@ -1,18 +1,18 @@
-"""Plans: everything that one hunt does. A group of members, its clients, and a list of faults.
+"""Plans: the input of one run in a hunt, which is a random search for bugs in a Raft group.
 
-    plan = settings (how many members, which network, …) + faults, each with its own instant
+    plan = settings (how many members, which network, …) + faults, each with its own time
 
 People write and read faults as events of the scenario format. The classes here are their compiled
-form (`planevents.py`), which is cheap enough to draw for a run of 20 ms.
+form (`planevents.py`), which is cheap enough to generate for a run of 20 ms.
 
 A run depends on its plan alone. `seed` determines latencies, election time-outs and which write a
 power loss tears; everything else is explicit. Removing a fault doesn't change the others, so that a
 list of faults can be shortened one by one.
 
 Invariants:
-    I1. Equal plans give equal digests.
-    I2. Times are whole milliseconds and chances whole per cent, so that files are exact.
-    I3. Every plan that `read` accepts can be played.
+    I1. Equal plans give identical runs.
+    I2. Times are whole milliseconds and probabilities whole percentages, so that files are exact.
+    I3. Every plan that `Plan.validate` accepts can be run.
 
 Faults stay within Raft's assumptions: a crash keeps synced data, a disk that reports a write as
 synced has synced it, a member whose disk is lost or damaged never returns under its id, and clocks
@@ -39,7 +39,8 @@ LEADER = "leader"
 ANY = "any"
 """Instead of a name: every member."""
 CRASH_EVENTS: tuple[str, ...] = (*get_args(CrashEvent), "effect")
-"""Events at which a member can crash. `effect` is within a step, before its nth effect."""
+"""Events at which a member can crash. `effect`: while it handles one input (a step), before the
+nth of the resulting effects, such as messages and disk writes."""
 CHANGES = get_args(MembershipChange)
 READS = ("log", "index", "lease")
 """Ways to read: by a log entry, by a confirmed read index, or within a lease."""
@@ -62,7 +63,7 @@ MESSAGES = (
 )
 """Kinds of messages that a link can drop, or deliver again later."""
 LEASE_DRIFT = 4
-"""Leases rest on clocks: two members' ticks differ by at most 10 %."""
+"""Maximum clock drift with lease reads, in per cent: clock rates must differ by at most 10 %."""
 FAILING_SHARE: Percent = 30
 """Share of the writes that fail on a disk with intermittent errors."""
 TRANSPORTS = ("stream", "datagram")
@@ -184,7 +185,7 @@ class Corrupt(Value, frozen=True, tag="corrupt"):
 
 
 class Slow(Value, frozen=True, tag="slow"):
-    """A member needs the time `step` for each step."""
+    """A member takes `step` milliseconds to handle each input."""
 
     at: Milliseconds
     span: Milliseconds
@@ -292,7 +293,7 @@ FAULTS: tuple[type[Fault], ...] = get_args(Fault)
 
 
 class Plan(Value, frozen=True):
-    """One hunt."""
+    """The settings and faults of one run."""
 
     seed: int = 1
     """Determines latencies and election time-outs."""
@@ -306,6 +307,7 @@ class Plan(Value, frozen=True):
     message_bytes: int = 65_535
     """The maximum size of an append; 1: one entry in each."""
     inflight: int = 256
+    """Maximum number of unacknowledged appends per follower."""
     fault_phase: Milliseconds = 3000
     """Length of the phase with faults. Then a majority is healed, and has to recover."""
     clients: int = 2
@@ -317,8 +319,9 @@ class Plan(Value, frozen=True):
     core: int = 0
     """Number of members that are healed, at least a majority; 0: all."""
     core_first: int = 0
-    """The first of the healed members, as a place in the list."""
+    """The first of the healed members, as an index into the list of members."""
     outside: str = "down"
+    """The state of the members that are not healed: one of `OUTSIDES`."""
     stable: bool = False
     """True if the healed members must also keep their leader for a while."""
     faults: tuple[Fault, ...] = ()
@@ -379,61 +382,61 @@ class Plan(Value, frozen=True):
         """Check the values of all fields.
 
         Raises:
-            InvalidSpec: the plan can't be played.
+            InvalidSpec: the plan can't be run.
         """
-        _within("members", self.members, 1, 9)
-        _within("tick", self.tick, 1, 60_000)
-        _within("election_ticks", self.election_ticks, 2, 100)
-        _within("message_bytes", self.message_bytes, 1, 1 << 20)
-        _within("inflight", self.inflight, 1, 4096)
-        _within("fault_phase", self.fault_phase, 0, 3_600_000)
-        _within("clients", self.clients, 0, 64)
-        _within("think", self.think, 1, 60_000)
-        _within("keys", self.keys, 1, 64)
-        _within("spares", self.spares, 0, 8)
-        _within("snapshot_every", self.snapshot_every, 0, 1 << 20)
-        _within("snapshot_keep", self.snapshot_keep, 0, 1 << 20)
-        _within("segment_bytes", self.segment_bytes, 0, 1 << 30)
-        _within("share_of_reads", self.share_of_reads, 0, 100)
-        _within("value_bytes", self.value_bytes, 0, 1 << 16)
-        _within("session_life", self.session_life, 0, 3_600_000)
-        _within("uncommitted_bytes", self.uncommitted_bytes, 0, 1 << 30)
-        _within("apply_bytes", self.apply_bytes, 0, 1 << 30)
-        _within("max_steps", self.max_steps, 0, 1 << 30)
-        _among("transport", self.transport, TRANSPORTS)
-        _among("network", self.network, NETWORKS)
-        _among("outside", self.outside, OUTSIDES)
-        _among("reads", self.reads, READS)
+        _check_range("members", self.members, 1, 9)
+        _check_range("tick", self.tick, 1, 60_000)
+        _check_range("election_ticks", self.election_ticks, 2, 100)
+        _check_range("message_bytes", self.message_bytes, 1, 1 << 20)
+        _check_range("inflight", self.inflight, 1, 4096)
+        _check_range("fault_phase", self.fault_phase, 0, 3_600_000)
+        _check_range("clients", self.clients, 0, 64)
+        _check_range("think", self.think, 1, 60_000)
+        _check_range("keys", self.keys, 1, 64)
+        _check_range("spares", self.spares, 0, 8)
+        _check_range("snapshot_every", self.snapshot_every, 0, 1 << 20)
+        _check_range("snapshot_keep", self.snapshot_keep, 0, 1 << 20)
+        _check_range("segment_bytes", self.segment_bytes, 0, 1 << 30)
+        _check_range("share_of_reads", self.share_of_reads, 0, 100)
+        _check_range("value_bytes", self.value_bytes, 0, 1 << 16)
+        _check_range("session_life", self.session_life, 0, 3_600_000)
+        _check_range("uncommitted_bytes", self.uncommitted_bytes, 0, 1 << 30)
+        _check_range("apply_bytes", self.apply_bytes, 0, 1 << 30)
+        _check_range("max_steps", self.max_steps, 0, 1 << 30)
+        _check_choice("transport", self.transport, TRANSPORTS)
+        _check_choice("network", self.network, NETWORKS)
+        _check_choice("outside", self.outside, OUTSIDES)
+        _check_choice("reads", self.reads, READS)
         if self.reads == "lease" and not self.check_quorum:
             raise InvalidSpec("hunt: lease reads need check_quorum")
         for fault in self.faults:
-            _within("at", fault.at, 0, 3_600_000)
+            _check_range("at", fault.at, 0, 3_600_000)
             for name in targets(fault):
-                _among(type(fault).__name__, name, (*self.machines, LEADER, ANY))
+                _check_choice(type(fault).__name__, name, (*self.machines, LEADER, ANY))
             self._validate_fault(fault)
 
     def _validate_fault(self, fault: Fault) -> None:
         match fault:
             case CrashOnEvent(on=on, nth=nth):
-                _among("on", on, CRASH_EVENTS)
-                _within("nth", nth, 1, 100_000)
+                _check_choice("on", on, CRASH_EVENTS)
+                _check_range("nth", nth, 1, 100_000)
             case Isolate(company=company):
-                _within("company", company, 0, self.members)
+                _check_range("company", company, 0, self.members)
             case BadClock(drift=drift):
-                most = LEASE_DRIFT if self.reads == "lease" else 90
-                _within("drift", drift, -most, 10 * most if most > LEASE_DRIFT else most)
+                limit = LEASE_DRIFT if self.reads == "lease" else 90
+                _check_range("drift", drift, -limit, 10 * limit if limit > LEASE_DRIFT else limit)
             case Link(drop=drop):
                 for kind in drop:
-                    _among("drop", kind, MESSAGES)
+                    _check_choice("drop", kind, MESSAGES)
             case Replay(message=message, share=share):
-                _among("message", message, (*MESSAGES, ANY))
-                _within("share", share, 0, 100)
+                _check_choice("message", message, (*MESSAGES, ANY))
+                _check_range("share", share, 0, 100)
             case Burst(count=count):
-                _within("count", count, 1, 1000)
+                _check_range("count", count, 1, 1000)
             case Change(change=change, by=by):
-                _among("change", change, CHANGES)
+                _check_choice("change", change, CHANGES)
                 if change == "replace":
-                    _among("by", by, self.machines)
+                    _check_choice("by", by, self.machines)
             case Partition(groups=groups):
                 placed = [name for group in groups for name in group]
                 if len(placed) != len(dict.fromkeys(placed)):
@@ -457,11 +460,11 @@ def targets(fault: Fault) -> tuple[str, ...]:
             return (fault.node,)
 
 
-def _within(name: str, value: int, low: int, high: int) -> None:
+def _check_range(name: str, value: int, low: int, high: int) -> None:
     if not low <= value <= high:
         raise InvalidSpec(f"hunt: {name} is {value}, not within {low} to {high}")
 
 
-def _among(name: str, value: str, known: tuple[str, ...]) -> None:
+def _check_choice(name: str, value: str, known: tuple[str, ...]) -> None:
     if value not in known:
         raise InvalidSpec(f"hunt: {name} is {value!r}, not one of {', '.join(known)}")

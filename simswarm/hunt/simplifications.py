@@ -1,8 +1,8 @@
-"""Makes plans smaller while they still violate the same invariant.
+"""Shrinks a plan (the settings and faults of a Raft run) while it violates the same invariant.
 
-    faults     halves, quarters, … single ones left out, until none can go
-    settings   each to its simplest: fewer members, a perfect network, one client, …
-    the rest   each fault to its simplest: nothing lost, no field that can go, round times
+    faults     remove halves, then quarters, … then single faults, until all are needed
+    settings   try the simplest value of each: fewer members, a perfect network, one client, …
+    details    simplify each fault: no data loss, default values, round times
 
 Not here: the search itself (`shrinker.py`), whole swarms (`swarm/simplifications.py`).
 """
@@ -25,7 +25,7 @@ SIMPLEST = Plan()
 SEEDS = (1, 2, 3)
 """Seeds that the shrinker prefers, because they are easier to read."""
 ROUND = (1000, 500, 100, 50)
-"""Milliseconds that a time is cut to a multiple of."""
+"""Times are rounded down to multiples of these, in milliseconds."""
 PlanShrinker: TypeAlias = Shrinker[Plan, Outcome]
 
 
@@ -46,8 +46,8 @@ def plan_shrinker(
 
     def fails(smaller: Plan) -> tuple[Plan, Outcome] | None:
         found = play(smaller)
-        alike = found.violated and found.invariant == outcome.invariant
-        return (smaller, found) if alike else None
+        same_violation = found.violated and found.invariant == outcome.invariant
+        return (smaller, found) if same_violation else None
 
     return Shrinker(
         plan,
@@ -56,7 +56,7 @@ def plan_shrinker(
         (_end_early, Shrinker.leave_out, _simplify_settings, _simplify_faults),
         fails,
         allowed=lambda smaller: (sizes is None or smaller.members in sizes) and _is_valid(smaller),
-        final=_simplify_noise,
+        final=_simplify_seed,
         budget=budget,
         on_best=on_best,
     )
@@ -79,7 +79,7 @@ def _end_early(shrinker: PlanShrinker) -> None:
 
 def _simplify_settings(shrinker: PlanShrinker) -> None:
     for members in range(1, shrinker.best.members):
-        if shrinker.attempt(_of_size(shrinker.best, members)):
+        if shrinker.attempt(_with_members(shrinker.best, members)):
             break
     for field in msgspec.structs.fields(Plan):
         if field.name not in ("faults", "members", "seed", "fault_phase"):
@@ -101,13 +101,13 @@ def _simplify_faults(shrinker: PlanShrinker) -> None:
                 shrinker.attempt(_with_faults(shrinker.best, faults))
 
 
-def _simplify_noise(shrinker: PlanShrinker) -> None:
+def _simplify_seed(shrinker: PlanShrinker) -> None:
     # last, because another seed changes all latencies and timeouts
     if shrinker.best.seed not in SEEDS:
         any(shrinker.attempt(replace(shrinker.best, seed=seed)) for seed in SEEDS)
 
 
-def _of_size(plan: Plan, members: int) -> Plan:
+def _with_members(plan: Plan, members: int) -> Plan:
     """Reduce a plan to fewer members, if its faults name none of the others."""
     smaller = replace(plan, members=members, core=0, core_first=0)
     gone = [name for name in plan.names if name not in smaller.names]

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 T = TypeVar("T")
 _alive: set[asyncio.Task[Any]] = set()
+"""Keeps running tasks from being garbage-collected: the event loop has only weak references."""
 
 
 def spawn(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:

@@ -1,7 +1,7 @@
 """The members of a Raft group with their addresses, and the interfaces of a member's owner.
 
     StateMachine     applies entries, and produces and loads snapshots
-    ConsensusOwner   is told of roles, reads and changes of membership
+    ConsensusOwner   is notified of roles, reads and changes of membership
     Group            names and addresses of the members, and which of them can't be reached
 
 If membership may change, the change that adds a member contains its name and address (its
@@ -85,7 +85,7 @@ class StateMachine(Protocol):
 
 
 class ConsensusOwner(Protocol):
-    """The component that runs a member, and is told of its events."""
+    """The component that runs a member, and is notified of its events."""
 
     def on_soft_state(self, soft: SoftState) -> None:
         """Called when role, leader or term changed, before entries of this Ready are applied."""
@@ -222,9 +222,9 @@ class Group:
         except InvalidSpec:
             return before  # All members ignore an invalid change.
         self.join(decode_members(change.context))
-        now = memberships.member_ids(after)
+        new_ids = memberships.member_ids(after)
         for raft_id in memberships.member_ids(before):
-            if raft_id not in now:
+            if raft_id not in new_ids:
                 self.leave(raft_id)
         return after
 
@@ -236,7 +236,7 @@ class Group:
                 self.add(member)
 
     def leave(self, raft_id: RaftID) -> None:
-        """Note that a member was removed. Its address is kept, so that it can be told."""
+        """Note that a member was removed. Its address is kept, so that it can be notified."""
         self.removed[raft_id] = None
         self._joined.pop(raft_id, None)
 
@@ -257,7 +257,7 @@ class Group:
         self.join(content.joined)
 
     def at(self, address: Address) -> RaftID | None:
-        """Return the id of the member at an address, also if it was removed."""
+        """Return the id of the member at an address, even if it was removed."""
         return self.by_address.get(address)
 
     def is_member(self, address: Address) -> bool:
@@ -282,19 +282,19 @@ class Group:
         """True if the leader `raft` has recently heard from a member."""
         if raft_id == raft.id:
             return True
-        seen = raft.progress.get(raft_id)
-        if seen is None or raft_id in self.unreachable:
+        progress = raft.progress.get(raft_id)
+        if progress is None or raft_id in self.unreachable:
             return False
-        return raft.ticks - max(seen.heard, 0) <= SILENT_TICKS_LIMIT
+        return raft.ticks - max(progress.heard, 0) <= SILENT_TICKS_LIMIT
 
 
 def differences(before: Membership, after: Membership) -> Iterator[tuple[RaftID, str]]:
-    """Yield the members that a change concerns with the action on each, in order of their ids."""
-    was, now = memberships.member_ids(before), memberships.member_ids(after)
-    for raft_id in sorted(frozenset(was + now)):
-        if raft_id not in now:
+    """Yield (Raft id, action) for each member whose status changed, in order of ids."""
+    old_ids, new_ids = memberships.member_ids(before), memberships.member_ids(after)
+    for raft_id in sorted(frozenset(old_ids + new_ids)):
+        if raft_id not in new_ids:
             yield raft_id, "remove"
-        elif raft_id not in was:
+        elif raft_id not in old_ids:
             yield raft_id, "add"
         elif raft_id in before.voters and raft_id not in after.voters:
             yield raft_id, "demote"

@@ -1,12 +1,12 @@
 """Form a swarm before t = 0: all nodes are up, joined and ready, and m1 leads.
 
     boot all ──> m1: swarm init ──tokens──> m2, m3 …: swarm join, one by one ──> the workers
-             ──> all nodes are ready ──> the operator sets labels ──> t = 0: the real network
+             ──> all nodes are ready ──> the operator sets labels ──> t = 0: scenario's network
 
-It runs on the same kernel with the `perfect` network and no faults, through the same requests and
-messages as ever; its records have negative times and count in the digest. Machines that are in a
-swarm already are left as they are. A cluster that is not `formed` is only switched on: its scenario
-makes a swarm of it.
+This phase is part of the simulation and uses ordinary requests, but with the `perfect` network and
+no faults. Its trace records have negative times and count in the run's digest. Machines that are
+already in a swarm are left alone. With `formed: false` the machines only boot, and the scenario's
+events create the swarm.
 
 Source: `docker swarm init` and `docker swarm join`, as any operator types them.
 Not here: joining itself (`node/swarm_lifecycle.py`, `node/enrolment.py`), the deployments at 0
@@ -53,10 +53,11 @@ from simswarm.wire.control import (
 DEFAULT_CPUS = 4
 DEFAULT_MEMORY = 8 * 2**30
 """The defaults of a machine: an ordinary virtual machine."""
-LIMIT: Duration = 10 * 60 * SECOND
+TIMEOUT: Duration = 10 * 60 * SECOND
 """A formation that takes longer has failed."""
-SLICE: Duration = 50 * MILLISECOND
-PARTS_PER_MILLION = 1_000
+POLL_INTERVAL: Duration = 50 * MILLISECOND
+PPB_PER_PPM = 1_000
+"""Converts clock drift from parts per million to parts per billion."""
 UNKNOWN = b"unknown"
 """The content of secrets and configs that exist before a scenario begins."""
 
@@ -74,7 +75,7 @@ def node_configs(cluster: Cluster) -> list[NodeConfig]:
 
 def joining_config(cluster: Cluster, name: str) -> NodeConfig:
     """Return the settings of a machine that is added later."""
-    machine = next((one for one in cluster.machines if one.name == name), None)
+    machine = next((known for known in cluster.machines if known.name == name), None)
     config = _config(cluster, machine or replace(cluster.machines[-1], name=name))
     return replace(config, role=NodeRole.WORKER)
 
@@ -132,7 +133,7 @@ def build_world(
     for machine in scenario.cluster.machines:
         world.add(
             _config(scenario.cluster, machine),
-            clock=ClockModel(machine.skew, machine.drift_ppm * PARTS_PER_MILLION),
+            clock=ClockModel(machine.skew, machine.drift_ppm * PPB_PER_PPM),
             service_time=machine.service_time,
             zone=machine.zone or "",
         )
@@ -152,7 +153,7 @@ class SwarmBootstrap:
         """`on_wait` is called regularly while the swarm forms."""
         self._on_wait = on_wait
         self._world = world
-        self._end = world.now + LIMIT
+        self._end = world.now + TIMEOUT
         self._committed = facts
         self._formed = cluster.formed
         self._managers = cluster.manager_names
@@ -161,25 +162,25 @@ class SwarmBootstrap:
         self._pending: dict[str, None] = {}
 
     def run(self) -> None:
-        """Boot everything; if there is to be a swarm at t = 0, wait until it is as it has to be.
+        """Boot all machines; unless `formed` is false, wait until all are ready and labelled.
 
         Raises:
-            FormationFailed: it does not get there.
+            FormationFailed: a command fails, or the swarm doesn't form in time.
         """
         for name in self._world.hosts:
             self._world.boot(name)
         if not self._formed:
             return
-        known = self._answers((self.first,), "info", GetInfo())[0]
-        if isinstance(known, Info) and not known.node_id:
+        info = self._call_all((self.first,), "info", GetInfo())[0]
+        if isinstance(info, Info) and not info.node_id:
             self._join()
         self._wait(self._all_ready, "nodes are not ready")
         if any(self._labels.values()):
-            self._ask()
+            self._start_labelling()
             self._wait(self._all_labelled, "labels are not set")
 
     def create(self, existing: Existing) -> None:
-        """Create what stacks expect to find in the swarm.
+        """Create the networks, secrets, configs and volumes that stacks expect to exist.
 
         Raises:
             FormationFailed: the swarm refuses it, such as an invalid name.
@@ -187,30 +188,30 @@ class SwarmBootstrap:
         requests: list[tuple[str, Value]] = [
             (f"network create {name}", CreateNetwork(NetworkSpec(name, attachable=True)))
             for name in dict.fromkeys(existing.networks)
-            if name not in [one.name for one in (INGRESS, *PREDEFINED)]
+            if name not in [network.name for network in (INGRESS, *PREDEFINED)]
         ]
         for kind in KINDS:
             for name in dict.fromkeys(getattr(existing, f"{kind}s")):
                 spec = SecretOrConfigSpec(name, UNKNOWN)
                 requests.append((f"{kind} create {name}", CreateSecretOrConfig(kind, spec)))
         for command, request in requests:
-            self._answers((self.first,), command, request)
+            self._call_all((self.first,), command, request)
         for volume, nodes in existing.volumes.items():
             for node in nodes:
                 self._world.observe(node, "volume.existing", volume=volume)
 
     def _join(self) -> None:
-        """Let the first machine found a swarm, and the others join it."""
-        self._answers((self.first,), "swarm init", InitSwarm())
-        (found,) = self._answers((self.first,), "swarm join-token", GetCluster())
+        """Run `swarm init` on the first manager and `swarm join` on all other machines."""
+        self._call_all((self.first,), "swarm init", InitSwarm())
+        (found,) = self._call_all((self.first,), "swarm join-token", GetCluster())
         root_ca = found.cluster.root_ca if isinstance(found, ClusterResult) else None
         assert root_ca is not None, "who founds a swarm makes its root"
         for name in self._managers[1:]:  # one by one: Raft takes one at a time anyway
-            self._answers(
+            self._call_all(
                 (name,), "swarm join", JoinSwarm((self.first,), root_ca.token(NodeRole.MANAGER))
             )
         workers = tuple(name for name in self._world.hosts if name not in self._managers)
-        self._answers(
+        self._call_all(
             workers, "swarm join", JoinSwarm(self._managers, root_ca.token(NodeRole.WORKER))
         )
         # a machine that comes up with an empty disk later joins by itself, as a new one
@@ -218,15 +219,15 @@ class SwarmBootstrap:
             role = NodeRole.MANAGER if name in self._managers else NodeRole.WORKER
             self._world.configure_rejoin(name, self._managers, root_ca.token(role))
 
-    def _answers(self, names: Sequence[str], command: str, request: Value) -> list[Result | None]:
-        """Ask several machines at once, as this docker command does, and return their answers.
+    def _call_all(self, names: Sequence[str], command: str, request: Value) -> list[Result | None]:
+        """Send a request to these machines and return the answers; `command` names it in errors.
 
         Raises:
-            FormationFailed: one refuses, or says nothing.
+            FormationFailed: a machine returns an error or doesn't answer.
         """
         answers: list[Result | None] = []
         for name in names:
-            self._world.call(name, request, answers.append, LIMIT)
+            self._world.call(name, request, answers.append, TIMEOUT)
         self._wait(lambda: len(answers) == len(names), f"'docker {command}' is not done")
         for answer in answers:
             if answer is None or isinstance(answer, CallFailed):
@@ -234,13 +235,13 @@ class SwarmBootstrap:
                 raise FormationFailed(f"formation: docker {command}: {why}")
         return answers
 
-    def _wait(self, done: Callable[[], bool], what: str) -> None:
+    def _wait(self, done: Callable[[], bool], failure: str) -> None:
         while not done():
             if self._world.now > self._end:
-                raise FormationFailed(f"formation: {what} after {LIMIT // SECOND} s")
+                raise FormationFailed(f"formation: {failure} after {TIMEOUT // SECOND} s")
             if self._on_wait is not None:
                 self._on_wait()
-            self._world.run(self._world.now + SLICE)
+            self._world.run(self._world.now + POLL_INTERVAL)
 
     def _all_ready(self) -> bool:
         """True if every machine is a ready node."""
@@ -257,13 +258,13 @@ class SwarmBootstrap:
 
     # ── the operator, who gives the nodes their labels ───────────────────────────────────────
 
-    def _ask(self) -> None:
+    def _start_labelling(self) -> None:
         self._world.call(self.first, ListNodes(), self._on_nodes, 20 * SECOND)
 
     def _on_nodes(self, result: Result | None) -> None:
         """Change the nodes that lack labels."""
         if not isinstance(result, NodeList):
-            self._ask()
+            self._start_labelling()
             return
         lacking = [node for node in result.nodes if node.spec.labels != self._labels[node.name]]
         self._pending = {node.id: None for node in lacking}
@@ -273,9 +274,9 @@ class SwarmBootstrap:
             self._world.call(self.first, request, self._on_updated, 20 * SECOND)
 
     def _on_updated(self, result: Result | None) -> None:
-        """Take one answer. After a refusal, because the node has changed meanwhile, ask again."""
+        """Handle the result of a node update; after a failure (a stale version), start again."""
         if isinstance(result, NodeResult):
             self._pending.pop(result.node.id, None)
         elif self._pending:
             self._pending.clear()
-            self._ask()
+            self._start_labelling()

@@ -3,9 +3,9 @@
     crash       SIGKILL of the process and of its containers
     pause       SIGSTOP of the process
     partition, link, heal       in each node's transport
-    everything an operator does, docker command lines, notes
+    unchanged   operator actions, docker command lines, notes
     container   with exit code 137: SIGKILL
-    refused     what changes an image, a disk or a clock, or how a node or the network is made
+    refused     faults of images, disks and clocks; settings of simulated nodes and networks
 
 Errors stop `live run`; warnings don't.
 
@@ -54,10 +54,10 @@ _Finding = tuple[str, Path, str, str]
 
 
 def check_live(reading: Reading, has_image: Callable[[str], bool] | None) -> list[Problem]:
-    """List what a live swarm can't do of a scenario (errors), or does in another way (warnings).
+    """List the parts of a scenario that can't run live (errors) or act differently (warnings).
 
     Args:
-        reading: The scenario with its places.
+        reading: The scenario with its positions in the file.
         has_image: Tells if the engine has an image; None: there is no real engine.
     """
     found = [*_actions(reading.scenario), *_settings(reading.scenario)]
@@ -135,15 +135,15 @@ def _traffic(scenario: Scenario, *, has_engine: bool) -> Iterator[_Finding]:
 
 
 def _missing_images(scenario: Scenario, has_image: Callable[[str], bool]) -> Iterator[_Finding]:
-    asked: dict[str, bool] = {}
+    available: dict[str, bool] = {}
     for path, name in _images(scenario):
         real = real_image(name, scenario.x_live.images)
-        if real not in asked:
-            asked[real] = has_image(real)
-            if not asked[real]:
-                whose = f" (for {name})" if real != name else ""
+        if real not in available:
+            available[real] = has_image(real)
+            if not available[real]:
+                suffix = f" (for {name})" if real != name else ""
                 hint = f'nothing is pulled: x-live: {{images: {{"{name}": …}}}}'
-                yield "E403", path, f"the engine has no image {real}{whose}", hint
+                yield "E403", path, f"the engine has no image {real}{suffix}", hint
 
 
 def _images(scenario: Scenario) -> Iterator[tuple[Path, str]]:

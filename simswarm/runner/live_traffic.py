@@ -2,6 +2,8 @@
 
 ingress, host   to the entry node's own address, which passes them on (`live/published_ports.py`)
 vip, dnsrr      straight to the container of a task that the entry node's tables list
+
+A flow is one entry of `traffic`. The entry node is the node at which a request enters the swarm.
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ from simswarm.sim.world import World
 
 
 class KnownTasks:
-    """Follows the nodes' tables through their trace records."""
+    """Rebuilds each node's service discovery table from trace records."""
 
     def __init__(self) -> None:
         self._tables: defaultdict[str, dict[str, str]] = defaultdict(dict)
@@ -102,7 +104,7 @@ class LiveClient:
         )
 
     def _entry(self, request: Request) -> str:
-        """Draw a live node where the request can enter; empty if there is none."""
+        """Choose a random running node as the request's entry node; empty if there is none."""
         hosts = self.world.hosts
         names = hosts if request.nodes is None else request.nodes
         live = [name for name in names if hosts[name].booted and not hosts[name].paused]

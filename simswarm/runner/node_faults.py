@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, TypeAlias
 
-from simswarm.runner.bootstrap import PARTS_PER_MILLION
+from simswarm.runner.bootstrap import PPB_PER_PPM
 from simswarm.scenario.grammar.quantities import WHOLE
 from simswarm.scenario.model import Machine, actions
 from simswarm.sim.distributions import Fixed
@@ -95,7 +95,7 @@ class Machines:
                     drift = None
                     if fault.drift is not None:
                         own = machine.drift_ppm if machine else 0
-                        drift = self._newest(name, "drift", own) * PARTS_PER_MILLION
+                        drift = self._newest(name, "drift", own) * PPB_PER_PPM
                     skew, jump = sign * (fault.skew or 0), sign * (fault.jump or 0)
                     if drift is not None or skew or jump or (late is None and sign > 0):
                         world.fault_clock(name, skew=skew, drift=drift, jump=jump)

@@ -1,12 +1,12 @@
-"""The trace of a world: records of observations and faults, with times relative to t = 0.
+"""The trace of a simulation: records of observations and faults, with times relative to t = 0.
 
-Records from before the origin (t = 0) are buffered until `mark_origin` is called, and then get
-negative times; later records are stamped and passed on at once.
+Records from before the origin (t = 0, when the scenario starts) are buffered until `mark_origin` is
+called, and then get negative times; later records are stamped and passed on at once.
 
 Invariants:
     I1. Records of the kinds in `FULL_ONLY` are kept only at level `full`. They aren't part of the
         trace digest, which is therefore the same at every level.
-    I2. Observers see records in the order of the trace.
+    I2. Sinks see records in the order of the trace.
     I3. Each committed change is in the trace once, even if several leaders recorded it.
 
 Not here: the digest of the execution (`digest.py`), trace files (`runner/results/bundle.py`).
@@ -56,13 +56,13 @@ class _Buffered(NamedTuple):
 
 
 class Recorder:
-    """The trace of one world."""
+    """The trace of one simulation."""
 
     def __init__(self, env: SimEnvironment, level: Level, sinks: Sequence[RecordSink]) -> None:
         self._env = env
         self._keeps_all = level == "full"
         self._buffer: list[_Buffered] = []
-        self._once = DuplicateFilter()
+        self._duplicates = DuplicateFilter()
         self.origin: Instant | None = None
         """The kernel's time at t = 0; None until it is marked."""
         self.records = TraceStore()
@@ -72,7 +72,7 @@ class Recorder:
         """Add a record with the current time."""
         if not self._keeps_all and kind in FULL_ONLY:
             return
-        if self._once.is_duplicate(kind, fields):
+        if self._duplicates.is_duplicate(kind, fields):
             return
         if self.origin is None:
             self._buffer.append(_Buffered(self._env.now, node, kind, fields))

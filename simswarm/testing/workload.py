@@ -1,7 +1,7 @@
-"""Generates services, and an operator's changes to them.
+"""Generates services, and an operator's changes to them, for Hypothesis tests.
 
     services     replicated, global, or a job; updated one by one or all at once, start-first or
-                 stop-first; some on workers only
+                 stop-first
     operations   scale, update (also to an image that fails), force, roll back, drain a node, end a
                  container
 
@@ -79,7 +79,7 @@ def images(services: Services, events: Sequence[Event]) -> dict[str, Any]:
 
 
 def operation(c: Chooser, services: Services) -> Event:
-    """Draw a command that changes a service or drains a node."""
+    """Draw an event that changes a service, drains a node or makes a container exit."""
     name = c.among(*long_running(services))
     match c.among("scale", "update", "fail", "force", "rollback", "drain", "exit"):
         case "scale" if "replicas" in services[name]["deploy"]:
@@ -101,7 +101,7 @@ def repairs(services: Services, events: Sequence[Event]) -> list[Event]:
     """Return an operator's last commands: services that were changed get a good image by a forced
     update, as soon as the swarm accepts commands. (Swarm's scheduler drops tasks that were pending
     when their service changed, and a paused update waits for an operator.)"""
-    changed = [name for event in events for name in _changes(event)]
+    changed = [name for event in events for name in _changed_services(event)]
     command = f"service update --force --image {IMAGES[0]}"
     return [
         {"docker": {"command": f"{command} {name}", "retry": "1s"}}
@@ -110,7 +110,7 @@ def repairs(services: Services, events: Sequence[Event]) -> list[Event]:
     ]
 
 
-def _changes(event: Event) -> tuple[str, ...]:
+def _changed_services(event: Event) -> tuple[str, ...]:
     """Return the services whose spec an event changes."""
     if "update" in event:
         return (event["update"]["service"],)

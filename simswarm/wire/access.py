@@ -6,8 +6,9 @@
     MANAGER           ──           ──       yes
     CALL              ──           ──       ──           yes
 
-`pki.verify` derives an identity from certificates; both drivers pass it along with every message. A
-control API request arrives as a call, or inside a `ForwardCall` of another manager.
+`pki.verify` derives an identity from certificates; it accompanies every message, in simulated and
+live runs. A control API request arrives from a local client (a call), or inside a `ForwardCall` of
+another manager.
 
 Invariants:
     I1. The table contains every message of the codec (checked at import).
@@ -67,7 +68,7 @@ ACCESS: Mapping[type, Access] = {
 """The senders that each message is accepted from."""
 assert set(ACCESS) == set(get_args(Message)), "every message stands in the table"
 _ANYONE, _CALL, _MEMBER = Access.ANYONE, Access.CALL, Access.MEMBER
-"""Looking a member up in its class costs 0.1 µs before Python 3.12."""
+"""Aliases for speed: looking up an enum member costs 0.1 µs before Python 3.12."""
 
 
 def may_send(identity: Identity, kind: type, cluster_id: str) -> bool:

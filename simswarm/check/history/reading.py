@@ -1,5 +1,6 @@
-"""Reads histories from NDJSON, one operation per line; reports every mistake with its place and a
-hint.
+"""Reads histories of client operations, the input of the linearizability checker, from NDJSON.
+
+Each line is one operation. Every mistake is reported with its line, its column and a hint.
 
     {"client": 1, "op": "write", "key": "x", "input": 3, "output": null, "start": 0.1, "end": 0.4}
 
@@ -51,25 +52,25 @@ def read(lines: Iterable[bytes], name: str) -> list[Line]:
     Raises:
         BadHistory: with all mistakes, up to `SHOWN`.
     """
-    found: list[Line] = []
-    wrong: list[str] = []
+    operations: list[Line] = []
+    errors: list[str] = []
     for number, raw in enumerate(lines, 1):
         try:
-            operation = _operation(raw, first=number == 1)
+            operation = _parse_operation(raw, first=number == 1)
         except _BadLine as bad:
             place = f"{name}:{number}:{bad.column}"
-            wrong.append(f"{place}: error: {bad.wrong.message}\n      hint: {bad.wrong.hint}")
+            errors.append(f"{place}: error: {bad.wrong.message}\n      hint: {bad.wrong.hint}")
             continue
         if operation is not None:
-            found.append(Line(number, operation))
-    if wrong:
-        more = len(wrong) - SHOWN
-        wrong[SHOWN:] = [f"{name}: and {more} more"] if more > 0 else []
-        raise BadHistory("\n".join(wrong))
-    return found
+            operations.append(Line(number, operation))
+    if errors:
+        more = len(errors) - SHOWN
+        errors[SHOWN:] = [f"{name}: and {more} more"] if more > 0 else []
+        raise BadHistory("\n".join(errors))
+    return operations
 
 
-def _operation(raw: bytes, *, first: bool) -> Operation | None:
+def _parse_operation(raw: bytes, *, first: bool) -> Operation | None:
     try:
         text = raw.decode("utf-8-sig" if first else "utf-8").strip("\r\n")
     except UnicodeDecodeError as error:
@@ -81,7 +82,7 @@ def _operation(raw: bytes, *, first: bool) -> Operation | None:
         if name not in FIELDS:
             close = difflib.get_close_matches(name, FIELDS, n=1)
             hint = f"did you mean {close[0]!r}?" if close else f"one of {', '.join(FIELDS)}"
-            raise _at(text, Mistake(name, f"unknown field {name!r}", hint))
+            raise _error_at_field(text, Mistake(name, f"unknown field {name!r}", hint))
     for name in REQUIRED:
         if name not in fields:
             hint = "null if the outcome is unknown" if name == "end" else f"like {EXAMPLE}"
@@ -89,13 +90,13 @@ def _operation(raw: bytes, *, first: bool) -> Operation | None:
     operation = Operation(**fields)
     wrong = mistake(operation)
     if wrong is not None:
-        raise _at(text, wrong)
+        raise _error_at_field(text, wrong)
     return operation
 
 
 def _fields(text: str) -> dict[str, Any]:
     try:
-        value = json.loads(text, object_pairs_hook=_once, parse_constant=_no_number)
+        value = json.loads(text, object_pairs_hook=_unique_fields, parse_constant=_reject_constant)
     except json.JSONDecodeError as error:
         message = f"not JSON: {error.msg}"
         raise _BadLine(
@@ -109,7 +110,7 @@ def _fields(text: str) -> dict[str, Any]:
     return value
 
 
-def _once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _unique_fields(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     fields = dict(pairs)
     if len(fields) < len(pairs):
         names = [name for name, _ in pairs]
@@ -118,11 +119,11 @@ def _once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return fields
 
 
-def _no_number(word: str) -> NoReturn:
+def _reject_constant(word: str) -> NoReturn:
     raise ValueError(f"{word} is not JSON")
 
 
-def _at(text: str, wrong: Mistake) -> _BadLine:
-    """Return the column of a mistake, if its field can be found in the line."""
+def _error_at_field(text: str, wrong: Mistake) -> _BadLine:
+    """Return an error at the column of the mistake's field, or at column 1 if it isn't found."""
     found = re.search(re.escape(json.dumps(wrong.field)) + r"\s*:", text)
     return _BadLine(found.start() + 1 if found else 1, wrong)

@@ -1,7 +1,7 @@
 """Planted bugs of disks: what is written when, and how it is read back (group D).
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists the rules of which one should be found broken.
+argument is the original. `caught_by` lists invariants; at least one should be violated.
 
 Source: the reports named with each; https://www.usenix.org/conference/osdi14/technical-sessions/
 presentation/pillai; etcd server/storage/wal.

@@ -1,7 +1,7 @@
 """Planted bugs of elections: votes, timers, and groups without a stable leader (group E).
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists the rules of which one should be found broken.
+argument is the original. `caught_by` lists invariants; at least one should be violated.
 
 Source: the reports named with each; PAPER 5.2, 5.4.1; THESIS 3.4, 3.6, 9.6.
 """

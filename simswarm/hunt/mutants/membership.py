@@ -1,7 +1,7 @@
 """Planted bugs of changes of membership (group M).
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists the rules of which one should be found broken.
+argument is the original. `caught_by` lists invariants; at least one should be violated.
 
 Source: the reports named with each; THESIS 4; etcd-io/raft confchange/, doc.go;
 https://groups.google.com/g/raft-dev/c/t4xj6dJTP6E.

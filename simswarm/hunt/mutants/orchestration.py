@@ -4,7 +4,7 @@ They are hunted in whole swarms (`hunt/swarm/`, `scenarios/hunting/`). Ids from 
 without a public report.
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists the rules of which one should be found broken.
+argument is the original. `caught_by` lists invariants; at least one should be violated.
 
 Source: the reports named with each; swarmkit manager/orchestrator.
 Not here: placement, nodes and what agents report (`placement.py`).

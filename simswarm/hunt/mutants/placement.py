@@ -1,7 +1,7 @@
 """Planted bugs of scheduler, allocator and dispatcher (group O, with `orchestration.py`).
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists the rules of which one should be found broken.
+argument is the original. `caught_by` lists invariants; at least one should be violated.
 
 Source: the reports named with each; swarmkit manager/scheduler, allocator, dispatcher.
 """

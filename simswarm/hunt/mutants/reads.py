@@ -1,7 +1,7 @@
 """Planted bugs of reads, leases, transfers, and answers to clients (group L).
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists the rules of which one should be found broken.
+argument is the original. `caught_by` lists invariants; at least one should be violated.
 
 Source: the reports named with each; THESIS 3.10, 6.3, 6.4; etcd-io/raft read_only.go.
 """

@@ -1,7 +1,8 @@
-"""Planted bugs of logs, commitment, and the flow of entries (group R).
+"""Planted bugs in Raft's log replication, commit rules and flow control (group R).
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists the rules of which one should be found broken.
+argument is the original. `caught_by` lists invariants; at least one should be violated.
+`equivalent` explains why a bug can't be detected. PAPER is the Raft paper (Ongaro and Ousterhout).
 
 Source: the reports named with each; PAPER 5.3, 5.4, figures 2 and 8; etcd-io/raft tracker/.
 """
@@ -28,6 +29,7 @@ from simswarm.raft.raft import Raft
 from simswarm.raft.step import RULES
 
 BEHIND = ("members catch up", "progress", "a leader is elected", "no follower is stuck")
+"""The liveness invariants that stalled replication violates."""
 ASSERTS = ("no impossible state (AssertionError)",)
 
 
@@ -131,7 +133,7 @@ def _heartbeat_answer_renews_nothing(_: Any, raft: Raft, message: LeaderHeartbea
     changes="raft.leader._send_heartbeats",
     rule="PAPER fig. 2: leaderCommit in heartbeats too",
 )
-def _heartbeat_tells_nothing(_: Any, raft: Raft) -> None:
+def _heartbeat_without_commit(_: Any, raft: Raft) -> None:
     for peer in raft.peers:
         raft.send(LeaderHeartbeat(raft.term, raft.id, peer, 0))
 
@@ -263,7 +265,7 @@ def _cut_entries_stay(_: Any, log: Log, index: int) -> None:
     rule="a heartbeat's commit index is at most the follower's match index",
     report="https://github.com/etcd-io/etcd/issues/13509",
 )
-def _heartbeat_tells_all(_: Any, raft: Raft) -> None:
+def _heartbeat_with_uncapped_commit(_: Any, raft: Raft) -> None:
     for peer in raft.peers:
         raft.send(LeaderHeartbeat(raft.term, raft.id, peer, raft.log.committed))
 

@@ -3,7 +3,7 @@
 They were written after the hunts that find them: ids from O65 on.
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists the rules of which one should be found broken.
+argument is the original. `caught_by` lists invariants; at least one should be violated.
 
 Source: rules of swarmkit's scheduler, orchestrators and allocator.
 """

@@ -1,7 +1,7 @@
 """Planted bugs of compaction and snapshots (group N), by which a hunt shows that it finds bugs.
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists the rules of which one should be found broken.
+argument is the original. `caught_by` lists invariants; at least one should be violated.
 
 Source: the reports named with each; PAPER section 7; THESIS 5; etcd-io/raft raft.go (restore).
 """

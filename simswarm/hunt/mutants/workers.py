@@ -1,8 +1,8 @@
-"""Planted bugs of nodes: what agents do wrong with tasks and roles, and which nodes managers trust
+"""Planted bugs in nodes: in the handling of tasks, role changes and certificates
 (group O, with `orchestration.py` and `placement.py`).
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first
-argument is the original. `caught_by` lists the rules of which one should be found broken.
+argument is the original. `caught_by` lists invariants; at least one should be violated.
 
 Source: the reports named with each; rules of swarmkit's agent, node/node.go, ca/reconciler.go and
 manager/controlapi/node.go.

@@ -79,17 +79,17 @@ def initialize_swarm(
 
     Every new leader writes this. `new_swarm`: None if this manager has joined an existing swarm.
     """
-    own: tuple[tuple[str, str], ...] = ((node_id, node_name),)
+    managers: tuple[tuple[str, str], ...] = ((node_id, node_name),)
     if new_swarm is not None and not tx.find(Cluster):
         cluster = Cluster(new_swarm.cluster_id, spec, root_ca=new_swarm.root_ca)
         if spec.autolock:
             cluster = replace(cluster, unlock_key=new_swarm.unlock_key, unlock_version=1)
         tx.create(cluster)
-        own = new_swarm.managers or own
-    for id, name in own:
+        managers = new_swarm.managers or managers
+    for id, name in managers:
         if tx.get(Node, id) is None:
-            mine = description if id == node_id else NodeDescription()
-            tx.create(_manager(id, name, mine))
+            node_description = description if id == node_id else NodeDescription()
+            tx.create(_manager(id, name, node_description))
 
 
 def _manager(id: str, name: str, description: NodeDescription) -> Node:

@@ -33,7 +33,7 @@ class Deployment(Value, frozen=True):
     """The stack or single service that a command deploys."""
 
     words: str
-    """Such as `the stack 'shop'`."""
+    """Its description in messages, such as `the stack 'shop'`."""
     stack: str
     """Its name; empty where services keep the names that they have in the file."""
     services: tuple[str, ...]
@@ -61,17 +61,17 @@ def stack_deployment(stack: StackName, config: Config) -> Deployment:
     return Deployment(
         f"the stack '{stack}'" if stack else "the stack",
         stack or "",
-        tuple(scoped(stack or None, one.name) for one in config.services),
+        tuple(scoped(stack or None, service.name) for service in config.services),
         tuple(
-            one.name or scoped(stack or None, key)
+            declared.name or scoped(stack or None, key)
             for kind in KINDS
-            for key, one in declared_secrets_and_configs(config, kind).items()
+            for key, declared in declared_secrets_and_configs(config, kind).items()
         ),
     )
 
 
 def unprefixed_deployment(name: str, config: Config) -> Deployment:
-    """Describe the deployment of a scenario's own stack: its name is no part of its services'."""
+    """Describe the deployment of a scenario's `stack`, whose services get no name prefix."""
     unnamed = stack_deployment(None, config)
     return replace(unnamed, words=f"the stack '{name}'", is_awaited=True) if name else unnamed
 
@@ -83,17 +83,19 @@ class ActionResults:
     idle: dict[str, str] = field(default_factory=dict)
     """Events that did nothing, by id, with the reason."""
     refused: dict[str, None] = field(default_factory=dict)
-    """Those of them whose commands failed."""
+    """The events in `idle` whose commands failed."""
     not_deployed: dict[Deployment, str] = field(default_factory=dict)
     """Deployment → docker's error message."""
     has_events: bool = False
     """True once any event has fired."""
     _effective: dict[str, None] = field(default_factory=dict)
-    _obeyed: dict[str, None] = field(default_factory=dict)
+    """Ids of events that had an effect at least once."""
+    _succeeded: dict[str, None] = field(default_factory=dict)
+    """Ids of events whose command succeeded at least once."""
 
     def awaited(self) -> list[str]:
         """Name the scenario's own stacks that are not deployed yet, though others may be."""
-        return [one.words for one in self.not_deployed if one.is_awaited]
+        return [deployment.words for deployment in self.not_deployed if deployment.is_awaited]
 
     def record_event(self, event: str | None, idle: str) -> None:
         """Note that an event has acted; or, if `idle` gives a reason, that it did nothing."""
@@ -111,16 +113,16 @@ class ActionResults:
         if event is None:
             return
         if not refusal:
-            self._obeyed[event] = None
+            self._succeeded[event] = None
             self.idle.pop(event, None)
             self.refused.pop(event, None)
-        elif event not in self._obeyed:
+        elif event not in self._succeeded:
             self.idle[event] = "; ".join(refusal.splitlines())
             self.refused[event] = None
 
     def record_deployment(self, deployment: Deployment, error: str) -> None:
         """Note how a deploy ended; `error` is empty if it succeeded."""
-        for known in [one for one in self.not_deployed if deployment.replaces(one)]:
+        for known in [failed for failed in self.not_deployed if deployment.replaces(failed)]:
             del self.not_deployed[known]
         if error:
             self.not_deployed[deployment] = " ".join(error.split())
@@ -133,7 +135,8 @@ class EventTimes:
     fired: dict[str, Instant] = field(default_factory=dict)
     undone: dict[str, Instant] = field(default_factory=dict)
     began: Instant | None = None
-    """The start of the nemesis' window. The nemesis fires and is undone at the window's end."""
+    """The start of the random faults (`nemesis`). In `fired` and `undone`, the nemesis has the
+    time at which they end."""
     end: Instant | None = None
 
     def fire(self, id: str, at: Instant) -> None:
@@ -145,7 +148,10 @@ class EventTimes:
         self.undone.setdefault(id, at)
 
     def moment(self, moment: Moment | None) -> Instant | None:
-        """Return the time of a moment, if it is known yet. No moment: the beginning."""
+        """Resolve a scenario's time, such as 5 s after an event; None while it is unknown.
+
+        An omitted time means t = 0.
+        """
         match moment:
             case None:
                 return 0
@@ -158,7 +164,7 @@ class EventTimes:
                 return self.end
 
     def window(self, window: Window | None) -> tuple[Instant | None, Instant | None]:
-        """Begin and end of a window, each None while unknown. No window: the whole run."""
+        """Return a window's start and end, each None while unknown. No window: the whole run."""
         match window:
             case None:
                 return 0, self.end
@@ -171,7 +177,7 @@ class EventTimes:
                 return begin, self.undone.get(id, self.end)
 
     def ends_with_run(self, window: Window | None) -> bool:
-        """True if it is the end of the run that ends a window, as far as is known yet."""
+        """True if a window lasts until the end of the run, as far as is known now."""
         match window:
             case None | Finally() | Between(_, AtEnd()):
                 return True

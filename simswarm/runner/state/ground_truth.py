@@ -1,13 +1,13 @@
 """The real state, whatever the managers believe: containers, processes, leaders.
 
-Kept from trace records alone (`engine.container`, `process.*`, `secret.*`, `raft.role`, `call` …),
+Built from trace records alone (`engine.container`, `process.*`, `secret.*`, `raft.role`, `call` …),
 so the same code follows a simulated and a live swarm.
 
 Invariants:
     I1. A container counts from its `start` to its `die`, or to the crash of its node.
     I2. A node knows a secret from its delivery to its removal, or to its own crash: agents and
         containers keep secrets in memory.
-    I3. With a health check it counts as healthy only from the check's first success on.
+    I3. With a health check, a container counts as healthy only from the check's first success on.
 
 Not here: what is committed (`committed.py`).
 """
@@ -49,6 +49,7 @@ class GroundTruth:
     """The containers, processes and leaders of a run."""
 
     revision: int = 0
+    """Increases with every record that may have changed the state."""
     containers: dict[tuple[str, str], Container] = field(default_factory=dict)
     """(Node, task) → container."""
     healthy: dict[str, int] = field(default_factory=dict)
@@ -66,12 +67,12 @@ class GroundTruth:
     """Nodes whose disk was lost or damaged."""
     paused: dict[str, None] = field(default_factory=dict)
     roles: dict[str, tuple[str, int]] = field(default_factory=dict)
-    """Manager → (role, term), as it last said itself."""
+    """Manager → (role, term), as it last reported them."""
     term: int = 0
     leader_changes: list[LeaderChange] = field(default_factory=list)
     _leaders: dict[int, dict[str, None]] = field(default_factory=dict)
-    worst_term: int = 0
-    """The most different leaders that any one term has had."""
+    max_leaders_per_term: int = 0
+    """More than 1 violates Raft's election safety."""
     secret_holders: dict[tuple[str, str], dict[str, None]] = field(default_factory=dict)
     """("secret" or "config", name) → nodes whose agents hold it."""
     last_commands: dict[str, dict[str, str]] = field(default_factory=dict)
@@ -88,7 +89,7 @@ class GroundTruth:
         return node not in self.down and node not in self.paused
 
     def count(self, service: str, image: str | None) -> int:
-        """Healthy containers of a service, perhaps only those of one image."""
+        """Count the healthy containers of a service; with `image`, only those that run it."""
         if image is None:
             return self.healthy.get(service, 0)
         return sum(
@@ -101,7 +102,7 @@ class GroundTruth:
         return self._healthy_on.get((service, node), 0)
 
     def serves(self, manager: str) -> bool:
-        """True if a member of the Raft group is up, and still has what it wrote."""
+        """True if a member of the Raft group is up and hasn't lost its Raft state."""
         return self.is_up(manager) and manager not in self.lost_disks
 
     @property
@@ -115,7 +116,7 @@ class GroundTruth:
 
     @property
     def changes_since_up(self) -> int:
-        """Elections won since the swarm is up."""
+        """The number of elections won after the swarm has formed (t = 0)."""
         return sum(change.at > 0 for change in self.leader_changes)
 
     def leader_since(self, instant: Instant) -> LeaderChange | None:
@@ -123,14 +124,14 @@ class GroundTruth:
         return next((change for change in self.leader_changes if change.at >= instant), None)
 
     def on_record(self, record: TraceRecord) -> None:
-        """Take in a record; those of other kinds change nothing."""
+        """Apply a trace record; ignore irrelevant kinds."""
         match record.kind:
             case "engine.container":
-                self._container(record)
+                self._on_container(record)
             case "engine.health":
-                self._health(record)
+                self._on_health(record)
             case "raft.role":
-                self._role(record)
+                self._on_role(record)
             case "node.manager" if record.get("action") == "stop":
                 self.roles.pop(record.node, None)
             case "node.manager" if record.get("members") == ():
@@ -140,9 +141,9 @@ class GroundTruth:
                 # a manager that left still counts for the Raft group
                 self.lost_disks[record.node] = None
             case "raft.member":
-                self._member(record)
+                self._on_member(record)
             case "process.crash":
-                self._crashed(record)
+                self._on_crash(record)
                 self._forget_gossip(record.node)
             case "gossip.member" | "overlay.record":
                 self._gossip(record)
@@ -153,7 +154,7 @@ class GroundTruth:
             case "process.restart":
                 self.down.pop(record.node, None)
                 self.halted.pop(record.node, None)
-                self._forget(record.node)
+                self._forget_secrets(record.node)
             case "disk.fault" if record.get("corrupt"):
                 self.damaged_disks[record.node] = None
             case "process.pause":
@@ -186,33 +187,33 @@ class GroundTruth:
         """Count the members of a node's gossip group, with itself; 0 if it is down."""
         return (node not in self.down) + sum(self.gossip_members.get(node, {}).values())
 
-    def _container(self, record: TraceRecord) -> None:
+    def _on_container(self, record: TraceRecord) -> None:
         key = (record.node, record.get("task", ""))
         match record.get("action"):
             case "start":
                 container = Container(record)
                 self.containers[key] = container
-                self._count(container, 1)
+                self._adjust_healthy(container, 1)
             case "die":
                 gone = self.containers.pop(key, None)
                 if gone is not None:
-                    self._count(gone, -1)
+                    self._adjust_healthy(gone, -1)
 
-    def _health(self, record: TraceRecord) -> None:
+    def _on_health(self, record: TraceRecord) -> None:
         container = self.containers.get((record.node, record.get("task", "")))
         healthy = bool(record.get("healthy"))
         if container is not None and container.healthy != healthy:
-            self._count(container, -1)
+            self._adjust_healthy(container, -1)
             container.healthy = healthy
-            self._count(container, 1)
+            self._adjust_healthy(container, 1)
 
-    def _count(self, container: Container, sign: int) -> None:
+    def _adjust_healthy(self, container: Container, sign: int) -> None:
         if container.healthy:
             service, place = container.service, (container.service, container.node)
             self.healthy[service] = self.healthy.get(service, 0) + sign
             self._healthy_on[place] = self._healthy_on.get(place, 0) + sign
 
-    def _role(self, record: TraceRecord) -> None:
+    def _on_role(self, record: TraceRecord) -> None:
         role, term = str(record.get("role", "")), int(record.get("term", 0))
         self.roles[record.node] = (role, term)
         self.term = max(self.term, term)
@@ -221,10 +222,10 @@ class GroundTruth:
         self.leader_changes.append(LeaderChange(record.t, record.node, term))
         leaders = self._leaders.setdefault(term, {})
         leaders[record.node] = None
-        self.worst_term = max(self.worst_term, len(leaders))
+        self.max_leaders_per_term = max(self.max_leaders_per_term, len(leaders))
 
-    def _member(self, record: TraceRecord) -> None:
-        """The Raft group has changed."""
+    def _on_member(self, record: TraceRecord) -> None:
+        """Add a member to the Raft group, or remove one."""
         raft_id, name = int(record.get("raft_id", 0)), str(record.get("subject", ""))
         if record.get("action") == "remove":
             self.group.pop(raft_id, None)
@@ -238,7 +239,7 @@ class GroundTruth:
             self.lost_disks.pop(name, None)
             self.damaged_disks.pop(name, None)
 
-    def _crashed(self, record: TraceRecord) -> None:
+    def _on_crash(self, record: TraceRecord) -> None:
         self.down[record.node] = None
         if record.get("reason"):
             self.halted[record.node] = str(record.get("reason"))
@@ -248,12 +249,12 @@ class GroundTruth:
         if record.node in self.roles:
             self.roles[record.node] = ("", self.roles[record.node][1])
         if record.get("containers") is not None:
-            return  # only dockerd died: what becomes of them is told when it happens
-        self._forget(record.node)
+            return  # only dockerd died: later records report what happens to its containers
+        self._forget_secrets(record.node)
         for key in [key for key in self.containers if key[0] == record.node]:
-            self._count(self.containers.pop(key), -1)
+            self._adjust_healthy(self.containers.pop(key), -1)
 
-    def _forget(self, node: str) -> None:
+    def _forget_secrets(self, node: str) -> None:
         """Forget the secrets and configs of a node whose agent has stopped: a new agent gets them
         again."""
         for nodes in self.secret_holders.values():

@@ -143,7 +143,7 @@ _RAFT: dict[str, Compute] = {
     "term": lambda view, _: view.truth.term,
     "members": lambda view, _: len(view.members),
     "members_reachable": lambda view, _: sum(map(view.in_touch, view.members)),
-    "leaders_in_same_term": lambda view, _: view.truth.worst_term,
+    "leaders_in_same_term": lambda view, _: view.truth.max_leaders_per_term,
     "leader_changes": lambda view, _: view.truth.changes_since_up,
 }
 

@@ -24,7 +24,7 @@ _LOADER = getattr(yaml, "CBaseLoader", yaml.BaseLoader)  # PyYAML can be built w
 
 
 class InvalidYaml(ScenarioErrors):
-    """A stack file isn't YAML. `docker_message` may name another line than the exact one."""
+    """A stack file isn't YAML. `docker_message` is docker's error, whose line may be inexact."""
 
     def __init__(self, problem: Problem, line: int = 0) -> None:
         super().__init__([problem])
@@ -33,6 +33,8 @@ class InvalidYaml(ScenarioErrors):
 
 def first_document(text: str, document: Document, client: Client) -> Node | None:
     """Return the root of the first document; None if there is none.
+
+    `client` is the docker CLI version whose error messages are reproduced.
 
     Raises:
         InvalidYaml: docker can't parse the text, or it is nested too deeply.

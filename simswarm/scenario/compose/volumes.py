@@ -30,8 +30,8 @@ def parse_volume(text: str) -> ServiceVolumeConfig:
         return ServiceVolumeConfig("volume", target=text)
     source, target, *rest = parts
     options = rest[0].split(",") if rest else []
-    access = [one for one in options if one in ("ro", "rw")]
-    propagation = [one for one in options if one in PROPAGATIONS]
+    access = [option for option in options if option in ("ro", "rw")]
+    propagation = [option for option in options if option in PROPAGATIONS]
     return ServiceVolumeConfig(
         "bind" if _is_path(source) else "volume",
         source,
@@ -43,7 +43,7 @@ def parse_volume(text: str) -> ServiceVolumeConfig:
 
 
 def _parts(text: str) -> list[str]:
-    """Split a text at colons, except behind the letter of a Windows drive."""
+    """Split a text at colons, except after a Windows drive letter."""
     parts = [""]
     for char in text:
         if char == ":" and not (len(parts[-1]) == 1 and parts[-1].isalpha()):

@@ -1,7 +1,7 @@
-"""Finds what can't be run yet.
+"""Finds the features of a scenario that simswarm doesn't support yet.
 
-A file that uses any of it is right: `check` says so and warns (W3xx); `run` refuses (E3xx).
-Nothing is ever passed over in silence.
+A file that uses them is valid: `simswarm check` warns (W3xx), and `simswarm run` refuses it (E3xx).
+They are never silently ignored.
 
 Not here: what has no effect, such as networks without `traffic` (`lint.py`, W220).
 """
@@ -19,7 +19,7 @@ from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.text.errors import Problem
 from simswarm.scenario.text.positions import Path
 
-OF_REQUESTS = ("failed_requests", "broken_connections", "latency")
+TRAFFIC_METRICS = ("failed_requests", "broken_connections", "latency")
 
 
 def unsupported(reading: Reading, letter: Literal["E", "W"]) -> list[Problem]:
@@ -31,7 +31,7 @@ def unsupported(reading: Reading, letter: Literal["E", "W"]) -> list[Problem]:
 
 
 def _in_scenario(reading: Reading) -> Iterator[tuple[str, Path, str, str]]:
-    """Yield the number of the code, the path, the message and the reason."""
+    """Yield the number of the code, the path, the message and the hint."""
     scenario = reading.scenario
     engine = version(scenario.cluster.engine)
     if engine is None or engine < OLDEST:
@@ -44,12 +44,12 @@ def _in_scenario(reading: Reading) -> Iterator[tuple[str, Path, str, str]]:
         condition = getattr(expectation.check, "condition", None)
         for variable in () if condition is None else condition.paths:
             match variable.parts:
-                case ("services", service, key) if key in OF_REQUESTS:
+                case ("services", service, key) if key in TRAFFIC_METRICS:
                     yield from _needs_traffic(
                         scenario, ("expect", index, expectation.kind), service, key
                     )
         counts = expectation.availability
-        for key in OF_REQUESTS:
+        for key in TRAFFIC_METRICS:
             if counts is not None and getattr(counts, key) is not None:
                 path: Path = ("expect", index, "availability", key)
                 yield from _needs_traffic(scenario, path, counts.service, key)
@@ -58,7 +58,7 @@ def _in_scenario(reading: Reading) -> Iterator[tuple[str, Path, str, str]]:
 def _needs_traffic(
     scenario: Scenario, path: Path, service: str, key: str
 ) -> Iterator[tuple[str, Path, str, str]]:
-    """Report a limit that would hold only because no flow can exceed it."""
+    """Report a limit that would hold only because no entry of `traffic` can exceed it."""
     flows = [flow for flow in scenario.traffic if flow.service in (None, service)]
     needed, setting = "requests", ""
     if key == "broken_connections":
@@ -70,12 +70,13 @@ def _needs_traffic(
 
 
 def _in_command(path: Path, line: str) -> Iterator[tuple[str, Path, str, str]]:
+    """Report a docker command that is unsupported or never ends, such as `service logs -f`."""
     try:
         command = parse(line).command
     except Unsupported as error:
         yield "304", path, error.message, error.hint
     except UsageError:
-        return  # an error of its own (references.py)
+        return  # reported by references.py
     else:
         if isinstance(command, Followable) and command.endless is not None:
             yield "304", path, command.endless.text, command.endless.hint

@@ -121,11 +121,11 @@ class Scenario(Located):
     def variables(self) -> Mapping[str, str]:
         """The variables of stack files and docker commands; secrets are replaced by
         fingerprints."""
-        return {name: one.value for name, one in self.env.items()}
+        return {name: variable.value for name, variable in self.env.items()}
 
     @property
     def drawn_events(self) -> Sequence[Event]:
-        """The events that the nemesis has added, in their order."""
+        """The random faults that were generated from `nemesis`, in order."""
         if self.nemesis is None or not self.nemesis.drawn:
             return ()
         return [event for event in self.events if _DRAWN.fullmatch(event.id or "")]

@@ -65,7 +65,7 @@ class Deploy(Frozen):
     of the scenario's own `stack`. `prune` removes services that the stack no longer has.
     """
 
-    also = ({"type": "string"}, {"type": "object"})
+    also = ({"type": "string"}, {"type": "object"})  # the short forms, for the JSON Schema
     stack: StackField
     name: Text | None = None
     prune: Flag = False
@@ -74,7 +74,7 @@ class Deploy(Frozen):
 class Update(Short):
     """Change a service, as `docker service update` does. What is not given stays as it is."""
 
-    short: ClassVar[str] = "service"
+    short: ClassVar[str] = "service"  # `update: web` means `update: {service: web}`
     service: Text
     image: Text | None = None
     replicas: Replicas | None = None

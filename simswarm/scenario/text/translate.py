@@ -1,10 +1,10 @@
-"""From pydantic's errors to problems of a file: our codes and words, exact places, hints.
+"""Converts pydantic's errors to problems with an error code, a line and column, and a hint.
 
-pydantic says where in the data (`("events", 3, "scale", "web")`) and what kind of error; the
-document knows where that stands. A wrong value is pointed at, an unknown key is pointed at by its
-key, something missing by the mapping it is missing from.
+pydantic reports a path in the data (`("events", 3, "scale", "web")`); the document maps it to a
+position in the file. A problem points at the invalid value, at the unknown key, or at the mapping
+that lacks a required key.
 
-Invariant: none of pydantic's own words or addresses reach the user.
+Invariant: none of pydantic's messages or URLs reach the user.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from simswarm.scenario.grammar.forms import describe
 from simswarm.scenario.text.errors import Place, Problem, did_you_mean
 from simswarm.scenario.text.positions import Document, Path
 
-MOST_LISTED = 12
-"""The most keys that the hint for an unknown one lists."""
+MAX_LISTED_KEYS = 12
+"""Maximum number of valid keys listed in the hint for an unknown key."""
 COMMA_HINT = "a comma ended the value: quote it or use one line per key"
 _LIMITS = {
     "greater_than_equal": ("ge", "at least"),
@@ -37,7 +37,7 @@ class Translator:
     """Translates the errors of one part of a document.
 
     Args:
-        document: Where the data came from.
+        document: The parsed file.
         base: Path of the part in the document.
         model: The model it was validated against, for the names of known keys.
         data: The data that was validated.
@@ -54,7 +54,7 @@ class Translator:
         kind, loc = details["type"], details["loc"]
         context: dict[str, Any] = details.get("ctx", {})
         if re.fullmatch(r"[EW]\d{3}", kind):
-            place = self._own_place(loc, context)
+            place = self._custom_error_place(loc, context)
             return self._document.problem(kind, context["message"], place, context["hint"])
         if kind == "extra_forbidden":
             return self._unknown_key(loc)
@@ -70,7 +70,8 @@ class Translator:
     def _place(self, loc: tuple[int | str, ...], *, key: bool = False) -> Place:
         return self._document.place((*self._base, *loc), key=key)
 
-    def _own_place(self, loc: tuple[int | str, ...], context: Mapping[str, Any]) -> Place:
+    def _custom_error_place(self, loc: tuple[int | str, ...], context: Mapping[str, Any]) -> Place:
+        """Locate an error of simswarm's own validators, whose context may narrow the position."""
         if "key" in context:
             return self._place((*loc, context["key"]), key=True)
         if "item" in context:
@@ -83,10 +84,10 @@ class Translator:
     def _unknown_key(self, loc: tuple[int | str, ...]) -> Problem:
         name = str(loc[-1])
         parent = (*self._base, *loc[:-1])
-        cut = self._document.is_flow(parent) and _looks_cut(name)
+        cut = self._document.is_flow(parent) and _is_value_fragment(name)
         known = known_keys(self._model, loc[:-1])
         hint = COMMA_HINT if cut else did_you_mean(name, known)
-        if not hint and 0 < len(known) <= MOST_LISTED:
+        if not hint and 0 < len(known) <= MAX_LISTED_KEYS:
             hint = f"keys are {', '.join(known)}"
         place = self._place(loc, key=True)
         return self._document.problem("E101", f"unknown key '{name}'", place, hint)
@@ -94,17 +95,18 @@ class Translator:
     def _wrong_value(
         self, kind: str, context: Mapping[str, Any], value: object
     ) -> tuple[str, str, str]:
+        """Return the code, message and hint for an invalid value."""
         if kind == "literal_error":
             words = re.findall(r"'([^']*)'|(\d+)", str(context["expected"]))
             known = [text or number for text, number in words]
             hint = did_you_mean(str(value), known) or "one of: " + ", ".join(known)
             return "E104", f"{describe(value)} is not known here", hint
         if kind in _LIMITS:
-            name, words_ = _LIMITS[kind]
+            name, relation = _LIMITS[kind]
             limit = context[name]
-            if isinstance(value, str):  # only durations are limited as texts
+            if isinstance(value, str):  # durations are the only strings with a range
                 limit = format_duration(limit)
-            return "E105", f"{describe(value)} is out of range: {words_} {limit}", ""
+            return "E105", f"{describe(value)} is out of range: {relation} {limit}", ""
         if kind in ("model_type", "mapping_type", "dict_type", "model_attributes_type"):
             return "E103", f"expected keys and values, found {describe(value)}", ""
         if kind in ("tuple_type", "list_type"):
@@ -114,23 +116,23 @@ class Translator:
         return "E103", f"{describe(value)} is not what belongs here", ""
 
 
-def _looks_cut(name: str) -> bool:
-    """Return True if a key looks like the rest of a text that a comma cut: `alias=shop green`."""
+def _is_value_fragment(name: str) -> bool:
+    """Return True if a key looks like the rest of an unquoted value after a comma."""
     return bool(re.search(r"[\s=)(]", name))
 
 
 def known_keys(model: type[BaseModel], loc: tuple[int | str, ...]) -> list[str]:
-    """Return the keys that the model at a place knows; none if there is no model."""
-    here: Any = model
+    """Return the valid keys at the path `loc`; empty if no model describes that path."""
+    annotation: Any = model
     for part in loc:
-        here = _below(here, part)
-    return list(_fields(here))
+        annotation = _child_annotation(annotation, part)
+    return list(_fields(annotation))
 
 
-def _below(annotation: Any, part: int | str) -> Any:
-    """Return the annotation of what a key or an index leads to."""
+def _child_annotation(annotation: Any, part: int | str) -> Any:
+    """Return the type annotation of the child with this key or index."""
     if isinstance(annotation, type) and issubclass(annotation, RootModel):
-        return _below(annotation.model_fields["root"].annotation, part)
+        return _child_annotation(annotation.model_fields["root"].annotation, part)
     if (field := _fields(annotation).get(str(part))) is not None:
         return field.annotation
     arguments = get_args(annotation)
@@ -138,8 +140,8 @@ def _below(annotation: Any, part: int | str) -> Any:
         return arguments[0]
     if get_origin(annotation) in (dict, Mapping):
         return arguments[1]
-    inner = (_below(argument, part) for argument in arguments)
-    return next((one for one in inner if one is not None), None)
+    inner = (_child_annotation(argument, part) for argument in arguments)
+    return next((child for child in inner if child is not None), None)
 
 
 def _fields(annotation: Any) -> dict[str, FieldInfo]:
@@ -149,4 +151,4 @@ def _fields(annotation: Any) -> dict[str, FieldInfo]:
         return {field.alias or name: field for name, field in fields.items() if name != "root"}
     if get_origin(annotation) in (tuple, dict, Mapping):
         return {}
-    return next((found for get_arg in get_args(annotation) if (found := _fields(get_arg))), {})
+    return next((found for arg in get_args(annotation) if (found := _fields(arg))), {})

@@ -26,7 +26,7 @@ class MessageTap:
     def __init__(self, recorder: Recorder) -> None:
         self._recorder = recorder
         self._ids = count(1)
-        self._under_way: _Frames = defaultdict(list)
+        self._in_flight: _Frames = defaultdict(list)
         self._ended: _Frames = defaultdict(list)
         """Frames that have arrived or were dropped; a duplicate or a replay may still follow."""
 
@@ -34,7 +34,7 @@ class MessageTap:
         self.record(kind, flow.source.name, flow.target.name, frame, why)
 
     def record(self, kind: str, source: str, target: str, frame: bytes, why: str = "") -> None:
-        """Record the fate of a frame; `why` it was dropped, or empty."""
+        """Record a sent, delivered or dropped frame (encoded message); `why` explains a drop."""
         name, summary = describe_frame(frame)
         key, sent = (source, target, frame), kind == "net.sent"
         fields = (
@@ -50,17 +50,17 @@ class MessageTap:
 
     def _new_id(self, key: _Key, frame: bytes) -> int:
         number = next(self._ids)
-        self._under_way[key].append((frame, number))
+        self._in_flight[key].append((frame, number))
         return number
 
     def _find_id(self, key: _Key, frame: bytes) -> int | None:
         # Equal datagrams may overtake each other, so frames are compared by identity.
-        waiting = self._under_way.get(key, [])
+        waiting = self._in_flight.get(key, [])
         for position, (sent, number) in enumerate(waiting):
             if sent is frame:
                 del waiting[position]
                 if not waiting:
-                    del self._under_way[key]
+                    del self._in_flight[key]
                 self._ended[key].append((frame, number))
                 return number
         ended = reversed(self._ended.get(key, []))
