@@ -62,6 +62,9 @@ class _Member:
 class Monitor:
     """Observes a world for all invariants."""
 
+    gossip: tuple[Invariant, ...] = ()
+    """The invariants of a `GossipMonitor`, if nodes gossip."""
+
     on_new_swarm: Callable[[], None] | None = None
     """Called when `stream` turns to a new swarm, because all managers have left the old one."""
 
@@ -127,8 +130,6 @@ class Monitor:
         self.secrecy = nodes.SecretsOnlyWhereNeeded(history)
         self.trust = Trust(history)
         self.released = AddressesAreReleased(given)
-        self.gossip: tuple[Invariant, ...] = ()
-        """Those of a `GossipMonitor`, if nodes gossip."""
         self.stream.on_each(self.on_applied)
         self._swarm = ""
         """The id of the swarm that `stream` follows."""
