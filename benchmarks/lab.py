@@ -28,7 +28,8 @@ def mistakes(count: int = 100) -> bool:
     nodes |= {name: raft_with(name) for name in MISTAKES}
     missed = 0
     for name, node in nodes.items():
-        report = lab.hunt(node, seeds=count, budget=0)
+        members = MISTAKES[name].members if name in MISTAKES else 3
+        report = lab.hunt(node, members=members, seeds=count, budget=0)
         print(f"{name:<40} run {report.runs:>3}  {report.invariant or 'NOT FOUND'}", flush=True)
         missed += report.held
     return not missed
@@ -54,6 +55,7 @@ def _is_graded_right(folder: Path, number: int) -> bool:
     file = folder / f"student{number}.py"
     file.write_text(source_with(mistake) if mistake else SOURCE)
     argv = ["lab", "grade", f"{file}:MyRaft", "--salt", "benchmark", "--results", f"{file}.json"]
+    argv += ["--members", str(MISTAKES[mistake].members)] if mistake else []
     done = subprocess.run([sys.executable, "-m", "simswarm", "-q", *argv], check=False)
     return done.returncode == bool(mistake)
 

@@ -12,11 +12,25 @@ class Mistake(NamedTuple):
     function: str
     right: str
     wrong: str
+    members: int = 3
+    """The size of the group in which it shows."""
 
 
 _RESTART = "        self.restart_election_timer()\n"
 _LEADER_RETURNS = '        if self.role == "leader":\n            return\n'
 MISTAKES = {
+    "a group of one elects no leader": Mistake(
+        "on_election_timeout",
+        'self.send(self.name, "vote", granted=True)',
+        "self.votes[self.name] = True",
+        members=1,
+    ),
+    "a group of one commits nothing": Mistake(
+        "on_append_reply",
+        "self.advance_commit()",
+        "if source != self.name:\n                self.advance_commit()",
+        members=1,
+    ),
     "a vote outlives its term": Mistake("enter_newer_term", 'self.voted_for = ""', "pass"),
     "a leader's election timer stops": Mistake(
         "on_election_timeout", _RESTART + _LEADER_RETURNS, _LEADER_RETURNS + _RESTART
@@ -52,7 +66,7 @@ MISTAKES = {
 
 def source_with(mistake: str) -> str:
     """Return the Raft's source with one of `MISTAKES`."""
-    _, right, wrong = MISTAKES[mistake]
+    _, right, wrong, _ = MISTAKES[mistake]
     assert SOURCE.count(right) == 1, f"{right!r} must be in the source once"
     return SOURCE.replace(right, wrong)
 

@@ -270,7 +270,10 @@ def check_linearizable(history: Sequence[Operation]) -> bool:
     """
     verdict = check(history, Register(), steps=HISTORY_STEPS)
     if verdict.result == "not linearizable":
-        raise InvariantViolated("linearizable", _explain(verdict))
+        window = verdict.window.operations if verdict.window else ()
+        with_output = [operation for operation in window if operation.op in (READ, "cas")]
+        last = max(with_output, key=lambda operation: operation.end or 0, default=None)
+        raise InvariantViolated("linearizable", _explain(verdict), last)
     return verdict.result == "linearizable"
 
 

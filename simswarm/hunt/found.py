@@ -7,16 +7,18 @@ from __future__ import annotations
 
 from typing import NoReturn
 
+from simswarm.check.history import Operation
 from simswarm.check.invariant import Invariant, Violation
 
 
 class InvariantViolated(Exception):
     """An invariant is violated."""
 
-    def __init__(self, invariant: str, message: str) -> None:
+    def __init__(self, invariant: str, message: str, wrong_answer: Operation | None = None) -> None:
         super().__init__(f"{invariant}: {message}")
         self.invariant = invariant
         self.message = message
+        self.wrong_answer = wrong_answer
 
 
 def violated(invariant: str, message: str) -> NoReturn:

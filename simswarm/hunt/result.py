@@ -210,9 +210,10 @@ def _invariants(outcome: Outcome) -> list[Invariant]:
     names = dict.fromkeys(INVARIANTS)
     if outcome.violated:
         names[outcome.invariant] = None
+    answered = outcome.wrong_answer.end if outcome.wrong_answer else None
     found = []
     for name in names:
-        invariant = Invariant(name, lambda: outcome.at)
+        invariant = Invariant(name, lambda: int(answered or outcome.at))
         invariant.checked = outcome.steps
         if outcome.violated and name == outcome.invariant:
             invariant.broken(outcome.message)

@@ -27,6 +27,7 @@ from typing import Literal
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import MILLISECOND
 from simswarm.base.trace import TraceRecord
+from simswarm.check.history import Operation
 from simswarm.check.raft_rules import is_quorum
 from simswarm.hunt.clients import Clients
 from simswarm.hunt.found import InvariantViolated
@@ -74,6 +75,8 @@ class Outcome:
     """Counts of elections, commits, operations, probes, and faults by kind."""
     records: tuple[TraceRecord, ...] = ()
     """The trace, if it was requested."""
+    wrong_answer: Operation | None = None
+    """The operation that shows a violation of the clients' history, which is checked at the end."""
 
     @property
     def violated(self) -> bool:
@@ -131,6 +134,7 @@ class Trial:
             world.steps,
             self.counters(),
             tuple(world.trace) if keep_trace else (),
+            found.wrong_answer,
         )
 
     def play(self) -> str:

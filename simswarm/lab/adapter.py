@@ -11,7 +11,7 @@ Not here: the types of inputs and effects (`vocabulary.py`), their execution (`s
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from random import Random
 
 from simswarm.base import effects
@@ -83,6 +83,8 @@ class Adapter:
             requested = self.node.step(given, self._out.now.mono // MILLISECOND)
         except (Exception, SystemExit) as error:
             raise failed(self.name, error) from error
+        if not isinstance(requested or (), Iterable):
+            raise self._misuse("step returns a list of lab's effects", requested)
         for effect in requested or ():
             self._request(effect)
 
@@ -92,9 +94,11 @@ class Adapter:
         if make_view is None:
             return None
         try:
-            view: View = make_view()
+            view: object = make_view()
         except (Exception, SystemExit) as error:
             raise failed(self.name, error) from error
+        if view is not None and not isinstance(view, View):
+            raise self._misuse("view returns a lab.View", view)
         return view
 
     # ── in ───────────────────────────────────────────────────────────────────────────────────
@@ -148,7 +152,7 @@ class Adapter:
                     self._send(effect)
             case Timer(name, after):
                 key = effects.TimerKey("node", 0, name)
-                out.set_timer(key, max(0, after) * MILLISECOND)
+                out.set_timer(key, max(0, int(after)) * MILLISECOND)
             case Save(records, replace, file):
                 if not all(isinstance(record, bytes) for record in records):
                     raise self._misuse("records are bytes", records)

@@ -35,7 +35,7 @@ from simswarm.hunt.plan import (
     Slow,
 )
 from simswarm.hunt.planfile import in_words, read
-from simswarm.lab.sequences import SEQUENCES
+from simswarm.lab.sequences import SEQUENCES, SEQUENCES_FOR_ONE
 
 MIXED_PLANS = 4
 """Number of seeds with a random mix of faults after each round of `SEQUENCES`."""
@@ -65,10 +65,11 @@ class PlanOptions(NamedTuple):
 def plan_for_seed(seed: int, options: PlanOptions) -> Plan:
     """Return the plan that belongs to a seed."""
     plan = fit(plan_of(seed, options.profile), options)
-    turn = seed % (len(SEQUENCES) + MIXED_PLANS)
-    if options.profile != "swarm" or options.members == 1 or turn >= len(SEQUENCES):
+    sequences = SEQUENCES if options.members > 1 else SEQUENCES_FOR_ONE
+    turn = seed % (len(sequences) + MIXED_PLANS)
+    if options.profile != "swarm" or turn >= len(sequences):
         return plan
-    return SEQUENCES[turn](PlanChooser(Entropy(seed, "/lab").integer, plan))
+    return sequences[turn](PlanChooser(Entropy(seed, "/lab").integer, plan))
 
 
 def fit(plan: Plan, options: PlanOptions) -> Plan:

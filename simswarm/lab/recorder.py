@@ -15,11 +15,12 @@ from collections.abc import Mapping
 from contextlib import suppress
 from enum import Enum
 from random import Random
-from typing import Any
+from typing import Any, NamedTuple
 
 from simswarm.base import effects
 from simswarm.base.trace import TraceRecord
 from simswarm.base.values import replace
+from simswarm.check.history import Operation
 from simswarm.hunt.kv_state_machine import CAS, READ, Command
 from simswarm.hunt.plan import Plan
 from simswarm.hunt.run import Outcome
@@ -49,7 +50,7 @@ from simswarm.viewer.narrative import Transcript
 from simswarm.viewer.raft_trace import describe_fault
 
 MAX_STEPS = 20_000
-"""Number of steps that are kept, from the end of the run."""
+"""Number of steps that are kept up to the violation."""
 MAX_TEXT = 160
 """Characters of a message's description."""
 MAX_ITEMS = 9
@@ -64,10 +65,20 @@ def record(node: MakeNode, plan: Plan, promises: Promises = "all") -> tuple[Outc
     trial = _RecordedTrial(node, plan, promises)
     outcome = trial.outcome(keep_trace=True)
     final = {name: member.summary() for name, member in trial.members.items()}
-    first = max(0, len(trial.steps) - MAX_STEPS)
+    wrong = trial.mark_answer(outcome.wrong_answer) if outcome.wrong_answer else None
+    first = max(0, (len(trial.steps) if wrong is None else wrong + 1) - MAX_STEPS)
     stopped = [step for member in trial.members.values() for step in member.expiries.values()]
     highlights = [step - first for step in stopped if step >= first][:MAX_ITEMS]
-    return outcome, Transcript(trial.steps[first:], trial.details[first:], final, highlights)
+    steps, details = trial.steps[first:], trial.details[first:]
+    violation = None if wrong is None else wrong - first
+    return outcome, Transcript(steps, details, final, highlights, violation)
+
+
+class _RecordedAnswer(NamedTuple):
+    step: int
+    command: Command
+    output: object
+    text: str
 
 
 class _RecordedTrial(LabTrial):
@@ -77,6 +88,7 @@ class _RecordedTrial(LabTrial):
         super().__init__(lambda setup: _RecordedNode(node, setup, self), plan, promises)
         self.steps: list[Step] = []
         self.details: list[str] = []
+        self.answers: list[_RecordedAnswer] = []
         self.members: dict[str, _RecordedNode] = {}
         self.messages: dict[int, tuple[int, bytes]] = {}
         """Number and data of each message, by the identity of its data: equal heartbeats are
@@ -89,6 +101,18 @@ class _RecordedTrial(LabTrial):
 
     def amend(self, **fields: Any) -> None:
         self.steps[-1] = dataclasses.replace(self.steps[-1], **fields)
+
+    def mark_answer(self, operation: Operation) -> int | None:
+        """Mark the answer to a read or compare-and-set, and return the position of its step."""
+        wanted = operation.client, operation.op, operation.key, operation.output
+        for number, command, output, text in reversed(self.answers):
+            step = self.steps[number]
+            in_time = operation.start <= step.t <= (operation.end or 0)
+            if in_time and (command.client, command.op, command.key, output) == wanted:
+                marked = step.text.replace(text, f"{text} <== this answer shows the violation", 1)
+                self.steps[number] = dataclasses.replace(step, text=marked)
+                return number
+        return None
 
     def heal(self, core: tuple[str, ...]) -> None:
         self.add("", f"recovery begins: no more faults among {', '.join(core)}", fault=True)
@@ -125,7 +149,7 @@ class _RecordedNode:
         self.expiries: dict[str, int] = {}
         """For each timer that isn't running, the step in which it expired."""
         self._timers: dict[str, str] = {}
-        self._requests: dict[int, str] = {}
+        self._requests: dict[int, tuple[Command, str]] = {}
         self._variables: dict[str, str] = {}
         self._state: NodeState | None = None
         records = sum(map(len, setup.files.values()))
@@ -180,7 +204,7 @@ class _RecordedNode:
                 trial.add(member, f"the disk confirms save {count}")
             case Request():
                 text = _describe_command(given.command)
-                self._requests[given.id] = f"{text}, asked at {time}"
+                self._requests[given.id] = given.command, f"{text}, asked at {time}"
                 trial.add(member, f"request: {text}")
             case Stop():
                 trial.add(member, "is asked to stop")
@@ -200,10 +224,12 @@ class _RecordedNode:
                     text = self._describe(data) + self._waiting(durable)
                     sent.append(Sent(number if copy else -1, to, text))
                 case Answer(request, output, durable):
-                    asked = self._requests.get(request, "an unknown request")
-                    answers.append(
-                        f"answers {output!r:.{MAX_TEXT}} to {asked}{self._waiting(durable)}"
-                    )
+                    command, asked = self._requests.get(request, (None, "an unknown request"))
+                    text = f"answers {output!r:.{MAX_TEXT}} to {asked}{self._waiting(durable)}"
+                    answers.append(text)
+                    if command is not None:
+                        number = len(trial.steps) - 1
+                        trial.answers.append(_RecordedAnswer(number, command, output, text))
                 case Save():
                     self.saves += 1
                     details.append(f"begins save {self.saves}")

@@ -91,6 +91,8 @@ class Report:
     def __str__(self) -> str:
         return "\n".join(self.lines())
 
+    __repr__ = __str__  # a notebook's cell shows the report
+
     def lines(self) -> Iterator[str]:
         """Yield the lines of the report."""
         seconds = f"{self.simulated / 1e9:,.0f} simulated seconds"
@@ -162,7 +164,8 @@ class Report:
         unrecorded = Step(
             found.outcome.at, "", "the steps of this run weren't recorded", fault=True
         )
-        return protocol_page(heading, found.plan.names, found.transcript.steps or [unrecorded])
+        steps, opening = found.transcript.steps or [unrecorded], found.transcript.violating_step
+        return protocol_page(heading, found.plan.names, steps, at_step=opening)
 
     def save_page(self, path: str | Path) -> Path:
         """Write the page of `view` to an HTML file that works offline."""
@@ -218,7 +221,9 @@ def _recovery(plan: Plan) -> str:
     if not 0 < plan.core < plan.members:
         return ""
     fates = {"down": "killed", "cut": "cut off", "mute": "not heard", "deaf": "unable to receive"}
-    core = f"{plan.core} members (the `core`) have to go on alone"
+    first = plan.names[plan.core_first % plan.members]
+    key = f" (`core_first: {plan.core_first}`)" if plan.core_first else ""
+    core = f"{plan.core} members (`core`), counted from {first}{key}, have to go on alone"
     return f"from {plan.fault_phase / 1000:g}s on, {core}; the rest are {fates[plan.outside]}"
 
 

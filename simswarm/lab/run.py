@@ -69,12 +69,14 @@ def _fitting(history: Sequence[Operation]) -> None:
                 "answers",
                 f"a cas is answered by true or false, not {one.output!r} "
                 f"(client {one.client}, new value {one.input[1]!r})",
+                one,
             )
         if one.op == READ and not isinstance(one.output, str | None):
             raise InvariantViolated(
                 "answers",
                 f"a read is answered by a text or None, not {one.output!r} "
                 f"(client {one.client} read {one.key})",
+                one,
             )
 
 
@@ -85,7 +87,7 @@ def _once(history: Sequence[Operation]) -> None:
             if (read.output or "").count(piece.input) > 1:
                 message = f"client {read.client} read {read.output!r}: the append of "
                 message += f"{piece.input!r} took effect twice"
-                raise InvariantViolated("exactly once", message)
+                raise InvariantViolated("exactly once", message, read)
 
 
 def _kept(history: Sequence[Operation]) -> None:
@@ -99,7 +101,7 @@ def _kept(history: Sequence[Operation]) -> None:
             if not any(_may_hide(other, done, read) for other in history):
                 message = f"the {done.op} of {done.input!r} was acknowledged to client "
                 message += f"{done.client}, and is not in what was read later: {read.output!r}"
-                raise InvariantViolated("nothing acknowledged is lost", message)
+                raise InvariantViolated("nothing acknowledged is lost", message, read)
 
 
 def _may_hide(other: Operation, done: Operation, read: Operation) -> bool:

@@ -84,6 +84,8 @@ def hunt(
             )
             report.counterexample.seed = seed
             break
+    if not report.runs:
+        raise InvalidSpec(f"lab: a hunt needs at least one seed, found seeds={seeds!r}")
     return report
 
 
@@ -120,7 +122,12 @@ def shrink(
     again = play(node, plan, promises=promises)
     if (again.digest, again.invariant) != (outcome.digest, outcome.invariant):
         return Counterexample(plan, plan, outcome, (), is_deterministic=False)
-    if outcome.at == 0:  # it fails while booting: the first attempt drops all later faults
+    if outcome.at == 0:  # it fails while booting, which rarely needs a fault
+        calm = Plan(seed=plan.seed, members=plan.members)
+        calm = with_election_timeout(calm, max_election_timeout)
+        last, transcript = record(node, calm, promises)
+        if (last.invariant, last.at) == (outcome.invariant, 0):
+            return Counterexample(plan, calm, last, (), transcript=transcript)
         budget = min(budget, 1)
     shrinker = plan_shrinker(
         plan, outcome, budget=budget, play=again_with, sizes=(plan.members, *sizes)

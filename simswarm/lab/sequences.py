@@ -131,3 +131,5 @@ SEQUENCES: tuple[Callable[[PlanChooser], Plan], ...] = (
     _returning_leaders,
 )
 """Each replaces the faults and clients of a plan."""
+SEQUENCES_FOR_ONE = (_unsynced_majority,) * 2
+"""A single member has no elections or messages to disturb, but it can answer before its disk."""

@@ -15,7 +15,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+import msgspec
+
 from simswarm.base.effects import Effect, Input, Send, Write, WriteMode
+from simswarm.base.errors import InvalidSpec
 from simswarm.base.trace import TraceRecord
 from simswarm.check.raft_safety import WAL, EntryHead, LogBegins, RaftSafety
 from simswarm.hunt.found import InvariantViolated, announced
@@ -107,6 +110,7 @@ class ViewChecker:
             raise InvariantViolated("state machine safety", message)
         grows = first == before.first and log[: len(old)] == old
         mode, new = (WriteMode.APPEND, log[len(old) :]) if grows else (WriteMode.REPLACE, log)
+        entries = [_hashable(name, entry) for entry in new]
         heads: list[EntryHead | LogBegins] = []
         if not grows and first > 1:
             heads.append(LogBegins(first - 1, 0))
@@ -114,7 +118,7 @@ class ViewChecker:
         heads += [EntryHead(term, at) for at, (term, _) in enumerate(new, index)]
         records = [b""] * (len(heads) - len(new))
         numbers = self._contents
-        records += [numbers.setdefault(tuple(one), b"%d" % len(numbers)) for one in new]
+        records += [numbers.setdefault(entry, b"%d" % len(numbers)) for entry in entries]
         safety.wrote(name, Write(WAL, mode, tuple(records), 0), heads)
         if not grows and first == before.first:
             kept = sum(entry == earlier for entry, earlier in zip(log, old, strict=False))
@@ -129,6 +133,20 @@ class ViewChecker:
             left = f"only on {', '.join(holders)}" if holders else "on no member"
             message = f"{cause}, and the committed entry {index} is now {left}"
             raise InvariantViolated("committed entries are durable", message)
+
+
+def _hashable(name: str, entry: object) -> tuple[int, object]:
+    """Return an entry of a view, with content such as a dict or a dataclass as JSON."""
+    match entry:
+        case (int(term), content):
+            try:
+                hash(content)
+            except TypeError:
+                return term, msgspec.json.encode(content, enc_hook=vars, order="sorted")
+            return term, content
+        case _:
+            rule = "the log of a view has pairs of term and content"
+            raise InvalidSpec(f"lab: {name}: {rule}, not {entry!r:.200}")
 
 
 def _check_counting(name: str, before: View, view: View) -> None:

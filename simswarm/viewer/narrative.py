@@ -34,6 +34,8 @@ class Transcript:
     """For each member that is up in the end, lines about its timers and variables."""
     highlights: Sequence[int] = ()
     """The positions of steps that the text must not leave out."""
+    violating_step: int | None = None
+    """The position of the step that shows the violation, if the run went on after it."""
 
 
 def narrate(transcript: Transcript, violation: str) -> Iterator[str]:
@@ -48,7 +50,8 @@ def _step_lines(transcript: Transcript, violation: str) -> Iterator[str]:
     senders = {sent.id: step for step in steps for sent in step.sent}
     first_receipts = {step.received: step for step in reversed(steps)}
     shown = -1
-    for number in sorted({*_choose(steps, violation), *transcript.highlights}):
+    end = len(steps) if transcript.violating_step is None else transcript.violating_step + 1
+    for number in sorted({*_choose(steps[:end], violation), *transcript.highlights}):
         step, skipped, shown = steps[number], number - shown - 1, number
         if skipped:
             yield f"{'…':>10} {skipped} step{'s' * (skipped > 1)}"
@@ -66,6 +69,8 @@ def _step_lines(transcript: Transcript, violation: str) -> Iterator[str]:
         yield from (_INDENT + answer for answer in answers[:LAST])
         for text, group in groupby(step.sent[:LAST], lambda sent: sent.text):
             yield f"{_INDENT}to {', '.join(sent.target for sent in group)}: {text}"
+    if later := len(steps) - 1 - shown:
+        yield f"{'…':>10} {later} more step{'s' * (later > 1)}"
 
 
 def _choose(steps: Sequence[Step], violation: str) -> list[int]:

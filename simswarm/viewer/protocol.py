@@ -24,6 +24,7 @@ def protocol_page(
     *,
     between: tuple[Instant, Instant] | None = None,
     at: Instant | None = None,
+    at_step: int | None = None,
 ) -> Page:
     """Return the page of a run's steps.
 
@@ -34,6 +35,7 @@ def protocol_page(
         between: Show only the steps in this window; they keep their numbers.
         at: Open at the last step up to this time. By default a failed run opens at its last step,
             any other run at its first.
+        at_step: Open at the step with this position instead.
 
     Raises:
         InvalidSpec: there is no step in the window.
@@ -47,8 +49,10 @@ def protocol_page(
             start, end, last = (f"{t / 1e9:g} s" for t in (*between, times[-1]))
             raise InvalidSpec(f"there is no step between {start} and {end}; the last is at {last}")
     opening = window[-1] if heading.verdict == "fail" else window[0]
-    if at is not None:
-        opening = min(max(bisect_right(times, at) - 1, window[0]), window[-1])
+    if at_step is None and at is not None:
+        at_step = bisect_right(times, at) - 1
+    if at_step is not None:
+        opening = min(max(at_step, window[0]), window[-1])
     first = max(window.start, min(opening - MAX_STEPS // 2, window.stop - MAX_STEPS))
     shown = range(first, min(window.stop, first + MAX_STEPS))
     changes, unfolded = state_changes(steps), key_steps(steps)

@@ -31,7 +31,9 @@ from simswarm.hunt.plan import (
     Replay,
     Transfer,
 )
+from simswarm.hunt.planfile import Finding
 from simswarm.hunt.reference import Reference
+from simswarm.hunt.result import HuntRun
 from simswarm.hunt.run import HELD, play
 from simswarm.hunt.watchdog import watchdog
 from simswarm.raft import (
@@ -585,6 +587,11 @@ def test_client_oracles_alone_see_what_clients_see():
         reads_module._answer(raft, ticket, raft.log.committed)
 
     with planted(reads_module, "_take", wrong):
-        assert play(STALE, oracles="client").invariant == "linearizable"
+        outcome = play(STALE, oracles="client")
+    assert outcome.invariant == "linearizable"
+    assert outcome.wrong_answer.op == "read"
+    run = HuntRun(Finding(STALE), outcome, 0)
+    (violation,) = [found for check in run.result["invariants"] for found in check["violations"]]
+    assert round(violation["at"] * 1e9) == outcome.wrong_answer.end < outcome.at
     with planted(KVStateMachine, "image", lambda self: b""):
         assert play(QUIET, oracles="client").verdict == HELD

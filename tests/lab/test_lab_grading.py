@@ -196,6 +196,13 @@ def test_stages_give_points_and_each_lost_one_comes_with_a_page(grade):
     assert not list(Path().glob("*.html"))
 
 
+def test_a_hand_in_can_be_a_package(grade):
+    Path("ada/raft").mkdir(parents=True)
+    Path("ada/raft/service.py").write_text(SERVICE)
+    Path("ada/raft/node.py").write_text("from .service import Node")
+    assert grade("", handin="ada:raft.node.Node")[0] == 0
+
+
 def test_seeds_depend_on_salt_and_stage():
     assert len({Stage(name=name).salted_seeds(salt) for name in "ab" for salt in "xy"}) == 4
 

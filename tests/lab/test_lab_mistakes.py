@@ -21,7 +21,7 @@ from simswarm.lab.sequences import SEQUENCES
 
 @cache
 def report_of(mistake):
-    return lab.hunt(raft_with(mistake), seeds=100, budget=0)
+    return lab.hunt(raft_with(mistake), members=MISTAKES[mistake].members, seeds=100, budget=0)
 
 
 @pytest.mark.parametrize("mistake", MISTAKES)
@@ -117,6 +117,107 @@ def test_safety_alone_allows_a_standstill_but_no_lost_write():
     assert 'promises="safety"' in report.as_test()
     with pytest.raises(InvalidSpec, match="'all' or 'safety'"):
         lab.hunt(Primary, promises="safe")
+
+
+@pytest.mark.parametrize(
+    ("op", "spoil", "invariant"),
+    [
+        ("cas", str, "answers"),
+        ("read", lambda value: 2 * value, "exactly once"),
+        ("read", lambda value: None, "nothing acknowledged is lost"),
+        ("cas", lambda swapped: not swapped, "linearizable"),
+    ],
+)
+def test_report_and_page_point_at_the_wrong_answer(op, spoil, invariant):
+    lies = set()
+
+    class LiesOnce(Primary):
+        previous, has_lied = "", False
+
+        def step(self, given, now):
+            if not isinstance(given, lab.Request):
+                return []
+            output = self.registers.apply(given.data)
+            if (self.previous, given.command.op) == ("append", op) and not self.has_lied:
+                output, self.has_lied = spoil(output), True
+                lies.add(output)
+            self.previous = given.command.op
+            return [lab.Answer(given.id, output)]
+
+    plan = lab.Plan(members=1, clients=1, fault_phase=5000)
+    found = lab.shrink(LiesOnce, plan, lab.play(LiesOnce, plan), budget=0)
+    report, number = (
+        lab.Report("LiesOnce", 1, "", counterexample=found),
+        found.transcript.violating_step,
+    )
+    assert report.invariant == invariant
+    assert "has_lied=True" in found.transcript.details[number]
+    assert number < len(found.transcript.steps) - 1
+    assert re.search(rf'"opening": ?{number},', report.view().html)
+    (marked,) = [line for line in repr(report).splitlines() if "shows the violation" in line]
+    assert f"answers {lies.pop()!r}" in marked
+
+
+def test_the_report_explains_which_members_have_to_recover():
+    plan = lab.Plan(core=2, core_first=1, fault_phase=100)
+    found = lab.shrink(Primary, plan, lab.play(Primary, plan), budget=0)
+    text = str(lab.Report("Primary", 3, "", counterexample=found))
+    assert "counted from m2 (`core_first: 1`)" in text
+    assert "no more faults among m2, m3" in text
+
+
+def test_a_node_that_cannot_boot_is_reported_without_faults():
+    for seed in range(8, 12):
+        assert lab.hunt(lambda setup: 1 / 0, seeds=[seed]).plan.faults == ()
+
+
+def test_a_single_member_that_answers_before_its_disk_is_found_in_twenty_runs():
+    class Hasty(Primary):
+        durable = False
+
+    for first in range(0, 200, 20):
+        assert not lab.hunt(Hasty, members=1, seeds=range(first, first + 20), budget=0).held
+
+
+def test_the_entries_of_a_view_can_hold_dicts():
+    class Decoded(MyRaft):
+        def view(self):
+            return super().view()._replace(log=[(term, {"data": data}) for term, data in self.log])
+
+    class Differing(MyRaft):
+        def view(self):
+            return super().view()._replace(log=[(term, {"on": self.name}) for term, _ in self.log])
+
+    assert lab.hunt(Decoded, seeds=1).held
+    assert lab.hunt(Differing, seeds=1, budget=0).invariant == "log matching"
+
+
+@pytest.mark.parametrize(
+    ("method", "result", "words"),
+    [
+        ("step", lab.Timer("tick", 5), "step returns a list"),
+        ("view", (1, False, [], 0), "view returns a lab.View"),
+        ("view", lab.View(1, False, [{"term": 1, "data": "x"}], 0), "pairs of term and content"),
+    ],
+)
+def test_a_result_of_the_wrong_type_is_refused_with_the_rule(method, result, words):
+    with pytest.raises(InvalidSpec, match=words):
+        lab.hunt(type("Wrong", (Primary,), {method: lambda *_: result}), seeds=1)
+
+
+def test_fractions_of_a_millisecond_are_dropped_as_in_the_grader():
+    class Fractional(MyRaft):
+        def restart_election_timer(self):
+            super().restart_election_timer()
+            self.out[-1] = lab.Timer("election", self.out[-1].after + 0.7)
+
+    plan = lab.Plan(fault_phase=600)
+    assert lab.play(Fractional, plan) == lab.play(MyRaft, plan)
+
+
+def test_a_hunt_without_seeds_does_not_pass():
+    with pytest.raises(InvalidSpec, match="at least one seed"):
+        lab.hunt(Primary, seeds=0)
 
 
 class Exits(Primary):

@@ -50,6 +50,8 @@ class Member:
 @cache
 def _load(file: Path, name: str) -> Any:
     sys.path.insert(0, str(file.parent))
+    if not file.exists():  # a package, or a module in one: `raft.node`
+        return getattr(importlib.import_module(file.stem), name)
     loader = SourceFileLoader("handin" if file.stem in sys.modules else file.stem, str(file))
     spec = importlib.util.spec_from_loader(loader.name, loader)
     assert spec is not None
