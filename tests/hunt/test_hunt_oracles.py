@@ -378,7 +378,7 @@ def test_quorums_that_need_not_meet():
 
 
 def test_an_election_in_a_configuration_that_has_nothing_to_do_with_the_committed_one():
-    with planted(oracles_module, "meet", lambda one, other: False):
+    with planted(oracles_module, "quorums_overlap", lambda one, other: False):
         assert found_in(QUIET) == "quorums overlap"
 
 
