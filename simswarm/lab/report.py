@@ -160,6 +160,7 @@ class Report:
                 _settings(found.plan),
                 *(in_words(fault, found.plan) for fault in found.plan.faults),
             ],
+            code=self.as_test() if found.is_deterministic else "",
         )
         unrecorded = Step(
             found.outcome.at, "", "the steps of this run weren't recorded", fault=True

@@ -248,7 +248,7 @@ class RunView {
 
   drawQueue(tasks) {
     this.queue.hidden = !tasks.length;
-    setChildren(this.queue, html("h3", {}, "Waiting, nowhere yet"),
+    setChildren(this.queue, html("h3", {}, "Waiting"),
       [...groupBy(tasks, (task) => task.detail)].map(([reason, group]) =>
         html("div", {}, this.chips(group, MAX_WAITING), html("p", {}, reason))));
   }
@@ -407,12 +407,13 @@ class SwarmPage {
     });
     this.cursor = html("div", "cursor");
     const mark = parting !== null && html("div", { class: "parting", style: { left: `${(100 * parting) / end}%` } });
-    document.body.classList.toggle("scrolls", pair);
+    const legend = runs.some((run) => run.tasks.length) && html("p", "lane-legend muted", "Tasks lane:",
+      ["running", "gone"].map((status) => html("span", status, STATUSES[status])));
     document.body.append(
       html("main", pair ? "pair" : "", this.views.map((view) => view.element)),
       html("footer", {},
         html("div", "timeline", this.lanes, mark, this.cursor, this.scrubber, axis(end)),
-        html("div", "controls", [...this.buttons.values()], pair && !mark && "The two traces are equal.")));
+        html("div", "controls", [...this.buttons.values()], pair && !mark && "The two traces are equal.", legend)));
     this.play(false);
     followLinks((link) => {
       const t = Math.ceil(parseFloat(link.get("t")) * 1000 - 1e-7);
@@ -671,7 +672,6 @@ function memberCard(name, state, log, longest) {
       html("small", {}, `${index}`)));
   }
   const earlier = compacted ? [`snapshot up to ${compacted}`] : [];
-  if (!last) earlier.push("empty log");
   let index = compacted;
   for (const [term, count] of state.log) {
     if (index < base) earlier.push(`${index + 1}–${Math.min(index + count, base)} of term ${term}`);
@@ -679,7 +679,8 @@ function memberCard(name, state, log, longest) {
   }
   return html("div", `node${role === "down" ? " off" : ""}${role === "leader" ? " leads" : ""}`,
     html("div", "name", html("h3", {}, name), roleBadge(state)),
-    (role !== "down" || last > 0) && html("p", "muted", [`commit index ${commit}`, ...earlier].join(" · ")),
+    (role !== "down" || last > 0) && html("p", "muted", `${last ? `last index ${last}` : "empty log"} · commit index ${commit}`),
+    earlier.length > 0 && html("p", "muted", `earlier entries: ${earlier.join(", ")}`),
     html("div", "log", entries));
 }
 

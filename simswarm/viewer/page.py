@@ -48,6 +48,8 @@ class Heading:
     look_for: str = ""
     checks: Sequence[Check] = ()
     notes: Sequence[str] = ()
+    code: str = ""
+    """A Python test that repeats the run, where no command does."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -130,6 +132,11 @@ def _heading(heading: Heading) -> str:
         for label, kind, text in facts
         if text
     )
+    if heading.code:
+        parts.append(
+            '<details class="code"><summary>Repeat this run as a Python test</summary>'
+            f'<pre tabindex="0">{_text(heading.code)}</pre></details>'
+        )
     return f"<div>{''.join(parts)}<dl>{rows}</dl></div>"
 
 

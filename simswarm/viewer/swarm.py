@@ -51,6 +51,8 @@ def swarm_page(
             replace(heading, name=f"{letter}: {heading.name}", question="", look_for="")
             for letter, heading in zip("AB", headings, strict=True)
         ]
+        if headings[0].not_modelled and headings[0].not_modelled == headings[1].not_modelled:
+            headings[1] = replace(headings[1], not_modelled=["the same as in A"])
     if at is None and not predict:
         at = run.first_failure if other is None else parting
     stories = [_story(recording) for recording in runs]

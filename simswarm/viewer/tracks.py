@@ -214,6 +214,10 @@ class Tracks:
             **changes,
         )
         self._extend(self.nodes[name], self._machines[name])
+        if "outage" in changes:
+            for task, track in self.tasks.items():
+                if track and (view := track[-1][1]) and view.node == name:
+                    self._update_task(task)
 
     def _update_service(self, name: str) -> None:
         spec, view = self._last("service.spec", name), None
@@ -247,6 +251,8 @@ class Tracks:
         if state in ("new", "pending"):
             newest = self._committed["task", task][-1]
             return TaskView("waiting", node, newest.get("error") or newest.get("message"))
+        if state in _STARTING and (outage := self._machines[node].outage):
+            return TaskView("waiting", node, f"assigned to {node}, which can't start it: {outage}")
         if state == "preparing" and self._awaited_volumes.get(task):
             return TaskView("waiting", node, f"waits for volume {self._awaited_volumes[task]}")
         return TaskView("starting", node, detail) if state in _STARTING else None

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import sys
 from functools import cache
+from html import escape
 
 import pytest
 
@@ -54,6 +55,7 @@ def test_the_page_has_the_violation_and_the_messages(tmp_path):
     page = report.save_page(tmp_path / "found.html").read_text()
     assert report.counterexample.outcome.message in page
     assert "request_vote term=1" in page
+    assert escape(report.as_test()) in page
 
 
 def test_a_report_without_findings_says_what_was_exercised(tmp_path):

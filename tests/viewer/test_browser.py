@@ -115,6 +115,7 @@ def test_a_link_shows_belief_beside_truth_whatever_was_shown_before(visit, outag
     assert tab.locator(".node.off .gone").count() == 1
     assert "Nobody leads. 3 tasks running, 1 waiting, 1 believed" in tab.inner_text(".moment")
     assert "no suitable node" in tab.inner_text(".queue")
+    assert "believed to run, but gone" in tab.inner_text("footer")
     text = tab.inner_text("body")
     press(tab, "End")
     assert {":1", ":2"} == set(tab.locator(".nodes .task b").all_inner_texts())
@@ -160,6 +161,16 @@ def test_two_runs_open_where_they_part(visit, outage, later_outage):
     assert serious_findings(tab) == []
 
 
+def test_both_stories_fit_on_a_laptop_screen(visit, outage, later_outage):
+    tab = visit(outage.view(later_outage))
+    tab.set_viewport_size({"width": 1366, "height": 800})
+    footer = tab.locator("footer").bounding_box()
+    stories = [story.bounding_box() for story in tab.locator(".story").all()]
+    assert [round(box["y"] + box["height"] - footer["y"]) for box in stories] == [0, 0]
+    assert min(box["height"] for box in stories) > 100
+    assert round(footer["y"] + footer["height"]) == 800
+
+
 def test_failed_requests_are_counted_and_drawn(visit):
     run = simswarm.run(REQUESTS)
     tab = visit(run.view(at="20s"))
@@ -174,6 +185,7 @@ def test_the_keyboard_follows_a_vote_to_its_sender(visit, outage):
     selected = tab.locator("[aria-selected=true]")
     assert re.search(r"granted\s+⇒ becomes leader", selected.inner_text())
     assert won["leader"] in tab.inner_text(".state .leads")
+    assert re.search(r"last index \d+.*\s+earlier entries: 1–", tab.inner_text(".state .leads"))
     link = press(tab, "m")
     assert "sends RequestVoteReply" in selected.inner_text()
     assert tab.locator(".arrows .current").count() == 1

@@ -59,6 +59,18 @@ def test_a_task_behind_a_partition_runs_although_it_was_given_up():
     assert links == {"m1": "", "w1": "", "w2": "bad links to m1"}
 
 
+def test_a_task_is_not_starting_while_its_node_has_no_power():
+    task = {"task": "a", "service": "web", "to": "assigned", "desired": "running", "assigned": "w1"}
+    records = [
+        record_of(SECOND, "m1", "task.state", tuple(task.items())),
+        record_of(2 * SECOND, "w1", "process.crash", (("lose", "unsynced"),)),
+        record_of(3 * SECOND, "w1", "process.restart", ()),
+    ]
+    views = [view for _, view in Tracks(records).tasks["a"]]
+    assert [view.status for view in views] == ["starting", "waiting", "starting"]
+    assert "no power" in views[1].detail
+
+
 def test_a_forced_new_cluster_forgets_what_only_the_others_knew():
     task = {"task": "a", "service": "web", "to": "running", "desired": "running", "index": 9}
     records = [

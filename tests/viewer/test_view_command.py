@@ -98,6 +98,7 @@ def test_a_counterexample_opens_at_the_step_that_violated_the_invariant(capsys):
         ("tiny.yaml --raft --between 8s..9s", "no step between 8 s and 9 s"),
         ("tiny.yaml tiny.yaml --raft", "for one run"),
         ("tiny.yaml --save tiny.yaml", "such as run.html"),
+        ("leader-crsh", "did you mean 'leader-crash'?"),
         ("none.swrun", "no such file"),
         ("none.swrun --seed 2", "a bundle's run is fixed"),
     ],

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path as FilePath
 
-from simswarm.scenario.text.errors import Problem, ScenarioErrors
+from simswarm.scenario.shipped import shipped_scenarios
+from simswarm.scenario.text.errors import Problem, ScenarioErrors, did_you_mean
 from simswarm.userfiles import read_file
 
 TEXT_NAME = "scenario"
@@ -24,7 +25,14 @@ def read_text(source: str | FilePath) -> tuple[str, str]:
     try:
         return _lines(file_text(FilePath(file))), file
     except Unreadable as error:
-        raise ScenarioErrors([Problem("E002", error.reason, file, 1, 1)]) from None
+        raise ScenarioErrors([Problem("E002", error.reason, file, 1, 1, _hint(file))]) from None
+
+
+def _hint(file: str) -> str:
+    """Suggest a shipped scenario for a misspelled name, but not for a path."""
+    shipped = shipped_scenarios()
+    is_name = file == FilePath(file).stem
+    return did_you_mean(file, shipped) if is_name and file not in shipped else ""
 
 
 def is_text(source: str | FilePath) -> bool:
