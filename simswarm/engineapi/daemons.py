@@ -63,6 +63,8 @@ class Daemon:
 
     address: str
     port: int = SWARM_PORT
+    node_id: str = ""
+    """The last id that the node had. Its peers still know it while the node is down."""
     containers: dict[str, LocalContainer] = field(default_factory=dict)
     """By id."""
     networks: dict[str, Json] = field(default_factory=dict)
@@ -157,6 +159,7 @@ class Engines:
         """Give a new node its daemon, and match a known one's containers with the engine's."""
         daemons = self.state.daemons
         daemon = daemons.setdefault(host.name, Daemon(str(FIRST_ADDRESS + len(daemons))))
+        self._remember_id(host)
         for id, container in list(daemon.containers.items()):
             if id in host.engine.containers:
                 container.state = host.engine.containers[id]
@@ -184,7 +187,12 @@ class Engines:
             del daemon.containers[state.id]
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Ignore steps."""
+        """Keep the node's id, which changes when it joins."""
+        self._remember_id(host)
+
+    def _remember_id(self, host: Host) -> None:
+        if isinstance(host.node, Node) and (id := host.node.node_id):
+            self.state.daemons[host.name].node_id = id
 
     def on_crash(self, host: Host) -> None:
         """Forget a node's events, as dockerd does."""

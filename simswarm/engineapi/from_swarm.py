@@ -11,8 +11,9 @@ import json
 import os
 import re
 from collections.abc import Iterator, Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from hashlib import sha256
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -123,6 +124,9 @@ class SwarmCopy:
         """By new name."""
         self._attributes: set[str] = set()
         """Attributes of nodes that services refer to, and that become labels."""
+        self._subnets: dict[str, str] = {}
+        """The subnets of `node.ip` constraints, by the label that their nodes get."""
+        self._volumes: Json = {}
         self._networks = {
             item["Id"]: item
             for item in snapshot.networks
@@ -138,7 +142,7 @@ class SwarmCopy:
         """Return the contents by relative path."""
         stack = self._stack()
         files = {SCENARIO_FILE: as_file(self._scenario(stack)).encode()}
-        files[STACK_FILE] = as_file(_escaped(stack)).encode()
+        files[STACK_FILE] = _quote_booleans(as_file(_escaped(stack))).encode()
         for config in self._snapshot.configs if self._with_configs else ():
             files[_config_file(config["Spec"]["Name"])] = base64.b64decode(config["Spec"]["Data"])
         return files
@@ -186,6 +190,10 @@ class SwarmCopy:
         for key, value in (description.get("Engine", {}).get("Labels") or {}).items():
             known[f"engine.labels.{key}"] = value
         used = {key: value for key, value in known.items() if key in self._attributes and value}
+        for key, subnet in self._subnets.items():
+            with suppress(ValueError):  # a node may have no address
+                if ip_address(node["Status"].get("Addr")) in ip_network(subnet, strict=False):
+                    used[key] = "inside"
         generic: Json = {}
         for item in resources.get("GenericResources") or ():
             if named := item.get("NamedResourceSpec"):
@@ -212,18 +220,19 @@ class SwarmCopy:
             spec = service["Spec"]
             if "ContainerSpec" in spec["TaskTemplate"]:
                 services[spec["Name"]] = self._service(spec)
-        mounts = [mount for service in services.values() for mount in service.get("volumes", ())]
-        volumes = {
-            item["source"] for item in mounts if item["type"] == "volume" and "source" in item
-        }
         used = {name for service in services.values() for name in service.get("networks", ())}
+        self.notes += [
+            f"{item['Name']}: this {item['Driver']} network becomes an overlay network"
+            for item in self._networks.values()
+            if item["Name"] in used - {"host", "bridge"} and item["Driver"] != "overlay"
+        ]
         return {"version": "3.9", "services": services} | filled(
             networks={
                 item["Name"]: _network(item)
                 for item in self._networks.values()
                 if item["Name"] in used
             },
-            volumes={name: {} for name in sorted(volumes)},
+            volumes=self._volumes,
             secrets={name: {"external": True} for name in _names(self._snapshot.secrets)},
             configs={
                 name: {"file": _config_file(name)} if self._with_configs else {"external": True}
@@ -252,15 +261,19 @@ class SwarmCopy:
                 for item in _attachments(spec)
                 if item["Target"] in self._networks
             },
-            volumes=[
-                _pick(mount, "Type Source Target ReadOnly")
-                for mount in mounts
-                if mount["Type"] != "cluster"
-            ],
+            volumes=[self._mount(mount) for mount in mounts if mount["Type"] != "cluster"],
             secrets=_files(container, "Secret"),
             configs=_files(container, "Config"),
             deploy=self._deploy(spec),
         )
+
+    def _mount(self, mount: Json) -> Json:
+        """Convert a mount and declare its volume. A name with a template isn't valid as a key."""
+        entry = _pick(mount, "Type Source Target ReadOnly")
+        if mount["Type"] == "volume" and (name := mount.get("Source")):
+            key = entry["source"] = re.sub(r"[^A-Za-z0-9_.-]", "_", name)
+            self._volumes[key] = filled(name=key != name and name)
+        return entry
 
     def _deploy(self, spec: Json) -> Json:
         task, ((mode, counts),) = spec["TaskTemplate"], spec["Mode"].items()
@@ -304,10 +317,17 @@ class SwarmCopy:
             names = {"node.id": node["ID"], "node.hostname": _hostname(node).lower()}
             if (names | {"node.ip": node["Status"].get("Addr")}).get(key.lower()) == value.lower():
                 return f"node.hostname {operator} {name}"
+        if key.lower() == "node.hostname" and value.lower() in self._nodes:
+            value = f"absent-{value}"  # no real node has this name, but a renamed one does
+        if key.lower() == "node.ip" and "/" in value:
+            label = "subnet." + re.sub("[:/]", "-", value)
+            self._subnets[label] = value
+            return f"node.labels.{label} {operator} inside"
         return f"{self._attribute(key)} {operator} {value}"
 
     def _attribute(self, key: str) -> str:
         """Replace an attribute that a scenario's nodes can't have by a node label."""
+        key = re.sub(r"(?i)^(engine\.labels|node\.platform.*)", lambda found: found[0].lower(), key)
         if not key.startswith(("engine.labels.", "node.platform.")):
             return key
         self._attributes.add(key.removeprefix("node."))
@@ -365,6 +385,8 @@ def _files(container: Json, kind: str) -> list[Json]:
 def _network(network: Json) -> Json:
     if network["Name"] in ("host", "bridge"):
         return {"external": True}
+    if network["Driver"] != "overlay":
+        return {"driver": "overlay"}
     options = network.get("Options") or {}
     subnets = [{"subnet": item["Subnet"]} for item in network["IPAM"].get("Config") or ()]
     return _pick(network, "Driver Attachable Internal") | filled(
@@ -374,6 +396,17 @@ def _network(network: Json) -> Json:
         ipam=filled(
             config=[item for item in subnets if not re.fullmatch(r"10\.0\..*/24", item["subnet"])]
         ),
+    )
+
+
+def _quote_booleans(text: str) -> str:
+    """Quote the keys and values that client 20.10 reads as booleans, as YAML 1.1 does."""
+    quoted = r'"(?:\\.|[^"\\])*"'
+    word = r"(^ *(?:- )?|[\[{]|[:,] )(y|n|yes|no|on|off)(?=[:,\]}]|$)"
+    return re.sub(
+        f"(?im){quoted}|{word}",
+        lambda found: f'{found[1]}"{found[2]}"' if found[2] else found[0],
+        text,
     )
 
 

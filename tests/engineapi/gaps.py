@@ -138,6 +138,15 @@ def label_w1(player):
     player.server.inject(label={"w1": {"ev": "1"}})
 
 
+def disable_autolock(player):
+    swarm = player.server.get("/swarm")
+    spec = swarm["Spec"] | {"EncryptionConfig": {"AutoLockManagers": False}}
+    player.server.post(f"/swarm/update?version={swarm['Version']['Index']}", spec)
+
+
+# In node-failures the second manager, w1, stayed "pending", and every write failed. Here it is
+# down during each write, and the writes that commit on its return are undone.
+W1_RETURNS = [inject(restart="w1"), wait("40s")]
 KEPT = "pinned plain28 glob28 rep28"
 BEFORE = {
     "errors-not-in-swarm-001": [inject(image={"sleeper:1": {"pull": "missing"}})],
@@ -167,9 +176,10 @@ BEFORE = {
     "stack-015": [remove("services", "ign_a")],
     "node-failures-001": [keep_only("services"), create("services", "spreadme"), wait("9s")],
     "node-failures-008": [wait("10s"), inject(crash="w1")],
-    "node-failures-012": [wait("5s")],
-    "node-failures-016": [inject(restart="w1"), wait("40s")],
+    "node-failures-009": [*W1_RETURNS, disable_autolock, inject(crash="w1"), wait("3s")],
+    "node-failures-016": [*W1_RETURNS, keep_only("services", "spreadme")],
     "node-failures-026": [inject(crash="w1")],
+    "node-failures-027": [*W1_RETURNS, inject(crash="w1")],
     "node-lifecycle-and-lock-001": [inject(restart="w1"), leave("m1"), leave("w1"), leave("w2")],
     "node-lifecycle-and-lock-007": [wait("30s")],
     "node-lifecycle-and-lock-017": [inject(crash="m1"), inject(restart="m1")],
@@ -223,9 +233,17 @@ KNOWN = {
         ".*/stats|/auth|/networks/(ingress:|prune)",
         [*ids("logs-and-containers", 30), *ids("errors-api", 155), *ids("network", 26, 45)],
     ),
-    "a manager was stopped off the record, at an unknown time": (
-        "",
-        ids("node-failures", *range(8, 13), *range(16, 19), *range(21, 29)),
+    "w1 never finished joining as a manager": (
+        r"/info\.Swarm\.LocalNodeState: recorded pending, found active$",
+        ids("node-failures", 16, 17, 21, 22, 23, 25),
+    ),
+    "w1 kept the leader in office until the write timed out": (
+        r"/swarm/update\.message: recorded .*deadline exceeded, found .*node lost leader status$",
+        ids("node-failures", 8),
+    ),
+    "the task on w2 never started, nor did a replacement": (
+        r"/services\.ServiceStatus\.RunningTasks: recorded 2, found 4$",
+        ids("node-failures", 10, 18),
     ),
 }
 """Reason: the places that may differ, and the records."""

@@ -44,6 +44,10 @@ def test_another_value_type_field_or_item_is_a_difference(own):
     assert len(unexplained(player)) == 1
 
 
+def test_no_record_is_excused_for_every_difference():
+    assert [item["id"] for item in records() if gaps.reason(item["id"], "/any: other")] == []
+
+
 def without_empty(value):
     if isinstance(value, dict):
         return {key: kept for key, item in value.items() if (kept := without_empty(item))}

@@ -157,3 +157,15 @@ def test_a_session_with_random_faults_replays():
         session.inject(Event.model_validate({"at": "0s", "crash": "random(workers)"}))
         session.runner.advance(40 * SECOND)
         assert simswarm.run(session.recording()).digest == session.world.digest
+
+
+def test_a_node_that_is_down_keeps_its_id_and_the_records_of_its_tasks():
+    with served() as server:
+        server.create("web", replicas=6)
+        server.converge()
+        server.inject(crash="m3")
+        managers = server.get("/info")["Swarm"]["RemoteManagers"]
+        assert server.get("/nodes/m3")["ID"] in [item["NodeID"] for item in managers]
+        lines = server.get("/simswarm/trace?follow=0&kind=task.state&node=m3").splitlines()
+    records = [json.loads(line[5:]) for line in lines if line.startswith(b"data:")]
+    assert {record["assigned"] for record in records} == {"m3"}

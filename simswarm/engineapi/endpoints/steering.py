@@ -107,7 +107,8 @@ async def _trace(request: ApiRequest) -> Response:
             batch = request.session.world.trace[position : position + BATCH]
             for number, record in enumerate(batch, position):
                 position = number + 1
-                if fnmatchcase(record.kind, kind) and node in ("", record.node):
+                nodes = ("", record.node, record.get("assigned"))
+                if fnmatchcase(record.kind, kind) and node in nodes:
                     yield b"id: %d\ndata: %b\n\n" % (number, record.line())
             if len(batch) < BATCH and not follows:
                 return

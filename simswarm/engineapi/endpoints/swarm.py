@@ -62,8 +62,7 @@ async def swarm_info(request: ApiRequest) -> Json:
     idle = node.lifecycle.idle
     is_active = idle is None and node.agent is not None
     managers = [
-        {"NodeID": peer.node_id if (peer := engines.node(name)) else ""}
-        | {"Addr": engines.manager_address(name)}
+        {"NodeID": engines.state.daemons[name].node_id, "Addr": engines.manager_address(name)}
         for name in node.lifecycle.config.managers
     ]
     info: Json = {
