@@ -23,6 +23,7 @@ test-long: $(VENV)/.test
 # Long random searches. Each call draws other examples; what it finds becomes a test.
 soak: $(VENV)/.test
 	SIMSWARM_LONG=1 $(BIN)/python -m pytest -n 2 --dist worksteal -m soak --durations 0
+	SIMSWARM_LONG=1 $(BIN)/python -m tests.determinism
 
 lint: $(VENV)/.test
 	$(BIN)/ruff format --check .

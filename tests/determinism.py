@@ -25,7 +25,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 VERSIONS = ("3.11", "3.12", "3.13")
-FORKS = 20
+FORKS = 20 if os.environ.get("SIMSWARM_LONG") else 4
+"""Forks of each scenario; `make soak` runs the larger number."""
 PROCESSES = 2
 
 
@@ -182,7 +183,8 @@ def matrix() -> int:
         moments = random.Random(1)
         shares = [f"{moments.random():.6f}" for _ in range(FORKS)]
         forks = [
-            table.start(mine, "random", "--fork-shares", *shares[first::4]) for first in range(4)
+            table.start(mine, "random", "--fork-shares", *shares[first::PROCESSES])
+            for first in range(PROCESSES)
         ]
         other = table.start(mine, "0", "--seed", "987654")
         for hash_seed, found in hashes.items():
