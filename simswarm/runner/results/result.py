@@ -208,7 +208,7 @@ CARD = "docs/model-card.md"
 NO_REQUESTS = "what travels on networks, unless there is `traffic`: requests, names, gossip"
 NOT_MODELLED = (
     NO_REQUESTS,
-    "what volumes hold, and templates in secrets and configs",
+    "what volumes hold",
     "CPU and memory use of containers (only what they reserve)",
 )
 """The model card has the same words, and more."""
