@@ -187,7 +187,7 @@ class QuietHost:
     def silence(self, now: int) -> int:
         return self.quiet
 
-    def tell(self, order: Order) -> None:
+    def send(self, order: Order) -> None:
         assert order == Mark()
 
 

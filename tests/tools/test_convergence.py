@@ -29,7 +29,7 @@ def test_a_swarm_that_never_converges_is_reported(monkeypatch):
     flaky = {"app:1": {"exit": {"after": "20s", "code": 1}}}
     scenario = drawn("30s")
     scenario.parts["images"] = flaky
-    assert "at rest, and yet a task was made" in outcome(scenario).wrong[0]
+    assert "a task was created after the swarm had converged" in outcome(scenario).wrong[0]
 
 
 def test_the_page_counts_what_was_wrong():
