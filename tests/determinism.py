@@ -7,6 +7,9 @@ For every shipped scenario: PYTHONHASHSEED 0, 1 and random; every supported Pyth
 machine (in a virtual environment of its own, kept in .venvs/); many runs in one process or a
 process each; both trace levels; a replay with `--verify`; forks with nothing injected, stopped at
 random moments and continued. Another seed must give another digest. Two processes run at a time.
+
+Each process changes several of these conditions at once. With SIMSWARM_LONG=1 (`make soak`) each is
+also changed alone, which shows the cause of a difference.
 """
 
 from __future__ import annotations
@@ -25,7 +28,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 VERSIONS = ("3.11", "3.12", "3.13")
-FORKS = 20 if os.environ.get("SIMSWARM_LONG") else 4
+IS_LONG = bool(os.environ.get("SIMSWARM_LONG"))
+FORKS = 20 if IS_LONG else 4
 """Forks of each scenario; `make soak` runs the larger number."""
 PROCESSES = 2
 
@@ -80,8 +84,9 @@ def elsewhere(python: str, hash_seed: str, files: list[str], *options: str) -> d
     return found
 
 
-def is_replayed(file: str) -> bool:
-    """Run a scenario; return True if `replay --verify` finds its bundle identical."""
+def is_replayed(file: str, digest: str) -> bool:
+    """Run a scenario in a process of its own; return True if `replay --verify` finds its bundle
+    identical, with this digest."""
     run = [sys.executable, "-m", "simswarm", "-q"]
     with tempfile.TemporaryDirectory() as folder:
         subprocess.run([*run, "run", file, "--out", folder], cwd=ROOT,
@@ -89,7 +94,8 @@ def is_replayed(file: str) -> bool:
         bundle = next(Path(folder).glob("*.swrun"))
         done = subprocess.run([*run, "replay", str(bundle), "--verify"], cwd=ROOT,
                               capture_output=True, check=False)  # fmt: skip
-    return done.returncode != 5 and b"identical" in done.stdout + done.stderr
+    output = (done.stdout + done.stderr).decode()
+    return done.returncode != 5 and "identical" in output and digest in output
 
 
 def pythons() -> Iterator[tuple[str, str]]:
@@ -139,17 +145,14 @@ class Matrix:
         print(f"{len(running)} of {len(self.files)} scenarios can run")
         self.files = running
 
-    def start(
-        self, python: str, hash_seed: str, *options: str, files: list[str] | None = None
-    ) -> Future[dict[str, str]]:
+    def start(self, python: str, hash_seed: str, *options: str) -> Future[dict[str, str]]:
         """Find digests in a process of its own, as soon as another one has ended."""
-        files = self.files if files is None else files
-        return self.processes.submit(elsewhere, python, hash_seed, files, *options)
+        return self.processes.submit(elsewhere, python, hash_seed, self.files, *options)
 
-    def compare(self, what: str, *found: Future[dict[str, str]], equal: bool = True) -> None:
+    def compare(self, what: str, found: Future[dict[str, str]], *, equal: bool = True) -> None:
         """Count the digests that are the baseline's; if not `equal`, those that are not."""
         compared = 0
-        for file, digest in (pair for one in found for pair in one.result().items()):
+        for file, digest in found.result().items():
             held = (digest == self.baseline[file]) is equal
             self._count(held, f"{what}: {file} ({digest})")
             compared += 1
@@ -157,9 +160,8 @@ class Matrix:
 
     def replay(self) -> None:
         """Replay a bundle of each scenario with --verify."""
-        for file, identical in zip(
-            self.files, self.processes.map(is_replayed, self.files), strict=True
-        ):
+        results = self.processes.map(is_replayed, self.files, map(self.baseline.get, self.files))
+        for file, identical in zip(self.files, results, strict=True):
             self._count(identical, f"replay: {file}")
         print(f"replay --verify: {len(self.files)} compared", flush=True)
 
@@ -176,24 +178,25 @@ def matrix() -> int:
     with ThreadPoolExecutor(PROCESSES) as processes:
         table = Matrix(processes)
         mine = sys.executable
-        hashes = {seed: table.start(mine, seed) for seed in ("1", "random")}
-        alone = [table.start(mine, "random", files=[file]) for file in table.files]
-        full = table.start(mine, "2", "--level", "full")
-        versions = {version: table.start(python, "random") for version, python in pythons()}
+        versions = dict(pythons())
+        others = [*versions.items(), ("as here", mine), ("as here", mine)]
         moments = random.Random(1)
         shares = [f"{moments.random():.6f}" for _ in range(FORKS)]
-        forks = [
-            table.start(mine, "random", "--fork-shares", *shares[first::PROCESSES])
-            for first in range(PROCESSES)
-        ]
+        same = {}
+        for number, (hash_seed, level) in enumerate((("1", "full"), ("random", "normal"))):
+            version, python = others[number]
+            forks = shares[number::2]
+            what = (
+                f"Python {version}, PYTHONHASHSEED {hash_seed}, {level} trace, {len(forks)} forks"
+            )
+            same[what] = table.start(python, hash_seed, "--level", level, "--fork-shares", *forks)
+        if IS_LONG:
+            same["PYTHONHASHSEED 1"] = table.start(mine, "1")
+            same["full trace"] = table.start(mine, "0", "--level", "full")
+            same |= {f"Python {name}": table.start(path, "0") for name, path in versions.items()}
         other = table.start(mine, "0", "--seed", "987654")
-        for hash_seed, found in hashes.items():
-            table.compare(f"PYTHONHASHSEED {hash_seed}", found)
-        table.compare("a process each", *alone)
-        table.compare("full trace", full)
-        for version, found in versions.items():
-            table.compare(f"Python {version}", found)
-        table.compare(f"{FORKS} empty forks", *forks)
+        for what, found in same.items():
+            table.compare(what, found)
         table.compare("another seed", other, equal=False)
         table.replay()
     print(f"{table.passed} passed, {table.failed} failed")
