@@ -225,6 +225,8 @@ class _Wait:
     awaited: list[str]
     """Tasks in its slot that must stop first."""
     since: Instant
+    leadership: int
+    """The number of elections won when the wait began."""
     was_free: bool = False
     """True if nothing prevented its start at the last check."""
 
@@ -250,7 +252,7 @@ class DelayedTasksAreStarted(HistoryInvariant):
                         for other in history.tasks_in(slot_of(task))
                         if other.id != task.id and other.status.state <= TaskState.RUNNING
                     ]
-                    waits[task.id] = _Wait(running, history.now)
+                    waits[task.id] = _Wait(running, history.now, history.leadership)
                     self._expect(task)
             elif waits and waits.pop(task.id, None) is not None:
                 history.deadlines.met(self, task.id)
@@ -277,14 +279,18 @@ class DelayedTasksAreStarted(HistoryInvariant):
         """Report a task that still waits. Its predecessor may have stopped a moment ago, so the
         task is late only if its start was already possible at the last check."""
         history, wait = self._history, self._waits[key]
+        task = history.tasks[key]
+        has_failed = task.status.state > TaskState.COMPLETE
+        if has_failed and task.job_iteration is not None and history.elections() != wait.leadership:
+            return  # a new leader doesn't resume its start; other services replace such a task
         is_over = history.now - wait.since > wait_of_slow_clock(OLD_TASK_TIMEOUT)
         is_free = is_over or all(map(self._ended, wait.awaited))
         if is_free and wait.was_free:
             self.checked += 1
-            self.broken(f"{describe(history.tasks[key])} has still not started")
+            self.broken(f"{describe(task)} has still not started")
         else:
             wait.was_free = is_free
-            self._expect(history.tasks[key])
+            self._expect(task)
 
     def _ended(self, task_id: str) -> bool:
         """Return True if a task has stopped or its node is lost. Swarm doesn't notice the deletion

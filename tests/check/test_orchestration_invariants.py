@@ -670,6 +670,26 @@ def test_a_start_waits_up_to_a_minute_for_a_task_that_was_deleted(watch, gone, a
     assert watch.starts.holds is holds
 
 
+@pytest.mark.parametrize(
+    ("state", "iteration", "elections", "holds"),
+    [
+        (TaskState.REJECTED, 1, 2, True),
+        (TaskState.REJECTED, 1, 1, False),
+        (TaskState.REJECTED, None, 2, False),
+        (TaskState.READY, 1, 2, False),
+    ],
+)
+def test_a_new_leader_may_leave_a_failed_task_of_a_job_waiting(
+    watch, state, iteration, elections, holds
+):
+    task = replace(running("t1", TaskState.READY), status=TaskStatus(state))
+    watch.commit(waited=SECOND)
+    watch.commit(Created(replace(task, job_iteration=iteration)), waited=SECOND)
+    watch.elections = elections
+    watch.wait(60 * SECOND)
+    assert watch.starts.holds is holds
+
+
 def test_a_waiting_task_kept_by_an_update_waits_for_the_tasks_that_the_update_stops(watch):
     """A rollback keeps the first of two tasks without a node. The other one never ends."""
     status = TaskStatus(TaskState.PENDING)
