@@ -44,6 +44,11 @@ class Catalogue:
     probes: tuple[str, ...]
     """Names of counters for situations that must occur sometimes."""
 
+    @property
+    def slug(self) -> str:
+        """The name in options and file names."""
+        return self.name.replace(" ", "-")
+
 
 CONSENSUS = Catalogue(
     "consensus",

@@ -1,6 +1,7 @@
 """Measures how well hunts find planted bugs, and how often they report the correct code.
 
     python -m benchmarks.detection [--cpu 60] [--repeats 1] [-j 2]    every planted bug
+    python -m benchmarks.detection --catalogue control-plane         these bugs, on their own page
     python -m benchmarks.detection --control 100000                  the correct code, all profiles
     python -m benchmarks.detection --page                            only write the pages
 
@@ -29,7 +30,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from benchmarks.catalogues import BUGS, CONTROLS, PARTS
+from benchmarks.catalogues import BUGS, CATALOGUES, CONTROLS, PARTS
 from benchmarks.detectionpage import write_pages
 from benchmarks.journal import Journal, Line
 from benchmarks.running import ROOT
@@ -250,6 +251,9 @@ def main() -> int:
     """Run the command."""
     args = _options()
     journal = Journal(args.journal)
+    catalogue = next((known for known in CATALOGUES if known.slug == args.catalogue), None)
+    if catalogue is not None and not args.only:
+        args.only = list(catalogue.control if args.control else catalogue.bugs)
     if not args.page:
         pool = process_pool(args.jobs)
         until = time.monotonic() + args.minutes * 60
@@ -259,7 +263,7 @@ def main() -> int:
                 runner.run(list(controls(journal, args.control, args.only)))
             else:
                 _find_all(runner, journal, args)
-    problems = write_pages(journal, args.out)
+    problems = write_pages(journal, args.out, catalogue)
     for problem in problems:
         sys.stderr.write(f"detection: {problem}\n")
     return 1 if problems else 0
@@ -283,6 +287,9 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--repeats", type=int, default=1, help="main searches for each bug")
     parser.add_argument(
         "--only", nargs="*", default=[], metavar="ID", help="only these bugs or profiles"
+    )
+    parser.add_argument(
+        "--catalogue", choices=[known.slug for known in CATALOGUES], help="only these bugs"
     )
     parser.add_argument("--parts", nargs="*", default=list(PARTS), choices=PARTS)
     parser.add_argument("--equivalent", action="store_true", help="also bugs that can't be found")

@@ -24,6 +24,8 @@ from simswarm.report.sample import ecdf
 
 NAME = "detection-power"
 BUDGETS = (1, 10, 60)
+HUNTS = 60
+"""A budget in hunts, which doesn't depend on the machine."""
 PARTS = {
     "main": "the hunter",
     "uniform": "uniform random faults",
@@ -78,19 +80,24 @@ class Row:
         return bool(self.parts["main"]) and not self.mutant.equivalent
 
 
-def write_pages(journal: Journal, folder: Path) -> list[str]:
-    """Write all three files; return the problems in the results."""
+def write_pages(journal: Journal, folder: Path, only: Catalogue | None = None) -> list[str]:
+    """Write all three files; return the problems in the results.
+
+    With `only`, the files are about that catalogue, and their names end in its name.
+    """
     folder.mkdir(parents=True, exist_ok=True)
+    name = NAME if only is None else f"{NAME}-{only.slug}"
     chapters = [
-        (Row.all_of(journal, catalogue), Control.of(journal, catalogue)) for catalogue in CATALOGUES
+        (Row.all_of(journal, catalogue), Control.of(journal, catalogue))
+        for catalogue in (CATALOGUES if only is None else (only,))
     ]
     rows = [row for own, _ in chapters for row in own]
-    page = _head()
+    page = _head(name)
     for own, control in chapters:
         page += _chapter(own, control)
-    (folder / f"{NAME}.md").write_text("\n".join(page).rstrip() + "\n")
-    (folder / f"{NAME}.csv").write_text(_csv(rows))
-    _picture(rows, folder / f"{NAME}.png")
+    (folder / f"{name}.md").write_text("\n".join(page).rstrip() + "\n")
+    (folder / f"{name}.csv").write_text(_csv(rows))
+    _picture(rows, folder / f"{name}.png")
     return [problem for _, control in chapters for problem in control.problems()]
 
 
@@ -126,7 +133,7 @@ def _pooled(rows: Sequence[Row], part: str) -> list[Search]:
 # ── Markdown ─────────────────────────────────────────────────────────────────────────────────
 
 
-def _head() -> list[str]:
+def _head(name: str) -> list[str]:
     machine = describe()
     return [
         "# Detection power",
@@ -137,7 +144,7 @@ def _head() -> list[str]:
         "`python -m benchmarks.detection --control 100000`; "
         f"{machine['cpu']}, one core, {machine['python']}.",
         "",
-        f"![Share of searches that have found their bug, by CPU-seconds]({NAME}.png)",
+        f"![Share of searches that have found their bug, by CPU-seconds]({name}.png)",
         "",
     ]
 
@@ -189,6 +196,11 @@ def _summary(rows: Sequence[Row], control: Control) -> list[str]:
             f"half of the searches or more; the median bug in **{_number(middle)} CPU-seconds**."
             + _cut_short([row for row in some if row not in found])
         )
+    quick = [row for row in searched if median(row.hunts("main")) <= HUNTS]
+    lines.append(
+        f"- **{len(quick)} of {len(searched)}** are found within {HUNTS} hunts by half of the "
+        "searches or more."
+    )
     ever = [row for row in searched if row.found("main")]
     spent = sum(search.cpu for row in searched for search in row.parts["main"])
     lines.append(

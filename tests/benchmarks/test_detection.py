@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from benchmarks import detection
-from benchmarks.catalogues import BUGS, CONTROLS
+from benchmarks.catalogues import BUGS, CONTROL_PLANE, CONTROLS
 from benchmarks.detection import JobRunner, controls, searches, shrinks
 from benchmarks.detectionpage import write_pages
 from benchmarks.journal import Journal
@@ -108,6 +108,16 @@ def test_the_control_hunts_the_correct_code(journal):
     carry_out(journal, [detection.Job("control", first=1, profile="churn", count=5)])
     (line,) = journal.of("control")
     assert (line["runs"], line["alarms"], line["verdicts"]["held"]) == (5, [], 5)
+
+
+def test_a_catalogue_has_its_own_page_with_a_budget_in_hunts(journal, tmp_path):
+    journal.add(search("O10", runs=60, seed=7, invariant="running tasks are not deleted"))
+    journal.add(search("O12", runs=61, seed=7, invariant="running tasks are not deleted"))
+    journal.add(search("E05", seed=7, invariant="election safety"))
+    write_pages(journal, tmp_path, CONTROL_PLANE)
+    page = (tmp_path / "detection-power-control-plane.md").read_text()
+    assert "**1 of 2** are found within 60 hunts" in page
+    assert "E05" not in page
 
 
 def test_pages_count_what_was_not_found(journal, tmp_path):
