@@ -11,7 +11,7 @@ import typer
 from simswarm.cli.exits import FAILED, OK, guarded
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_result
-from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variables
+from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings, variables
 
 if TYPE_CHECKING:
     from simswarm.runner.stack_plan import ServicePlan, StackPlan
@@ -24,6 +24,10 @@ SHOWN = 12
 def plan(
     old: Annotated[Path, typer.Argument(help="The stack file that is deployed now.")],
     new: Annotated[Path, typer.Argument(help="The stack file to deploy.")],
+    name: Annotated[
+        str | None,
+        typer.Option(help="The stack's name, if a file names an object of it: shop for shop_data."),
+    ] = None,
     prune: Annotated[
         bool, typer.Option("--prune", help="Remove services that the new stack lacks.")
     ] = False,
@@ -50,12 +54,13 @@ def plan(
     from simswarm.scenario.loading.load import load_for_plan
     from simswarm.scenario.shipped import find_scenario
 
-    where = None if on is None else load_for_plan(find_scenario(on), {})
     given, before = variables(env, env_file), variables(old_env, None)
+    where = None if on is None else load_for_plan(find_scenario(on), variable_settings(given))
     with activity("planning") as tell:
         found = plan_change(
             _files(old),
             _files(new),
+            name=name,
             prune=prune,
             on=where,
             seed=seed,
@@ -112,8 +117,12 @@ def _words(service: ServicePlan) -> str:
             return "nothing changes"
         case "create":
             return f"new: {count} after {service.took:.0f} s"
+    if service.is_job:
+        return f"the job runs again: {count}"
     if not service.restarts and not service.replaced:
-        return "changed, but nothing restarts"
+        if service.update in ("", "update completed"):
+            return "changed, but nothing restarts"
+        return f"no new task runs: {service.update}"
     told = f", {service.update}" if service.update else ""
     changed = f"{count} started, {service.replaced} stopped in {service.took:.0f} s"
     return f"{changed}; {_low(service)}{told}"

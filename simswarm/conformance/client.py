@@ -30,6 +30,7 @@ from simswarm.dockercli.api_json import (
     secret_or_config_json,
 )
 from simswarm.dockercli.api_service_json import spec_json
+from simswarm.dockercli.commands.secrets import STDIN
 from simswarm.dockercli.local_networks import LocalNetworks
 from simswarm.manager.ca.bootstrap import (
     NewSwarm,
@@ -96,10 +97,11 @@ class Context:
         return ""
 
     def read(self, *paths: str) -> bytes:
+        files = {**self._files, STDIN: ""}
         for path in paths:
-            if path not in self._files:
+            if path not in files:
                 raise NotFound(f"open {path}: no such file or directory")
-        return "\n".join(self._files[path] for path in paths).encode()
+        return "\n".join(files[path] for path in paths).encode()
 
     def variable(self, name: str) -> str | None:
         return self._variables.get(name)

@@ -166,11 +166,11 @@ def _ulimit(text: str) -> Ulimit:
         )
     soft, _, hard = both.partition(":")
     found = Ulimit(name, values.integer(soft), values.integer(hard or soft))
+    above = "ulimit soft limit must be less than or equal to hard limit"
+    if found.hard != -1 and found.soft == -1:
+        raise BadValue(f"{above}: soft: -1 (unlimited), hard: {found.hard}")
     if found.hard != -1 and found.soft > found.hard:
-        raise BadValue(
-            "ulimit soft limit must be less than or equal to hard limit: "
-            f"{found.soft} > {found.hard}"
-        )
+        raise BadValue(f"{above}: {found.soft} > {found.hard}")
     return found
 
 

@@ -137,7 +137,7 @@ def secret_or_config_references(
             one.target or one.source,
             one.uid or "0",
             one.gid or "0",
-            0o444 if one.mode is None else one.mode,
+            0o444 if one.mode is None else one.mode % 2**32,
         )
         for number, one in enumerate(service.secrets if kind == "secret" else service.configs)
     ]

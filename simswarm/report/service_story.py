@@ -222,10 +222,11 @@ class ServiceTelling:
             service.is_job, service.completed, service.settled = True, 0, False
         if action == "create" and self._up:
             replicas = record.get("replicas")
-            many = "one task on every node" if replicas is None else _tasks(int(replicas))
+            many = "one task" if replicas is None else _tasks(int(replicas))
             if service.is_job:
                 many += " to complete"
-            self._say(record.t, f"{service.name} is deployed: {many} of {record.get('image')}")
+            tasks = f"{many} of {record.get('image')}{' per node' if replicas is None else ''}"
+            self._say(record.t, f"{service.name} is deployed: {tasks}")
             service.told_wanted = None if replicas is None else int(replicas)
         elif action == "remove":
             self._say(record.t, f"{service.name} is removed")

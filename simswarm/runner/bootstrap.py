@@ -22,10 +22,9 @@ from simswarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.base.values import Value, replace
 from simswarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.model.config import NodeConfig, RaftSettings
-from simswarm.model.defaults import ENGINE_PLUGINS
 from simswarm.model.networks import NetworkSpec
 from simswarm.model.objects import NodeDescription, NodeState
-from simswarm.model.secrets_configs import KINDS, SECRET_PROVIDER, SecretOrConfigSpec
+from simswarm.model.secrets_configs import KINDS, SecretOrConfigSpec
 from simswarm.model.specs import ClusterSpec, NodeRole, Resources
 from simswarm.runner.state.committed import CommittedState
 from simswarm.scenario.model import Cluster, Machine, Scenario
@@ -93,8 +92,7 @@ def _config(cluster: Cluster, machine: Machine) -> NodeConfig:
             hostname=machine.name,
             resources=Resources(cpus, memory, machine.generic),
             engine_version=cluster.engine,
-            plugins=ENGINE_PLUGINS
-            + tuple((SECRET_PROVIDER, name) for name in sorted(cluster.secret_drivers)),
+            plugins=cluster.plugins,
         ),
         raft=RaftSettings(
             tick=raft.tick,

@@ -23,10 +23,15 @@ from simswarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.model.compose import NetworkConfig
 from simswarm.model.constraints import node_matches, parse
 from simswarm.model.secrets_configs import KINDS
-from simswarm.model.specs import Replicated, ServiceSpec
+from simswarm.model.specs import GlobalJob, Replicated, ReplicatedJob, ServiceSpec
 from simswarm.model.volumes import node_data
 from simswarm.report.left_data import left_data
-from simswarm.runner.plan_cluster import assumed_cluster, with_labels_for_hosts
+from simswarm.runner.plan_cluster import (
+    JOB_IMAGES,
+    assumed_cluster,
+    for_assumed_cluster,
+)
+from simswarm.runner.plan_names import with_stack_name
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.scenario.loading.load import load_for_plan
@@ -38,6 +43,7 @@ from simswarm.userfiles import open_file
 SETTLING: Duration = 30 * MINUTE
 """Time limit for the convergence of each stack."""
 CHANGE = "change"
+_EMPTY = "simswarm: 1\nname: plan\n"
 NO_VARIABLES: Mapping[str, str] = {}
 Thing = tuple[str, str]
 """A kind, such as `secret`, and a name in the swarm."""
@@ -67,6 +73,7 @@ class ServicePlan:
     """Seconds for which so few ran."""
     update: str = ""
     """The result of its update, if there was one."""
+    is_job: bool = False
 
 
 @dataclass(frozen=True)
@@ -93,6 +100,7 @@ def plan_change(
     old: Path | Sequence[Path],
     new: Path | Sequence[Path],
     *,
+    name: str | None = None,
     prune: bool = False,
     on: Scenario | None = None,
     seed: int = 1,
@@ -106,6 +114,7 @@ def plan_change(
     Args:
         old: The stack file that is deployed, or several that are merged.
         new: The one that will be.
+        name: The stack's name, the prefix of its volumes, networks, secrets and configs.
         prune: Remove services that the new one lacks.
         on: Whose cluster and images to use.
         seed: Where chance comes from.
@@ -120,15 +129,17 @@ def plan_change(
     _check_files(*old, *new)
     given = _settings(on, env, client)
     before = given | {"env": given["env"] | old_env}
-    first = _scenario(old, on, before)
-    start, wanted = _settled_at(first, seed, progress, old[0]), _deployed(new, on, given)
-    kept = [service.name for stack in wanted for service in stack.services]
+    stacks = _deployed(old, on, before), _deployed(new, on, given)
+    deployed, wanted = with_stack_name(stacks, name)
+    first = _scenario(deployed, on, before)
+    start = _settled_at(first, seed, progress, old[0])
+    kept = [service.name for service in wanted.services]
     left = [service.name for service in first.services if service.name not in kept]
     at = f"{start // SECOND}s"
-    change: list[Json] = [{"id": CHANGE, "at": at, "deploy": {"stack": wanted[0]}}]
+    change: list[Json] = [{"id": CHANGE, "at": at, "deploy": {"stack": wanted}}]
     if left and prune:
         change.append({"after": CHANGE, "remove": left})
-    both = _scenario(old, on, before | {"events": change})
+    both = _scenario(deployed, on, before | {"events": change})
     runner = ScenarioRunner(both, seed=seed)
     runner.form()
     runner.advance(start)
@@ -148,7 +159,7 @@ def plan_change(
         unsettled,
         seed,
         shape,
-        _assumed(first.stack, wanted),
+        _assumed(wanted, _existing(first) | set(_things(deployed))),
         tuple(dict.fromkeys(_data_warnings(runner, start, services))),
         () if on is not None else _labels(both),
     )
@@ -239,22 +250,29 @@ def _check_files(*files: Path) -> None:
             raise ScenarioError(f"{file}: {error.strerror}") from None
 
 
-def _scenario(files: Sequence[Path], on: Scenario | None, given: Json) -> Scenario:
+def _scenario(old: Stack, on: Scenario | None, given: Json) -> Scenario:
     """Return a scenario that deploys a stack at 0. `given`: more of its settings."""
-    settings: Json = {"stack": [str(file.resolve()) for file in files], **given}
-    text = "simswarm: 1\nname: plan\n"
-    scenario = load_for_plan(text, settings)
+    settings: Json = {"stack": old, **given}
+    scenario = load_for_plan(_EMPTY, settings)
     if on is None:
-        old = with_labels_for_hosts(scenario.stack[0])
         new = [event.deploy.stack for event in scenario.events if event.deploy is not None]
         cluster = given["cluster"] | assumed_cluster(old, new)
-        scenario = load_for_plan(text, settings | {"stack": old, "cluster": cluster})
+        scenario = load_for_plan(_EMPTY, settings | {"cluster": cluster, "images": JOB_IMAGES})
     else:
         scenario = scenario.model_copy(update={"cluster": on.cluster, "images": on.images})
-    there = {thing for stack in scenario.stack for thing in _things(stack)}
+    existing = _existing(scenario)
+    there = existing | set(_things(old))
     changed = tuple(_self_sufficient_event(event, there) for event in scenario.events)
-    stacks = tuple(_self_sufficient(stack, ()) for stack in scenario.stack)
+    stacks = (_self_sufficient(old, existing),)
     return scenario.model_copy(update={"stack": stacks, "events": changed})
+
+
+def _existing(scenario: Scenario) -> set[Thing]:
+    """Return what the swarm has before any deploy."""
+    things = {("network", one.name) for one in (INGRESS, *PREDEFINED)}
+    for kinds, names in scenario.cluster.existing:
+        things.update((kinds.removesuffix("s"), name) for name in names)
+    return things
 
 
 def _self_sufficient_event(event: Event, there: Container[Thing]) -> Event:
@@ -287,12 +305,11 @@ def _self_sufficient(stack: Stack, there: Container[Thing]) -> Stack:
     return stack._replace(config=config)
 
 
-def _deployed(files: Sequence[Path], on: Scenario | None, given: Json) -> Sequence[Stack]:
+def _deployed(files: Sequence[Path], on: Scenario | None, given: Json) -> Stack:
     """Return the stack of these files, with its external objects still external."""
-    text = "simswarm: 1\nname: plan\n"
     paths = [str(file.resolve()) for file in files]
-    stacks = load_for_plan(text, {"stack": paths, **given}).stack
-    return stacks if on is not None else [with_labels_for_hosts(stack) for stack in stacks]
+    (stack,) = load_for_plan(_EMPTY, {"stack": paths, **given}).stack
+    return stack if on is not None else for_assumed_cluster(stack)
 
 
 def _things(stack: Stack, *, external: bool = False) -> list[Thing]:
@@ -309,11 +326,9 @@ def _things(stack: Stack, *, external: bool = False) -> list[Thing]:
     ]
 
 
-def _assumed(old: Iterable[Stack], new: Iterable[Stack]) -> tuple[str, ...]:
+def _assumed(new: Stack, there: Container[Thing]) -> tuple[str, ...]:
     """Return what only the new stack takes to be there."""
-    there = {thing for stack in old for thing in _things(stack)}
-    there.update(("network", one.name) for one in (INGRESS, *PREDEFINED))
-    needed = (thing for stack in new for thing in _things(stack, external=True))
+    needed = _things(new, external=True)
     return tuple(f"{kind} {name}" for kind, name in needed if (kind, name) not in there)
 
 
@@ -326,7 +341,12 @@ def deployed_later(scenario: Scenario) -> Sequence[ServiceSpec]:
 def _read(
     trace: Iterable[TraceRecord], start: Instant, end: Instant, services: Iterable[ServiceSpec]
 ) -> list[ServicePlan]:
-    plans = {service.name: ServicePlan(service.name, "unchanged") for service in services}
+    plans = {
+        spec.name: ServicePlan(
+            spec.name, "unchanged", is_job=isinstance(spec.mode, ReplicatedJob | GlobalJob)
+        )
+        for spec in services
+    }
     running: dict[str, set[str]] = {name: set() for name in plans}
     levels: dict[str, list[tuple[Instant, int]]] = {name: [] for name in plans}
     for record in trace:

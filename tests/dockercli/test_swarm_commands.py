@@ -84,6 +84,7 @@ def test_locking_and_unlocking(world):
 def test_settings_and_their_refusals(world):
     short = docker(world, "swarm update --cert-expiry 30m").error
     assert short.endswith("minimum certificate expiry time is: 1h0m0s")
+    assert docker(world, "swarm update --cert-expiry 0").error == ""
     assert docker(world, "swarm update --cert-expiry 720h --task-history-limit 2").error == ""
     assert cluster(world).spec.certificate_lifetime == 720 * 3600 * 10**9
     assert cluster(world).spec.task_history_limit == 2

@@ -37,6 +37,7 @@ FOUND = (
     ("swarm update --autolock", "swarm unlock-key --rotate"),
     ("swarm leave --force", "node inspect self", "swarm unlock", "network rm n1"),
     ("swarm ca --external-ca=url=x --cert-expiry=soon", "swarm update --cert-expiry=soon x"),
+    ("service create --detach --ulimit nofile=-1:5 img:1",),
     ("config create --template-driver=golang c1 data", "secret create --template-driver=x s1 data"),
     (
         "network create --config-only --subnet=10.15.0.0/24 -o parent=lo n1",

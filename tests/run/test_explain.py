@@ -90,6 +90,34 @@ def test_plan_of_a_change_that_never_settles_says_why(
     assert "insufficient resources" in printed
 
 
+def test_plan_says_that_an_update_waits_for_a_host_port(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    stack = tmp_path / "stack.yml"
+    stack.write_text(
+        'services: {web: {image: "a:$TAG", ports: [{target: 80, published: 80, mode: host}],\n'
+        "  deploy: {mode: global, update_config: {order: start-first}}}}"
+    )
+    assert run(["plan", str(stack), str(stack), "--old-env", "TAG=1", "--env", "TAG=2"]) == 1
+    assert "web  no new task runs: update in progress" in capsys.readouterr().out
+
+
+def test_plan_on_a_scenario_uses_what_exists_there(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    stack, scenario = tmp_path / "stack.yml", tmp_path / "swarm.yaml"
+    stack.write_text(
+        'services: {web: {image: "a:1", secrets: [pw]}}\n'
+        'secrets: {pw: {external: true, name: "pw${N?}"}}'
+    )
+    scenario.write_text("simswarm: 1\nstack: stack.yml\ncluster: {existing: {secrets: [pw1, pw2]}}")
+    options = ["--on", str(scenario), "--old-env", "N=1", "--env", "N=2"]
+    assert run(["plan", str(stack), str(stack), *options]) == 0
+    said = capsys.readouterr().out
+    assert "1 task started, 1 stopped" in said
+    assert "taken to be there" not in said
+
+
 def restarts(folder: Path, old: str, new: str) -> int:
     """Return the number of tasks that a change of the service `web` restarts."""
     (folder / "old.yml").write_text(old)
@@ -170,7 +198,7 @@ def test_plan_of_a_deploy_that_fails_says_so(
             "secrets: {a: {external: true, name: c}}",
             "secret c",
         ),
-        ("secrets: {a: {file: f}}", "secrets: {a: {external: true}}", ""),
+        ("secrets: {a: {file: f}}", "secrets: {a: {external: true}}", "secret a"),
         (
             "secrets: {a: {file: f}}",
             "secrets: {a: {file: f}}\nnetworks: {default: {external: true, name: proxy}}",

@@ -89,3 +89,72 @@ def test_the_same_spec_in_other_words_restarts_nothing(tmp_path, keys):
     (tmp_path / "a.env").write_text("PASSWORD=x")
     old = f"{DB}, environment: [PASSWORD=x]"
     assert planned(tmp_path, old, f"{DB}, {keys}", env={"PASSWORD": "x"}).services[0].replaced == 0
+
+
+def planned_files(folder, old: str, new: str, **options):
+    (folder / "pw").write_text("x")
+    for name, text in (("old", old), ("new", new)):
+        (folder / f"{name}.yml").write_text(f"version: '3.8'\n{text}")
+    return plan_change(folder / "old.yml", folder / "new.yml", **options)
+
+
+USES = "services: {db: {image: 'db:1', volumes: ['data:/d'], networks: [net], secrets: [pw]}}\n"
+OWN = "volumes: {data: {}}\nnetworks: {net: {}}\nsecrets: {pw: {file: pw}}"
+
+
+@pytest.mark.parametrize(
+    ("own", "assumed", "left"),
+    [
+        ("data: {}", (), "db gets another volume at /d; its data is in STACK_data"),
+        ("net: {}", ("network net",), "db "),
+        ("pw: {file: pw}", ("secret pw",), "db "),
+    ],
+)
+def test_an_external_object_is_another_one_than_that_of_the_stack(tmp_path, own, assumed, left):
+    external = OWN.replace(own, own.partition(":")[0] + ": {external: true}")
+    plan = planned_files(tmp_path, USES + OWN, USES + external)
+    assert (plan.services[0].replaced, plan.assumed) == (1, assumed)
+    assert plan.data_left_behind[0].startswith(left)
+
+
+@pytest.mark.parametrize(("key", "replaced"), [("net", 0), ("data", 1)])
+def test_an_object_of_the_stack_can_become_external_under_its_full_name(tmp_path, key, replaced):
+    """A mount loses the stack's label, so its task restarts."""
+    external = OWN.replace(f"{key}: {{}}", f"{key}: {{external: true, name: shop_{key}}}")
+    plan = planned_files(tmp_path, USES + OWN, USES + external, name="shop")
+    assert (plan.services[0].replaced, plan.assumed) == (replaced, ())
+    assert not any("another volume" in warning for warning in plan.data_left_behind)
+
+
+GPU = "{discrete_resource_spec: {kind: gpu, value: 1}}"
+
+
+@pytest.mark.parametrize(
+    ("keys", "running"),
+    [
+        ("logging: {driver: 'loki:latest'}", 1),
+        (f"deploy: {{resources: {{reservations: {{generic_resources: [{GPU}]}}}}}}", 1),
+        ("deploy: {mode: global, placement: {constraints: [node.platform.os == windows]}}", 3),
+        ("deploy: {mode: global, placement: {constraints: [node.platform.os == linux]}}", 6),
+        (
+            "deploy: {replicas: 9, placement: "
+            "{max_replicas_per_node: 2, constraints: [node.role == worker, node.labels.a == 1]}}",
+            9,
+        ),
+        (
+            "ports: [{target: 80, published: 80, mode: host}], "
+            "deploy: {replicas: 5, placement: {constraints: [node.role == manager]}}",
+            5,
+        ),
+    ],
+)
+def test_the_assumed_nodes_have_what_the_old_stack_needs(tmp_path, keys, running):
+    stack = f"image: 'db:1', {keys}"
+    assert planned(tmp_path, stack, stack).services[0].before == running
+
+
+def test_a_job_ends_and_runs_again_while_a_service_of_its_image_stays(tmp_path):
+    text = "services: {web: {image: 'a:1'}, job: {image: 'a:1', deploy: {mode: replicated-job}}}"
+    plan = planned_files(tmp_path, text, text, client="28")
+    assert [(one.is_job, len(one.restarts)) for one in plan.services] == [(False, 0), (True, 1)]
+    assert not plan.unsettled

@@ -418,7 +418,8 @@ stack:
         ("E160", 4, 49),
         ("E160", 5, 58),
     ]
-    assert [one.hint.partition("=")[0] for one in errors] == ["--env TAG", "--env DOMAIN", ""]
+    assert [one.hint.partition("=")[0] for one in errors[:2]] == ["--env TAG", "--env DOMAIN"]
+    assert errors[2].hint.startswith("give the variable a value that fits")
 
 
 def test_an_image_with_an_empty_tag_is_refused_and_not_said_to_be_the_latest():
@@ -479,3 +480,60 @@ def test_a_network_that_services_cannot_use_is_an_error(network):
 def test_command_lines_are_checked_as_the_swarm_would(line, codes):
     problems = check(f"simswarm: 1\nevents: [{{at: 1s, docker: '{line}'}}]")
     assert [problem.code for problem in problems] == codes
+
+
+def stack_problems(folder, keys: str, more: str = "", cluster: str = "{}"):
+    stack = f"version: '3.8'\nservices: {{web: {{image: 'a:1', {keys}}}}}\n{more}"
+    (folder / "stack.yml").write_text(stack)
+    (folder / "s.yaml").write_text(f"simswarm: 1\nstack: stack.yml\ncluster: {cluster}")
+    return [one for one in check(folder / "s.yaml") if one.code != "W220"]
+
+
+@pytest.mark.parametrize(
+    ("keys", "more", "hint"),
+    [
+        ("deploy: {mode: global, replicas: 2}", "", "remove 'replicas'"),
+        ("deploy: {restart_policy: {condition: always}}", "", "such as restart_policy: {cond"),
+        ("depends_on: {db: {}}", "", "such as depends_on: [db]"),
+        ("profiles: [debug]", "", "remove it"),
+        ("ports: ['80:80', '80:81']", "", "publish each port once"),
+        ("networks: [a]", "networks: {a: {name: host}}", "add external: true"),
+        ("tty: true", "networks: {'a b': 5}", "such as networks: {front: {driver"),
+    ],
+)
+def test_a_refusal_of_docker_has_a_hint(tmp_path, keys, more, hint):
+    (problem,) = stack_problems(tmp_path, keys, more)
+    assert problem.is_error
+    assert problem.hint.startswith(hint)
+
+
+def test_a_tag_gives_a_quoted_value_its_type(tmp_path):
+    assert stack_problems(tmp_path, "deploy: {replicas: !!int '3'}") == []
+
+
+def test_a_log_driver_that_no_node_has_is_named(tmp_path):
+    (problem,) = stack_problems(tmp_path, "logging: {driver: loki}")
+    assert problem.hint == "in the scenario: cluster: {log_drivers: ['loki']}"
+    assert stack_problems(tmp_path, "logging: {driver: loki}", "", "{log_drivers: [loki]}") == []
+
+
+@pytest.mark.parametrize(("client", "subpath"), [("20.10", None), ("28", "a")])
+def test_only_the_client_28_sends_the_subpath_of_a_volume(client, subpath):
+    mount = {"type": "volume", "source": "v", "target": "/v", "volume": {"subpath": "a"}}
+    services = {"web": {"image": "a:1", "volumes": [mount]}}
+    stack = {"version": "3.8", "services": services, "volumes": {"v": None}}
+    scenario = load_scenario("simswarm: 1\n", set={"stack": stack, "cluster.client": client})
+    (sent,) = scenario.services[0].task.container.mounts
+    assert dict(sent.options).get("volume.subpath") == subpath
+
+
+def test_a_volume_is_not_said_to_have_no_effect():
+    stack = "{services: {db: {image: 'db:1', volumes: ['v:/v']}}, volumes: {v: {}}}"
+    assert check(f"simswarm: 1\nstack: {stack}") == []
+
+
+def test_each_missing_variable_has_one_message_whether_it_is_required_or_not(tmp_path):
+    """Docker's client forgets that C is required, because another variable follows."""
+    problems = stack_problems(tmp_path, "command: ['${A?}', '$B', '${C?}${D:-d}', '$A$B']")
+    said = [(one.code, one.hint.partition("=")[0]) for one in problems]
+    assert said == [("E160", "--env A"), ("W212", "--env B"), ("W212", "--env C")]

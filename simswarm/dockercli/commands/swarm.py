@@ -303,6 +303,11 @@ def _pools(text: str) -> tuple[IPv4Network, ...]:
     return tuple(found)
 
 
+def _lifetime(text: str) -> int:
+    """Parse `--cert-expiry`; 0 means the default."""
+    return values.span(text) or ClusterSpec().certificate_lifetime
+
+
 _INIT = (
     *(Flag("availability"), Flag("force-new-cluster", "switch")),
     Flag("default-addr-pool", check=_pools),
@@ -310,7 +315,7 @@ _INIT = (
     Flag("data-path-port", check=values.unsigned),
 )
 _NUMBERS: Mapping[str, tuple[str, Callable[[str], int]]] = {
-    "cert-expiry": ("certificate_lifetime", values.span),
+    "cert-expiry": ("certificate_lifetime", _lifetime),
     "dispatcher-heartbeat": ("dispatcher_heartbeat", values.span),
     "max-snapshots": ("old_snapshots", values.unsigned),
     "snapshot-interval": ("snapshot_interval", values.unsigned),

@@ -24,7 +24,7 @@ from simswarm.scenario.compose.volumes import parse_volume
 from simswarm.scenario.compose.yaml import go_type, text_of
 
 _GO_NAMES = {"healthcheck": "HealthCheck", "dns": "DNS"}
-_KEPT_NAMES = ("cpus", "isolation", "memory", "nocopy", "pids", "tty")
+_KEPT_NAMES = ("cpus", "isolation", "memory", "nocopy", "pids", "subpath", "tty")
 
 
 class _Wrong(Exception):
@@ -76,7 +76,11 @@ def _part(kind: type[Value], /, **fields: Decoder) -> Decoder:
     """Return a decoder of mappings. Keys without a value keep their default."""
 
     def decode(value: Any, place: _Place) -> Any:
-        if not isinstance(value, Mapping):
+        if value is None:
+            return None
+        if not isinstance(value, Mapping):  # where the schema checks nothing
+            kind_of = "slice" if isinstance(value, list) else go_type(value)
+            place.errors.append((f"'{place.name}' expected a map, got '{kind_of}'", place.path))
             return None
         found = {
             key: field(value[key], place.at(key))
@@ -193,6 +197,10 @@ def _new_size(text: str) -> int:
     return int(amount) if amount < 2**63 else -(2**63)
 
 
+def _subpath(value: Any, place: _Place) -> Any:
+    return None if place.client.before_28 else _TEXT(value, place)
+
+
 def _ulimit(value: Any) -> compose.Ulimit:
     if isinstance(value, Mapping):
         return compose.Ulimit(soft=int(value["soft"]), hard=int(value["hard"]))
@@ -227,7 +235,7 @@ _VOLUME = _part(
     read_only=_SWITCH,
     consistency=_TEXT,
     bind=_part(compose.VolumeBind, propagation=_TEXT),
-    volume=_part(compose.VolumeVolume, nocopy=_SWITCH, subpath=_TEXT),
+    volume=_part(compose.VolumeVolume, nocopy=_SWITCH, subpath=_subpath),
     tmpfs=_part(compose.VolumeTmpfs, size=_INTEGER),
 )
 _REFERENCE = _part(
@@ -371,7 +379,9 @@ def decode_section(
         Refusal: a value can't be converted.
     """
     place = _Place((section,), client, [])
-    found = {key: decoder(one or {}, place.named(key)) for key, one in content.items()}
+    found = {
+        key: decoder({} if one is None else one, place.named(key)) for key, one in content.items()
+    }
     _refuse(place)
     return found
 

@@ -233,7 +233,7 @@ class _Loader(NamedTuple):
         """Return the file, without the remarks on it."""
         self._refuse_forbidden(content)
         if purpose != "config without variables":
-            content = interpolate(content, self.environment).content
+            content = interpolate(content, self.environment)
         _limit_ports(content)
         refusals = list(validate(content, self.version, self.client))
         if refusals:

@@ -23,6 +23,7 @@ from simswarm.dockercli.new_networks import check_network
 from simswarm.dockercli.stack_services import UnknownWord, service_specs
 from simswarm.dockercli.stacks import network_spec, used_networks, with_default_network
 from simswarm.dockercli.values import MOST_REPLICAS
+from simswarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.manager.controlapi.networks import validate_network
 from simswarm.manager.controlapi.secrets_configs import validate_secret_or_config
 from simswarm.manager.controlapi.validation import (
@@ -35,9 +36,10 @@ from simswarm.model.constraints import parse
 from simswarm.model.secrets_configs import KINDS, SecretOrConfigSpec
 from simswarm.model.specs import Replicated, ServiceSpec
 from simswarm.scenario.compose.client import NEWEST_CLIENT, client
+from simswarm.scenario.compose.hints import hint_for
 from simswarm.scenario.compose.loader import ComposeFile, first_uses, load
 from simswarm.scenario.compose.secrets_configs import Files, LockedFiles, StackFiles
-from simswarm.scenario.compose.variables import interpolate
+from simswarm.scenario.compose.variables import empty_variables
 from simswarm.scenario.compose.yaml import StackDocument
 from simswarm.scenario.text.errors import Problem, did_you_mean
 from simswarm.scenario.text.positions import Document, Padded, Path
@@ -51,6 +53,7 @@ _SILENT = {
     "tmpfs": "use volumes: {type: tmpfs, target: /tmp}",
 }
 """Keys that docker ignores without a word."""
+_REFUSALS = ("E160", "E161", "E164")
 _CHOOSE = "set cluster.client: 28 in the scenario, or --client 28 for check and plan"
 _RESTART = "docker does use 'restart' where there is no deploy.restart_policy"
 _LOGGED = re.compile(r'time="<time>" level=warning msg="(.*)"', re.DOTALL)
@@ -202,6 +205,8 @@ class _Report:
         source = self._sources[min(file, len(self._sources) - 1)]
         words = " ".join(message.replace(f"{self._folder}/", "").split())
         where = (*source.base, *path)
+        if not hint and code in _REFUSALS:
+            hint = hint_for(words, path)
         self.problems.append(source.document.problem(code, words, where, hint, key=key))
 
     def refuse(self, refusal: Refusal, config: Config) -> None:
@@ -234,7 +239,7 @@ class _Report:
         """Report variables without a value; they are often the reason why a file is refused."""
         for index, file in enumerate(files):
             try:
-                missing = interpolate(file.data(client(version)), variables).missing
+                missing = empty_variables(file.data(client(version)), variables)
             except Refusal:
                 continue  # loading the file reports it
             for name, path in missing.items():
@@ -258,6 +263,10 @@ class _Report:
         """Report networks that can't be created, or that services can't use."""
         for key, network in used_networks(config, None).items():
             if network.external:
+                continue
+            if network.name in (one.name for one in (INGRESS, *PREDEFINED)):
+                message = f"network with name {network.name} already exists"
+                self._add("E160", message, ("networks", key, "name"), "add external: true")
                 continue
             spec = network_spec(key, network, "stack")
             try:

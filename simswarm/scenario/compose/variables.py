@@ -84,20 +84,40 @@ _PATTERNS: dict[tuple[str, ...], Cast] = {
 }
 
 
-class Interpolation(NamedTuple):
-    """Content without variables, and the variables that had no value."""
+class _Interpolation(NamedTuple):
+    """Content without variables, the variables that had no value, and docker's errors."""
 
     content: Any
     missing: Mapping[str, Path]
-    """The place where each is used first."""
+    refusals: Mapping[str, Refusal]
+    """By hint, or else by message."""
 
 
-def interpolate(content: Any, environment: Mapping[str, str]) -> Interpolation:
+def interpolate(content: Any, environment: Mapping[str, str]) -> Any:
     """Replace the variables in a stack file's content.
 
     Raises:
         Refusal: a `$` begins no variable, a required one is missing, or a value can't be cast.
     """
+    found = _interpolation(content, environment)
+    if found.refusals:
+        first, *others = found.refusals.values()
+        first.others = tuple(others)
+        raise first
+    return found.content
+
+
+def empty_variables(content: Any, environment: Mapping[str, str]) -> dict[str, Path]:
+    """Return the variables without a value that no refusal names, each with its first place."""
+    found = _interpolation(content, environment)
+    return {name: path for name, path in found.missing.items() if _hint(name) not in found.refusals}
+
+
+def _hint(name: str) -> str:
+    return f"--env {name}=…, or 'env' in the scenario"
+
+
+def _interpolation(content: Any, environment: Mapping[str, str]) -> _Interpolation:
     missing: dict[str, Path] = {}
     refusals: dict[str, Refusal] = {}
 
@@ -114,12 +134,7 @@ def interpolate(content: Any, environment: Mapping[str, str]) -> Interpolation:
             return [replaced(one, (*path, index)) for index, one in enumerate(value)]
         return value
 
-    result = Interpolation(replaced(content, ()), missing)
-    if refusals:
-        first, *others = refusals.values()
-        first.others = tuple(others)
-        raise first
-    return result
+    return _Interpolation(replaced(content, ()), missing, refusals)
 
 
 def _interpolated(
@@ -141,8 +156,8 @@ def _interpolated(
             return known
         if "?" in operator:
             wrong = f"required variable {name} is missing a value: {rest}"
-            hint = f"--env {name}=…, or 'env' in the scenario"
-        elif not operator and name and known is None:
+            hint = _hint(name)
+        if name and "-" not in operator:
             missing.setdefault(name, path)
         return rest if "-" in operator else ""
 

@@ -55,6 +55,8 @@ _TIME_FORMATS = (
     *("%Y-%m-%d %H:%M:%S", "%Y-%m-%d %H:%M:%S.%f"),
 )
 _MOST_DIGITS = 400
+_TYPED = tuple(f"{TAG}{name}" for name in ("bool", "float", "int", "null"))
+"""Tags that give a scalar its type even if it has quotes."""
 
 
 class OddMapping(dict[Any, Any]):
@@ -82,7 +84,7 @@ class _Builder(Builder):
         if node.tag == f"{TAG}binary":
             with suppress(ValueError):
                 return base64.b64decode(node.value).decode()
-        if node.style or node.tag == f"{TAG}str":
+        if (node.style and node.tag not in _TYPED) or node.tag == f"{TAG}str":
             return value
         return _plain(node.value, self._client)
 

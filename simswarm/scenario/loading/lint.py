@@ -69,6 +69,8 @@ def lint(reading: Reading) -> Iterator[Problem]:
             yield from _secret_driver(scenario, secret.driver, stack.document, path)
         for spec in stack.services:
             yield from _placement(scenario, stack, spec, nodes)
+            path = stack.path(spec.name, "logging", "driver")
+            yield from _log_driver(scenario, spec, stack.document, path)
             health, engine = spec.task.container.health, scenario.cluster.engine
             if health and health.start_interval and not rules_of(engine).start_interval:
                 path = stack.path(spec.name, "healthcheck", "start_interval")
@@ -366,6 +368,7 @@ def _new_service(
         validate_service_spec(replace(spec, name=spec.name or "unnamed", task=task))
     except SimswarmError as error:
         yield problem("W215", f"the swarm refuses this service: {error.message}", path)
+    yield from _log_driver(reading.scenario, spec, reading.document, path)
     for index, constraint in enumerate(_known_constraints(reading.scenario, spec) or ()):
         if not any(node_matches([constraint], node) for node in nodes):
             text = task.placement.constraints[index]
@@ -379,6 +382,17 @@ def _secret_driver(
     if driver and driver not in scenario.cluster.secret_drivers:
         hint = f"in the scenario: cluster: {{secret_drivers: {{{driver}: {{}}}}}}"
         yield document.problem("W215", f'plugin "{driver}" not found', path, hint)
+
+
+def _log_driver(
+    scenario: Scenario, spec: ServiceSpec, document: Document, path: Path
+) -> Iterator[Problem]:
+    driver = spec.task.log_driver
+    known = [name for kind, name in scenario.cluster.plugins if kind == "Log"]
+    if driver not in ("", "none", *known) and f"{driver}:latest" not in known:
+        message = f"no node has the log driver '{driver}' of '{spec.name}'"
+        hint = f"in the scenario: cluster: {{log_drivers: ['{driver}']}}"
+        yield document.problem("W205", message, path, did_you_mean(driver, known) or hint)
 
 
 def _may_mean(target: targets.Target, node: Node) -> bool:

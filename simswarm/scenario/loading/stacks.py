@@ -65,14 +65,10 @@ class StackReader:
 
     @property
     def uses_networks(self) -> bool:
-        """True if any stack has networks, ports or volumes of its own."""
+        """True if any stack has networks or ports."""
         return any(
             stack.config.networks
-            or stack.config.volumes
-            or any(
-                service.ports or service.networks or service.volumes
-                for service in stack.config.services
-            )
+            or any(service.ports or service.networks for service in stack.config.services)
             for stack in self.read
         )
 

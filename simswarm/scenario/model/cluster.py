@@ -19,7 +19,7 @@ from simswarm.base.values import Labels, Value, labels
 from simswarm.manager.controlapi.secrets_configs import validate_secret_or_config
 from simswarm.manager.controlapi.validation import validate_name
 from simswarm.model import defaults
-from simswarm.model.secrets_configs import SecretOrConfigSpec
+from simswarm.model.secrets_configs import SECRET_PROVIDER, SecretOrConfigSpec
 from simswarm.model.specs import GenericResource, NodeRole
 from simswarm.model.versions import version
 from simswarm.scenario.compose.client import DEFAULT_ENGINE, ClientChoice
@@ -290,6 +290,8 @@ class Cluster(Frozen):
     """Plugins for cluster volumes, by name, that are installed on all machines."""
     secret_drivers: Mapping[str, SecretDriver] = Field(default_factory=dict)
     """Likewise plugins that provide secrets."""
+    log_drivers: ManyOrNone[Text] = ()
+    """Likewise plugins that take the logs of containers, such as `loki`."""
 
     @model_validator(mode="after")
     def _existing_things_have_a_place(self) -> Cluster:
@@ -318,6 +320,13 @@ class Cluster(Frozen):
         if self.subnet_size is not None:
             return self.subnet_size
         return defaults.SUBNET_SIZE if self.managers + self.workers <= MANY_NODES else 16
+
+    @property
+    def plugins(self) -> tuple[tuple[str, str], ...]:
+        """The type and name of each plugin that nodes report, built in or not."""
+        secrets = ((SECRET_PROVIDER, name) for name in sorted(self.secret_drivers))
+        logs = (("Log", name) for name in self.log_drivers)
+        return tuple(dict.fromkeys((*defaults.ENGINE_PLUGINS, *secrets, *logs)))
 
     @property
     def manager_names(self) -> tuple[str, ...]:

@@ -68,8 +68,8 @@ EXPLANATIONS: dict[str, str] = {
     "into halves of which neither has a quorum.",
     "W203": "The event is due after the end of the run.",
     "W204": "No node, service or zone of this name exists in the scenario, at its start or later.",
-    "W205": "No node satisfies the constraint: the service's tasks stay pending. Labels of nodes "
-    "are written node.labels.KEY.",
+    "W205": "No node satisfies the constraint, or has the log driver: the service's tasks stay "
+    "pending. Labels of nodes are written node.labels.KEY.",
     "W206": "All nodes together may run fewer tasks than the service wants.",
     "W207": "Without a health check a new task counts as good as soon as it starts: an update "
     "can lose requests, and a broken image isn't noticed.",
@@ -91,7 +91,7 @@ EXPLANATIONS: dict[str, str] = {
     "W218": "The failure of one rack, zone, switch or link leaves no majority of the managers "
     "connected: nothing can be scheduled until it is repaired.",
     "W220": "Networks get their subnets, services their ports and addresses, but nothing travels "
-    "on them without `traffic`; volumes have no effect.",
+    "on them without `traffic`.",
     "W221": "Clients before 23 refuse a stack file without `version`. The scenario names neither "
     "`cluster.engine` nor `cluster.client`, so the file is read as by the client 28.",
 }

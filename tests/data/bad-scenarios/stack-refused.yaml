@@ -1,6 +1,6 @@
-# expect: E161 refused.yml:5:33
-# expect: E161 refused.yml:6:3
-# expect: E161 refused.yml:10:43
-# expect: E161 refused.yml:12:12
+# expect: E161 refused.yml:5:33 such as constraints: [node.role == manager, node.labels.disk != hdd]
+# expect: E161 refused.yml:6:3 use up to 63 letters, digits, - and _
+# expect: E161 refused.yml:10:43 such as memory: 512M
+# expect: E161 refused.yml:12:12 such as image: nginx:1.27
 simswarm: 1
 stack: ./stacks/refused.yml

@@ -1,9 +1,9 @@
 # expect: E160 wrong-values.yml:4:5 processors are limited by deploy.resources.limits.cpus
 # expect: E160 wrong-values.yml:5:5 did you mean 'environment'?
 # expect: E160 wrong-values.yml:6:26 write it in quotes: 'true'
-# expect: E160 wrong-values.yml:8:17
+# expect: E160 wrong-values.yml:8:17 such as replicas: 2
 # expect: E160 wrong-values.yml:9:30 write it with a unit: 10s
-# expect: E160 wrong-values.yml:9:41
+# expect: E160 wrong-values.yml:9:41 such as update_config: {parallelism: 2, delay: 10s, failure_action: pause, order: start-first}
 # expect: E160 wrong-values.yml:12:13 such as 8080:80
 # expect: E160 wrong-values.yml:13:51 write it with a unit: 5s
 # expect: E160 wrong-values.yml:14:10 write true or false, without quotes
