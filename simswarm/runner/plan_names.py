@@ -26,11 +26,7 @@ def with_stack_name(stacks: Sequence[Stack], name: str | None) -> list[Stack]:
 
     Without a name, only those get a prefix whose key is the full name of another object.
     """
-    full_names = {
-        (type(item), item.name)
-        for config in (stack.config for stack in stacks)
-        for _, item in (*config.networks, *config.volumes, *config.secrets, *config.configs)
-    }
+    full_names = {(type(item), item.name) for stack in stacks for _, item in _declared(stack)}
 
     def prefixed(items: Iterable[tuple[str, DeclaredT]]) -> tuple[tuple[str, DeclaredT], ...]:
         return tuple(
@@ -56,3 +52,8 @@ def with_stack_name(stacks: Sequence[Stack], name: str | None) -> list[Stack]:
         )
         found.append(stack._replace(config=config, services=service_specs(config)))
     return found
+
+
+def _declared(stack: Stack) -> list[tuple[str, NetworkConfig | VolumeConfig | FileObjectConfig]]:
+    config = stack.config
+    return [*config.networks, *config.volumes, *config.secrets, *config.configs]
