@@ -76,6 +76,7 @@ _MESSAGE_HEADER = 2
 _USER_HEADER = 1
 _PING_BYTES = 50
 _TABLE_PACKET_HEADER, _TABLE_MESSAGE_HEADER = 5, 4
+_ACTIVE = NodeState.ACTIVE  # Python 3.11 is slow at looking up the members of an enum.
 
 Part: TypeAlias = (
     Alive
@@ -182,12 +183,9 @@ class GossipAgent:
 
     def assume_formed(self, members: Iterable[Alive], networks: NetworkState, now: Instant) -> None:
         """Start as a member of a group that has been quiet for long, instead of joining it."""
-        for alive in members:
-            self.members.on_alive(alive, now)
+        self.members.assume_alive(members, now)
         self.db.merge(networks)
-        self.members.broadcasts = BroadcastQueue(is_named=True)
         self.db.network_queue = BroadcastQueue()
-        self.members.start_probe_round(now)
         interval = push_pull_interval(len(self.members.members))
         self._exchange_ticks = Ticks(interval, now + self._entropy.integer(1, interval))
         self._next_upkeep = self._arm_upkeep(now)
@@ -227,7 +225,7 @@ class GossipAgent:
                 self._table_ticks.arm(now)
         if db.needs_sweep:
             self._sweep_ticks.arm(now)
-        if self._must_retry():
+        if (db.has_failed or self._bootstrap) and self._must_retry():
             self._retry_ticks.arm(now)
         deadline = min(
             self._probe_ticks.next if probe is None else probe.deadline or NEVER,
@@ -245,8 +243,10 @@ class GossipAgent:
 
     def on_time(self, now: Instant) -> None:
         """Do all that is due."""
-        self.members.expire(now)
-        self.continue_probe(now)
+        if self.members.deadline is not None:
+            self.members.expire(now)
+        if self._probe is not None or now >= self._probe_ticks.next:
+            self.continue_probe(now)
         if self._relayed:
             self._send_nacks(now)
         if self._gossip_ticks.is_due(now):
@@ -259,8 +259,8 @@ class GossipAgent:
             self.db.sweep()
         if now >= self._next_upkeep:
             self._upkeep(now)
-        for network, (_, until) in list(self._syncs.items()):
-            if now >= until:
+        if self._syncs:
+            for network in [one for one, (_, until) in self._syncs.items() if now >= until]:
                 self._end_sync(network)
 
     def _upkeep(self, now: Instant) -> None:
@@ -283,29 +283,41 @@ class GossipAgent:
 
     # ── messages ─────────────────────────────────────────────────────────────────────────────
 
-    def receive(self, source: str, message: GossipMessage, now: Instant) -> None:
-        """Handle a message from an address."""
-        match message:
-            case Packet():
-                self._on_parts(source, message.parts, now)
-            case StateExchange():
-                self._on_exchange(source, message, now)
-            case BulkSync():
-                reply = self.db.on_bulk_sync(message)
-                if reply is not None:
-                    self._send(source, reply, True)
-                for network, (waiting, _) in list(self._syncs.items()):
-                    waiting.discard(message.node)
-                    if not waiting:
-                        self._end_sync(network)
-        self.members.expire(now)
+    def receive(self, source: str, message: GossipMessage, now: Instant) -> bool:
+        """Handle a message from an address.
 
-    def _on_parts(self, source: str, parts: Iterable[Part], now: Instant) -> None:
+        Returns False if it only repeated table events, so that `next_deadline` is as before.
+        """
+        has_news = True
         # Not `match`: for msgspec classes a mismatch costs ten times as much as a match.
+        if isinstance(message, Packet):
+            has_news = self._on_parts(source, message.parts, now)
+        elif isinstance(message, StateExchange):
+            self._on_exchange(source, message, now)
+        else:
+            self._on_bulk_sync(source, message)
+        if self.members.deadline is None:
+            return has_news
+        self.members.expire(now)
+        return True
+
+    def _on_bulk_sync(self, source: str, sync: BulkSync) -> None:
+        reply = self.db.on_bulk_sync(sync)
+        if reply is not None:
+            self._send(source, reply, True)
+        for network, (waiting, _) in list(self._syncs.items()):
+            waiting.discard(sync.node)
+            if not waiting:
+                self._end_sync(network)
+
+    def _on_parts(self, source: str, parts: Iterable[Part], now: Instant) -> bool:
+        has_news = False
         for part in parts:
             if type(part) is TableEvent:
-                self.db.on_table_event(part)
-            elif type(part) is Alive:
+                has_news |= self.db.on_table_event(part)
+                continue
+            has_news = True
+            if type(part) is Alive:
                 self.members.on_alive(part, now)
             elif type(part) is Suspect:
                 self.members.on_suspect(part, now)
@@ -327,6 +339,7 @@ class GossipAgent:
             else:
                 assert isinstance(part, NodeEvent | NetworkEvent), "all other kinds are handled"
                 self.db.receive(part)
+        return has_news
 
     def _send_parts(self, address: str, parts: tuple[Part, ...], *, is_stream: bool) -> None:
         """Send messages. A datagram also carries what waits to be gossiped, if there is room."""
@@ -426,19 +439,20 @@ class GossipAgent:
             packet = Packet(self.name, tuple(events))
             for peer in targets:
                 node = self.db.nodes.get(peer)
-                if node is None or node.state is not NodeState.ACTIVE:
+                if node is None or node.state is not _ACTIVE:
                     break
                 self._send(node.address, packet, False)
 
     def _random_peers(self, peers: Sequence[str], count: int) -> list[str]:
         """Draw up to `count` other nodes, with at most three draws for each peer."""
         drawn: list[str] = []
+        last = len(peers) - 1
         for _ in range(3 * len(peers)):
-            if len(drawn) == count:
-                break
-            peer = self._entropy.choice(peers)
+            peer = peers[self._entropy.integer(0, last)]
             if peer != self.name and peer not in drawn:
                 drawn.append(peer)
+                if len(drawn) == count:
+                    break
         return drawn
 
     # ── exchanges of full state ──────────────────────────────────────────────────────────────

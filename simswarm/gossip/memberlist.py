@@ -161,6 +161,16 @@ class MemberList:
             else:
                 self.on_suspect(Suspect(name, incarnation, self.name), now)
 
+    def assume_alive(self, members: Iterable[Alive], now: Instant) -> None:
+        """Add the members of a group that has been quiet for long; nothing is left to gossip."""
+        for alive in members:
+            if alive.member not in self.members:
+                member = self._add(alive)
+                member.incarnation, member.state, member.changed = alive.incarnation, _ALIVE, now
+                self._observer.on_member(member, was_gone=True)
+        self.broadcasts = BroadcastQueue(is_named=True)
+        self.start_probe_round(now)
+
     def records(self) -> tuple[MemberRecord, ...]:
         """Return the state of all members, for an exchange."""
         return tuple(
@@ -170,10 +180,12 @@ class MemberList:
 
     def on_alive(self, message: Alive, now: Instant) -> None:
         """Handle the news that a member is alive."""
+        member = self.members.get(message.member)
+        if member and message.incarnation <= member.incarnation and member.state is not _LEFT:
+            return  # Most messages are repeats.
         is_self = message.member == self.name
         if is_self and self.has_left:
             return
-        member = self.members.get(message.member)
         if member is None:
             member = self._add(message)
         elif member.address != message.address and member.state is not _LEFT:
@@ -213,9 +225,9 @@ class MemberList:
         member = self.members.get(message.member)
         if member is None or message.incarnation < member.incarnation:
             return
-        self._end_suspicion(message.member)
-        if member.is_gone:
+        if member.state >= _DEAD:
             return
+        self._end_suspicion(message.member)
         if message.member == self.name and not self.has_left:
             self._refute(member, message.incarnation)
             return
@@ -250,6 +262,9 @@ class MemberList:
 
     def next_to_probe(self, now: Instant) -> Member | None:
         """Return the next member to probe; after the last one a new round begins."""
+        if not self.tuning.probes_in_rounds:
+            others = [one for one in self.probe_order if one.name != self.name and not one.is_gone]
+            return self._entropy.choice(others) if others else None
         for _ in range(len(self.probe_order) + 1):
             if self._position >= len(self.probe_order):
                 self.start_probe_round(now)

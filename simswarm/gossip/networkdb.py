@@ -266,19 +266,22 @@ class NetworkDB:
             case TableEvent():
                 self.on_table_event(event)
 
-    def on_table_event(self, event: TableEvent, *, by_sync: bool = False) -> None:
-        """Handle a change of an entry. `by_sync`: it came with a bulk sync."""
+    def on_table_event(self, event: TableEvent, *, by_sync: bool = False) -> bool:
+        """Handle a change of an entry; False if it is a repeat. `by_sync`: it came with a sync."""
         if event.owner == self.name:
-            return
-        self.table_clock.witness(event.time)
+            return False
+        time = event.time
+        if time >= self.table_clock.time:
+            self.table_clock.witness(time)
         # Most events are repeats, and a plain tuple finds the entry faster than a Key.
         known = self.entries.get((event.network, event.table, event.key))  # type: ignore[call-overload]
-        if known is not None and known.time >= event.time:
-            return
+        if known is not None and known.time >= time:
+            return False
         if self._store(event, is_known=known is not None, by_sync=by_sync) and (
             not by_sync or len(self.table_queues[event.network]) <= MAX_QUEUED_BY_SYNC
         ):
             self._queue_table_event(event)
+        return True
 
     def _on_node_event(self, event: NodeEvent) -> bool:
         self.network_clock.witness(event.time)

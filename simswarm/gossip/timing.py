@@ -44,6 +44,10 @@ class Tuning(Value, frozen=True):
     """The number of members that get news of members at each tick. 0: it only rides on probes."""
     reconnects: bool = True
     """Keep trying to reach failed nodes. NetworkDB does that; memberlist alone doesn't."""
+    confirmations: int | None = None
+    """Lifeguard's K: the further accusers that make a suspicion shortest. None: alpha - 2."""
+    probes_in_rounds: bool = True
+    """Probe every member in turn (SWIM 4.3). False: a random one each time (SWIM 3.1)."""
 
 
 DOCKER = Tuning()
@@ -71,8 +75,8 @@ class Ticks:
     def arm(self, now: Instant) -> None:
         """Go off at the first tick after now, unless armed already."""
         if self.next == NEVER:
-            missed = max(0, (now - self._first) // self._interval + 1)
-            self.next = self._first + missed * self._interval
+            since = now - self._first
+            self.next = self._first if since < 0 else now + self._interval - since % self._interval
 
     def is_due(self, now: Instant) -> bool:
         """Return True, and disarm the timer, if its tick has come."""
@@ -135,7 +139,9 @@ def suspicion_timeouts(members: int, tuning: Tuning) -> tuple[Duration, ...]:
     thousandths = max(1000, int(1000 * Decimal(members).log10()))
     shortest = tuning.suspicion_multiplier * thousandths * PROBE_INTERVAL // 1000
     longest = tuning.max_suspicion_multiplier * shortest
-    expected = tuning.suspicion_multiplier - 2
+    expected = tuning.confirmations
+    if expected is None:
+        expected = tuning.suspicion_multiplier - 2
     if not 0 < expected <= members - 2 or longest == shortest:
         return (shortest,)
     timeouts = [longest]

@@ -12,7 +12,6 @@ Not here: gossip in a swarm, with all faults of its network (`node/networks.py`,
 
 from __future__ import annotations
 
-from collections import Counter
 from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple, TypeAlias
@@ -81,8 +80,8 @@ class GossipGroup:
         self.nodes: dict[str, GossipAgent] = {}
         self.entry_news: list[EntryNews] = []
         self.member_news: list[MemberNews] = []
-        self.datagrams: Counter[str] = Counter()
-        """The number of datagrams that each node has sent."""
+        self.datagrams = 0
+        """The number of datagrams that all nodes have sent."""
         self._entropy = Entropy(seed)
         self._delay, self._loss = delay, round(loss * _MILLION)
         self._stopped: set[str] = set()
@@ -139,7 +138,7 @@ class GossipGroup:
     def send(self, source: str, target: str, message: GossipMessage, is_stream: bool) -> None:
         """Put a message on the network."""
         if not is_stream:
-            self.datagrams[source] += 1
+            self.datagrams += 1
             if self._loss and self._entropy.integer(1, _MILLION) <= self._loss:
                 return
         self.env.call_in(self._delay, self.deliver, (source, target, message))
@@ -151,8 +150,8 @@ class GossipGroup:
             now = self.env.now
             if self.digest.hashes:
                 self.digest.add((now, delivery))
-            self.nodes[target].receive(source, message, now)
-            self.schedule(target)
+            if self.nodes[target].receive(source, message, now):
+                self.schedule(target)
 
     def _wake(self, node: str) -> None:
         now = self.env.now

@@ -3,7 +3,9 @@
 import pytest
 
 from benchmarks.gossip import group_cost, swarm_cost
-from tools.papers import demers, lifeguard
+from simswarm.base.time import SECOND
+from simswarm.gossip.timing import suspicion_timeouts
+from tools.papers import demers, elections, lifeguard
 from tools.papers.__main__ import main
 
 
@@ -13,6 +15,7 @@ from tools.papers.__main__ import main
         "swim --members 6 --trials 5",
         "demers --sites 50 --trials 3",
         "lifeguard --members 8 -C 1 -D 6000 -I 64 --seconds 10 --threshold 9000",
+        "lifeguard --members 8 -C 2 --alpha 2 4 --configs lifeguard --only threshold",
         "raft --timeouts 150-300 --trials 5",
         "refloated --timeouts 150-155 --candidate 23-46 --backoff --trials 5",
     ],
@@ -45,6 +48,15 @@ def test_lifeguard_prevents_most_false_positives():
         for config in ("swim", "lifeguard")
     )
     assert plain > 2 * guarded
+
+
+def test_lifeguard_waits_for_three_confirmations_whatever_alpha_is():
+    timeouts = suspicion_timeouts(10, lifeguard.Setup("lifeguard", 10, 2, 4).tuning)
+    assert (len(timeouts), timeouts[0], timeouts[-1]) == (4, 8 * SECOND, 2 * SECOND)
+
+
+def test_equal_election_timeouts_drift_apart():
+    assert elections.downtime(elections.RAFT.setup, (150, 150), 0) > 1000
 
 
 def test_the_benchmark_of_gossip_measures_groups_and_swarms():

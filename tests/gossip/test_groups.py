@@ -9,7 +9,10 @@ from pathlib import Path
 import pytest
 
 from simswarm.base.time import MILLISECOND, SECOND
+from simswarm.gossip.agent import Packet
 from simswarm.gossip.memberlist import MemberState
+from simswarm.gossip.networkdb import Change, TableEvent
+from simswarm.gossip.timing import Tuning
 from simswarm.sim.gossip_group import GossipGroup
 
 DATA = Path(__file__).resolve().parents[1] / "data" / "vectors" / "gossip-figures.json"
@@ -72,8 +75,9 @@ def test_a_lost_host_is_noticed_as_fast_as_in_docker():
         assert len(times) == 9
         first.append(min(times))
         last.append(max(times))
-    assert_alike(first, FIGURES["lost", 10]["first_member_s"])
-    assert_alike(last, FIGURES["lost", 10]["all_members_s"])
+    for what in ("lost", "killed"):  # A refused connection counts as no answer.
+        assert_alike(first, FIGURES[what, 10]["first_member_s"])
+        assert_alike(last, FIGURES[what, 10]["all_members_s"])
 
 
 @pytest.mark.parametrize("size", [1, 2, 3])
@@ -112,3 +116,17 @@ def test_tcp_keeps_members_alive_and_tables_equal_if_all_datagrams_are_lost():
     group.run(120 * SECOND)
     assert len(group.entry_news) == 4
     assert group.member_news == []
+
+
+def test_only_a_repeated_table_event_is_no_news():
+    node = GossipGroup(3, 1).nodes["n0"]
+    packet = Packet("n1", (TableEvent(Change.CREATE, "n1", "net", "table", "key", "value", 1),))
+    assert [node.receive("n1", packet, 0) for _ in range(2)] == [True, False]
+
+
+@pytest.mark.parametrize("in_rounds", [True, False])
+def test_random_probes_repeat_a_member_before_all_had_their_turn(in_rounds):
+    members = GossipGroup(20, 1, tuning=Tuning(probes_in_rounds=in_rounds)).nodes["n0"].members
+    probed = {members.next_to_probe(0).name for _ in range(19)}
+    assert "n0" not in probed
+    assert (len(probed) == 19) == in_rounds

@@ -1,7 +1,7 @@
 """Repeats a published experiment, and prints its results beside the published ones.
 
     python -m tools.papers swim --out results/papers
-    python -m tools.papers lifeguard --alpha 4 --beta 6 --configs swim lifeguard
+    python -m tools.papers lifeguard --alpha 2 4 --beta 2 6 --configs lifeguard
     python -m tools.papers raft --timeouts 12-24 25-50
 
 The defaults are the paper's parameters. A journal records finished runs, so the same command

@@ -10,13 +10,14 @@ from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from math import inf
 from random import Random
 from statistics import fmean
 from typing import NamedTuple
 
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import InvalidSpec
-from simswarm.base.time import MILLISECOND, SECOND
+from simswarm.base.time import MILLISECOND
 from simswarm.raft import RaftConfig, RawNode
 from simswarm.raft.messages import Entry, HardState, RaftMessage, RequestVoteReply
 from simswarm.raft.ready import Role
@@ -25,7 +26,10 @@ from tools.papers.experiment import Runs, at_least, beside, quantile, table
 
 Range = tuple[int, int]
 """Milliseconds."""
-GIVE_UP = 20 * SECOND
+GIVE_UP = 5000
+"""The number of timeouts after which an election is given up."""
+EQUAL_TRIALS = 100
+"""The paper's number of trials for a timeout without a range."""
 SHARES = (0.1, 0.5, 0.9)
 
 
@@ -38,6 +42,7 @@ class Setup(NamedTuple):
     delay: float
     deviation: float
     write: float
+    jitter: float = 0.0
     candidate: Range | None = None
     backoff: bool = False
 
@@ -48,6 +53,7 @@ class Election:
     def __init__(self, setup: Setup, timeout: Range, seed: int) -> None:
         self._setup, self._timeout = setup, timeout
         self._random, self._env = Random(f"{timeout} {seed}"), SimEnvironment()
+        self._lateness = Random(f"lateness {timeout} {seed}")
         self._nodes: dict[int, RawNode] = {}
         self._deadlines: dict[int, int] = {}
         self._rejections: Counter[tuple[int, int]] = Counter()
@@ -62,7 +68,8 @@ class Election:
 
     def run(self) -> float | None:
         """Return the ms from the crash until there is a leader; None if that takes too long."""
-        while not self._has_leader and self._env.now < GIVE_UP:
+        end = GIVE_UP * self._timeout[1] * MILLISECOND
+        while not self._has_leader and self._env.now < end:
             self._env.step()
         crash = self._random.uniform(0, self._timeout[0] / 2)  # within one heartbeat interval
         return self._env.now / MILLISECOND - crash if self._has_leader else None
@@ -72,7 +79,8 @@ class Election:
         if self._nodes[id].raft.role is Role.CANDIDATE:
             low, high = self._setup.candidate or self._timeout
             low, high = low << self._backoff[id], high << self._backoff[id]
-        self._deadlines[id] = self._env.now + round(self._random.uniform(low, high) * MILLISECOND)
+        timeout = self._random.uniform(low, high) + self._lateness.uniform(0, self._setup.jitter)
+        self._deadlines[id] = self._env.now + round(timeout * MILLISECOND)
         self._env.call_at(self._deadlines[id], self._on_timer, id)
 
     def _on_timer(self, id: int) -> None:
@@ -140,6 +148,7 @@ class Paper:
         add("--delay", type=float, help="mean one-way delay in ms, normally distributed")
         add("--deviation", type=float, help="its standard deviation in ms")
         add("--write", type=float, help="ms to store a vote")
+        add("--jitter", type=float, help="timers go off up to this many ms late")
         add("--candidate", type=_range, help="another timeout for candidates, such as 23-46")
         add("--backoff", action="store_true", help="double it when a majority rejects a candidate")
         add("--trials", type=at_least(1), default=1000, help="elections for each timeout")
@@ -148,25 +157,29 @@ class Paper:
     def report(self, options: Namespace, runs: Runs) -> Iterator[str]:
         """Yield the paragraphs of the page."""
         setup = Setup(*(getattr(options, name) for name in Setup._fields))
-        if 2 * setup.failed >= setup.servers or min(setup.delay, setup.deviation, setup.write) < 0:
+        times = setup.delay, setup.deviation, setup.write, setup.jitter
+        if 2 * setup.failed >= setup.servers or not all(0 <= time < inf for time in times):
             raise InvalidSpec("a majority of the servers must be up, and no time may be negative")
         rows = [self._row(setup, timeout, options.trials, runs) for timeout in options.timeouts]
+        late = f", timers up to {setup.jitter} ms late" if setup.jitter else ""
         yield f"# {self.title}"
         yield (
             f"Milliseconds without a leader, with `simswarm.raft`: {setup.servers} servers, "
             f"{setup.failed} down, {setup.eligible} eligible; one-way delay {setup.delay} ± "
-            f"{setup.deviation} ms, {setup.write} ms to store a vote. {self.note}"
+            f"{setup.deviation} ms, {setup.write} ms to store a vote{late}. {self.note}"
         )
         yield "Published values are in brackets. Agreement: within 15 %."
         yield table(("timeout", "trials", "10 %", "median", "90 %", "mean", "99 %", "worst"), rows)
 
     def _row(self, setup: Setup, timeout: Range, trials: int, runs: Runs) -> list[object]:
         low, high = timeout
-        count = min(trials, 10) if low == high else trials  # Equal timers always split the vote.
+        count = min(trials, EQUAL_TRIALS) if low == high else trials
+        if runs.trials(1, downtime, setup, timeout) == [None]:
+            count = 1  # The others would take as long.
         times = runs.trials(count, downtime, setup, timeout)
         published = (setup == self.setup and self.published.get(timeout)) or [None] * 4
         if None in times:
-            text = f"no leader within {GIVE_UP // SECOND} s in {times.count(None)} trials"
+            text = f"no leader within {GIVE_UP:,} timeouts in {times.count(None)} trials"
             median = f"({published[1]:,}) **differs**" if published[1] else ""
             return [f"{low}-{high}", count, text, median, *[""] * 4]
         ours = [*(quantile(times, share) for share in SHARES), fmean(times)]
@@ -177,10 +190,10 @@ class Paper:
 RAFT = Paper(
     "Raft: figure 16",
     "The paper gives only a broadcast time of 15 ms. The default split into delay and write is "
-    "fitted by hand to this figure, and the narrow ranges depend on it. Simulated timers are "
-    "exact: without a range the vote is split for ever, whereas real ones drifted apart after 10 "
-    "s or more.",
-    Setup(servers=5, failed=1, eligible=2, delay=2.0, deviation=1.0, write=11.0),
+    "fitted by hand to this figure, and the narrow ranges depend on it. Without a range the vote "
+    "is split until the timers have drifted apart. The paper doesn't say how exact they were; the "
+    "default is Linux's timer slack, which isn't fitted.",
+    Setup(servers=5, failed=1, eligible=2, delay=2.0, deviation=1.0, write=11.0, jitter=0.05),
     {
         (150, 150): (19_800, 40_800, 84_100, 54_000),
         (150, 151): (435, 1198, 3125, 1534),

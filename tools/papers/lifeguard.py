@@ -17,6 +17,10 @@ from simswarm.sim.gossip_group import Delivery, GossipGroup, MemberNews
 from tools.papers.experiment import Runs, at_least, beside, quantile, table
 
 MEMBERS, ALPHA, BETA = 128, 5, 6
+CONFIRMATIONS = 3
+"""The paper's K, whatever alpha is. Today's memberlist takes alpha - 2."""
+TUNED = ("lha-suspicion", "lifeguard")
+"""The configurations that alpha and beta apply to."""
 FALSE_POSITIVES = {
     "swim": (100, 100, 100),
     "lha-probe": (67.72, 32.88, 98.46),
@@ -48,16 +52,27 @@ class Setup(NamedTuple):
     beta: int
 
     @property
+    def name(self) -> str:
+        """The configuration, with alpha and beta unless they are those of tables IV to VI."""
+        is_usual = (self.alpha, self.beta) == (ALPHA, BETA)
+        return self.config if is_usual else f"{self.config}, alpha {self.alpha}, beta {self.beta}"
+
+    @property
+    def is_published(self) -> bool:
+        """True if tables IV to VI have this setup."""
+        return (self.members, self.alpha, self.beta) == (MEMBERS, ALPHA, BETA)
+
+    @property
     def tuning(self) -> Tuning:
         """The settings. Without LHA-Suspicion the timeout is always the baseline's."""
         baseline = replace(WITHOUT_LIFEGUARD, suspicion_multiplier=ALPHA, reconnects=False)
-        dynamic = {"suspicion_multiplier": self.alpha, "max_suspicion_multiplier": self.beta}
+        lifeguard = Tuning(self.alpha, self.beta, reconnects=False, confirmations=CONFIRMATIONS)
         return {
             "swim": baseline,
             "lha-probe": replace(baseline, max_health_score=MAX_HEALTH_SCORE),
-            "lha-suspicion": replace(baseline, **dynamic),
+            "lha-suspicion": replace(lifeguard, max_health_score=0, buddy_system=False),
             "buddy": replace(baseline, buddy_system=True),
-            "lifeguard": Tuning(self.alpha, self.beta, reconnects=False),
+            "lifeguard": lifeguard,
         }[self.config]
 
 
@@ -126,7 +141,7 @@ def interval(
         group.run(normal * MILLISECOND)
         group.block(blocked * MILLISECOND)
     false = [news for news in group.failures if news.member not in group.slow]
-    return len(false), sum(news.node not in group.slow for news in false), group.datagrams.total()
+    return len(false), sum(news.node not in group.slow for news in false), group.datagrams
 
 
 def threshold(setup: Setup, slow: int, blocked: int, seed: int) -> tuple[list[float], list[float]]:
@@ -147,54 +162,57 @@ def add_options(parser: ArgumentParser) -> None:
     add, positive, configs = parser.add_argument, at_least(1), list(LATENCIES)
     add("--configs", nargs="+", choices=configs, default=configs, help="swim is always run")
     add("--members", type=at_least(2), default=MEMBERS, help="the size of the group")
-    add("--alpha", type=positive, default=ALPHA, help="multiplier of the shortest suspicion")
-    add("--beta", type=positive, default=BETA, help="longest suspicion over shortest")
+    add("--alpha", type=positive, nargs="+", default=[ALPHA], help="scales the shortest suspicion")
+    add("--beta", type=positive, nargs="+", default=[BETA], help="longest suspicion over shortest")
     add("-C", "--slow", type=positive, nargs="+", default=[4, 16, 32], help="slow members")
     add("-D", "--blocked", type=positive, nargs="+", default=[2048, 16384], help="ms")
     add("-I", "--normal", type=positive, nargs="+", default=[64, 1024, 16384], help="ms")
     add("--seconds", type=positive, default=120, help="the length of an interval experiment")
     add("--threshold", type=positive, default=32768, help="ms blocked in the threshold experiment")
     add("--trials", type=positive, default=1, help="runs for each combination")
+    add("--only", choices=("interval", "threshold"), help="run one of the two experiments")
 
 
 def report(options: Namespace, runs: Runs) -> Iterator[str]:
     """Yield the paragraphs of the page."""
     if max(options.slow) >= options.members:
         raise InvalidSpec(f"--slow must be less than --members ({options.members})")
-    sizes = options.members, options.alpha, options.beta
-    others = [Setup(config, *sizes) for config in options.configs if config != "swim"]
-    setups = [Setup("swim", options.members, ALPHA, BETA), *others]
-    is_published = sizes == (MEMBERS, ALPHA, BETA)
+    setups = [
+        Setup(config, options.members, *pair)
+        for config in dict.fromkeys(("swim", *options.configs))
+        for pair in (product(options.alpha, options.beta) if config in TUNED else [(ALPHA, BETA)])
+    ]
+    alphas, betas = (" or ".join(map(str, values)) for values in (options.alpha, options.beta))
     yield "# Lifeguard: tables IV, V and VI"
     yield (
-        f"`simswarm.gossip` with {options.members} members, alpha {options.alpha}, beta "
-        f"{options.beta}. C = {options.slow} members block for D = {options.blocked} ms, then run "
+        f"`simswarm.gossip` with {options.members} members, alpha {alphas}, beta "
+        f"{betas}. C = {options.slow} members block for D = {options.blocked} ms, then run "
         f"for I = {options.normal} ms, over {options.seconds} s; runs for each combination: "
         f"{options.trials}. The paper has 432 combinations with 10 runs each. Its members needed "
         "CPU time to catch up after blocking; ours need none. Published values are in brackets."
     )
-    yield from _false_positives(options, runs, setups, is_published=is_published)
-    yield from _latencies(options, runs, setups, is_published=is_published)
+    if options.only != "threshold":
+        yield from _false_positives(options, runs, setups)
+    if options.only != "interval":
+        yield from _latencies(options, runs, setups)
 
 
-def _false_positives(
-    options: Namespace, runs: Runs, setups: list[Setup], *, is_published: bool
-) -> Iterator[str]:
-    totals: dict[str, list[int]] = {}
+def _false_positives(options: Namespace, runs: Runs, setups: list[Setup]) -> Iterator[str]:
+    totals: dict[Setup, list[int]] = {}
     by_slow = []
     for setup in setups:
         sums = [_intervals(options, runs, setup, slow) for slow in options.slow]
-        totals[setup.config] = [sum(column) for column in zip(*sums, strict=True)]
-        by_slow.append((setup.config, *(f"{false} / {healthy}" for false, healthy, _ in sums)))
+        totals[setup] = [sum(column) for column in zip(*sums, strict=True)]
+        by_slow.append((setup.name, *(f"{false} / {healthy}" for false, healthy, _ in sums)))
     rows = []
-    for config, counts in totals.items():
-        published = FALSE_POSITIVES[config] if is_published else [None] * 3
-        columns = zip(counts, totals["swim"], published, (0.5, 0.5, 0.1), strict=True)
+    for setup, counts in totals.items():
+        published = FALSE_POSITIVES[setup.config] if setup.is_published else [None] * 3
+        columns = zip(counts, totals[setups[0]], published, (0.5, 0.5, 0.1), strict=True)
         shares = [
             beside(100 * count / base, theirs, tolerance) if base else "undecided: SWIM has none"
             for count, base, theirs, tolerance in columns
         ]
-        rows.append((config, *counts[:2], *shares))
+        rows.append((setup.name, *counts[:2], *shares))
     yield "## False positives and load (tables IV and VI)"
     yield (
         "FP: failure events about healthy members; FP-: those at healthy members. Agreement: "
@@ -215,28 +233,21 @@ def _intervals(options: Namespace, runs: Runs, setup: Setup, slow: int) -> list[
     return [sum(column) for column in zip(*results, strict=True)]
 
 
-def _latencies(
-    options: Namespace, runs: Runs, setups: list[Setup], *, is_published: bool
-) -> Iterator[str]:
-    rows = []
-    for setup in setups:
-        first: list[float] = []
-        full: list[float] = []
-        for slow in options.slow:
-            arguments = setup, slow, options.threshold
-            for detected, spread in runs.trials(2 * options.trials, threshold, *arguments, batch=1):
-                first += detected
-                full += spread
-        published = LATENCIES[setup.config] if is_published else [None] * 6
+def _latencies(options: Namespace, runs: Runs, setups: list[Setup]) -> Iterator[str]:
+    found = {setup: _quantiles(options, runs, setup) for setup in setups}
+    rows, shares = [], []
+    for setup, (samples, times) in found.items():
+        published = LATENCIES[setup.config] if setup.is_published else [None] * 6
         cells = [
-            beside(quantile(times, share), theirs, QUANTILES[share])
-            if len(times) * (1 - share) >= 1
-            else "too few"
-            for (times, share), theirs in zip(
-                product((first, full), QUANTILES), published, strict=True
+            "too few" if ours is None else beside(ours, theirs, tolerance)
+            for ours, theirs, tolerance in zip(
+                times, published, [*QUANTILES.values()] * 2, strict=True
             )
         ]
-        rows.append((setup.config, len(first), *cells))
+        rows.append((setup.name, samples, *cells))
+        pairs = zip(times, found[setups[0]][1], strict=True)
+        cells = [f"{100 * ours / base:.1f}" if ours and base else "too few" for ours, base in pairs]
+        shares.append((setup.name, *cells))
     yield "## Detection of slow members (table V)"
     yield (
         f"Seconds from the start of one block of {options.threshold} ms, with twice as many runs. "
@@ -245,3 +256,21 @@ def _latencies(
     tails = ("99 %", "99.9 %")
     head = ("first detection, median", *tails, "full dissemination, median", *tails)
     yield table(("configuration", "samples", *head), rows)
+    if (options.alpha, options.beta) != ([ALPHA], [BETA]):
+        yield "The same in percent of SWIM, as in table VII:"
+        yield table(("configuration", *head), shares)
+
+
+def _quantiles(options: Namespace, runs: Runs, setup: Setup) -> tuple[int, list[float | None]]:
+    """Return the number of detections, and the columns of table V; None for too few samples."""
+    first: list[float] = []
+    full: list[float] = []
+    for slow in options.slow:
+        arguments = setup, slow, options.threshold
+        for detected, spread in runs.trials(2 * options.trials, threshold, *arguments, batch=1):
+            first += detected
+            full += spread
+    return len(first), [
+        quantile(times, share) if len(times) * (1 - share) >= 1 else None
+        for times, share in product((first, full), QUANTILES)
+    ]

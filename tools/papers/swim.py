@@ -8,7 +8,7 @@ from math import e, sqrt
 from statistics import fmean, median, stdev
 
 from simswarm.base.values import replace
-from simswarm.gossip.timing import PROBE_INTERVAL, WITHOUT_LIFEGUARD
+from simswarm.gossip.timing import PROBE_INTERVAL, WITHOUT_LIFEGUARD, Tuning
 from simswarm.sim.gossip_group import GossipGroup
 from tools.papers.experiment import Runs, at_least, beside, table
 
@@ -30,27 +30,27 @@ def add_options(parser: ArgumentParser) -> None:
     add("-k", type=at_least(0), default=1, help="members that are asked to ping")
     add("--loss", type=at_least(0), default=0, help="percent of datagrams")
     add("--trials", type=at_least(2), default=200, help="crashes for each size")
+    add("--in-rounds", action="store_true", help="probe in turn, as Docker does, not at random")
 
 
-def _group(size: int, k: int, loss: int, seed: int) -> GossipGroup:
-    tuning = replace(WITHOUT_LIFEGUARD, indirect_checks=k, fan_out=0, reconnects=False)
+def _group(size: int, tuning: Tuning, loss: int, seed: int) -> GossipGroup:
     group = GossipGroup(size, f"swim {size} {seed}", peers=0, tuning=tuning, loss=loss / 100)
     group.run(PROBE_INTERVAL)
     return group
 
 
-def load(size: int, k: int, loss: int, seed: int) -> float:
+def load(size: int, tuning: Tuning, loss: int, seed: int) -> float:
     """Return the datagrams that a member sends in a period."""
-    group = _group(size, k, loss, seed)
-    group.datagrams.clear()
+    group = _group(size, tuning, loss, seed)
+    group.datagrams = 0
     group.run(PERIODS * PROBE_INTERVAL)
-    return group.datagrams.total() / size / PERIODS
+    return group.datagrams / size / PERIODS
 
 
-def crash(size: int, k: int, loss: int, seed: int) -> tuple[int, float]:
+def crash(size: int, tuning: Tuning, loss: int, seed: int) -> tuple[int, float]:
     """Return the number of the period in which a crashed member was first probed, and the periods
     from the first suspicion until half of the others had it."""
-    group = _group(size, k, loss, seed)
+    group = _group(size, tuning, loss, seed)
     crashed = group.now
     group.stop("n0")
     heard: dict[str, int] = {}
@@ -66,9 +66,12 @@ def crash(size: int, k: int, loss: int, seed: int) -> tuple[int, float]:
 
 def report(options: Namespace, runs: Runs) -> Iterator[str]:
     """Yield the paragraphs of the page."""
+    tuning = replace(WITHOUT_LIFEGUARD, indirect_checks=options.k, fan_out=0, reconnects=False)
+    tuning = replace(tuning, probes_in_rounds=options.in_rounds)
+    order = "in rounds (section 4.3)" if options.in_rounds else "at random (section 3.1)"
     rows, pooled = [], []
     for size in options.members:
-        setup = size, options.k, options.loss
+        setup = size, tuning, options.loss
         (sent,) = runs.trials(1, load, *setup)
         detections, infections = zip(*runs.trials(options.trials, crash, *setup), strict=True)
         pooled += detections
@@ -88,9 +91,9 @@ def report(options: Namespace, runs: Runs) -> Iterator[str]:
     yield "# SWIM: figures 2, 3a and 3b"
     yield (
         f"`simswarm.gossip` without Lifeguard, with k = {options.k}, {options.loss} % loss, and "
-        f"news only on probes. {options.trials} crashes for each size; times are protocol "
-        "periods. Unlike the paper's prototype it also pings over TCP. Published values are in "
-        "brackets."
+        f"news only on probes, which go to members {order}. {options.trials} crashes for each "
+        "size; times are protocol periods. Unlike the paper's prototype it also pings over TCP. "
+        "Published values are in brackets."
     )
     yield (
         "Agreement: the load within 10 %. The points of figure 3 have few samples, so ours only "

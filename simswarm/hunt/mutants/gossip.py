@@ -41,10 +41,10 @@ def _keep_incarnation(original: Any, members: MemberList, news: Suspect | Dead, 
     rule="SWIM 3.2",
     report=f"{GITHUB}/hashicorp/memberlist/issues/311",
 )
-def _drop_unknown(original: Any, agent: GossipAgent, source: str, parts: Any, now: int) -> None:
+def _drop_unknown(original: Any, agent: GossipAgent, source: str, parts: Any, now: int) -> Any:
     known = agent.members.members
     kept = [part for part in parts if not isinstance(part, Alive) or part.member in known]
-    original(agent, source, kept, now)
+    return original(agent, source, kept, now)
 
 
 @bug(
