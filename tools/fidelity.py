@@ -3,7 +3,7 @@
     python -m tools.fidelity [--seeds 100] [--only c-worker-crash] [--out results]
 
 The recordings are in `tests/data/recordings` (Docker Engine 20.10.24, six nodes on one busy
-machine, three runs each), the scenarios with the same steps in `scenarios/fidelity`. The command
+machine, up to three runs), the scenarios with the same steps in `scenarios/fidelity`. The command
 writes `fidelity.md` and `fidelity.json`, without the facts that are equal. Every difference must
 have its reason in `REASONS`.
 """
@@ -34,6 +34,9 @@ REASONS: dict[str, str] = {
     "included: how long the node is disconnected depends on the requests at that moment",
     "removed-by-force": "in one run the orchestrator created a task for the "
     "node that was being removed",
+    "names-manager-faults": "only the phase after the boot differs. The machine was overloaded "
+    "while three engines started, for 24 s: managers and polls were late, and requests to running "
+    "tasks timed out",
     "nd-names-stop": "Docker needs about 0.1 s to remove the name of a killed container, and "
     "simswarm no time, so about one request fewer fails",
     "rolled-back": "the number of ended tasks in a slot depends on how fast containers fail",
@@ -42,9 +45,9 @@ REASONS: dict[str, str] = {
 
 HEAD = """# Fidelity: simswarm beside a real swarm
 
-Written by `python -m tools.fidelity`. It compares recordings of Docker Engine 20.10.24 (three
-runs each, six nodes on one busy machine) with the same steps simulated over many seeds, by the
-rules of `simswarm compare`: states, messages and counts must be equal or within the simulated
+Written by `python -m tools.fidelity`. It compares recordings of Docker Engine 20.10.24 (up to
+three runs each, six nodes on one busy machine) with the same steps simulated over many seeds, by
+the rules of `simswarm compare`: states, messages and counts must be equal or within the simulated
 range, orders must be possible, and times that managers wait must lie between the 0.5 % and the
 99.5 % quantile, within half a second. `shown` are times that containers and engines took: they
 depend on the machine and are not compared.

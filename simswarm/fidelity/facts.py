@@ -338,7 +338,11 @@ def _nodes(view: _View) -> Iterator[tuple[tuple[str, Kind], Value]]:
     changes = [t for t, _ in view.history.leaders if view.start < t <= view.end]
     yield ("leaders elected", "count"), len(changes)
     if changes:
-        yield ("until there was a new leader", "timer"), changes[-1] - view.start
+        # If all managers were down, every election timer starts after an engine's boot time.
+        steps = [step for step in view.history.steps if view.within(step.t)]
+        booted = {step.subject for step in steps if step.verb == "boot"}
+        kind: Kind = "work" if booted >= view.history.managers else "timer"
+        yield ("until there was a new leader", kind), changes[-1] - view.start
 
 
 def _lasting(changes: Iterable[NodeChange]) -> list[NodeChange]:

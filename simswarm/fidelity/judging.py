@@ -20,7 +20,12 @@ from typing import Any, Literal
 
 from simswarm.fidelity.facts import JOINED, Facts, Kind, Name, Value, facts, is_settled
 from simswarm.fidelity.history import History
-from simswarm.fidelity.network_facts import as_observed, network_facts, unobserved, wrong_names
+from simswarm.fidelity.network_facts import (
+    as_observed,
+    is_network_settled,
+    network_facts,
+    unobserved,
+)
 from simswarm.fidelity.phases import Phase, Program, differing, program, split_into_phases
 from simswarm.fidelity.recorded import POLL
 
@@ -143,7 +148,7 @@ class _Judge:
         for history, own in self._recorded:
             phase = own[number]
             reals.append(_cut(history, phase, None))
-            settled = is_settled(history, phase.end) and not wrong_names(history, phase.end)
+            settled = is_settled(history, phase.end) and is_network_settled(history, phase.end)
             length = None if settled else phase.end - phase.last
             samples.append(
                 whole if length is None

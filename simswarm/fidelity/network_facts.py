@@ -89,6 +89,12 @@ def network_facts(history: History, phase: Phase, end: float) -> Facts:
     return found
 
 
+def is_network_settled(history: History, end: float) -> bool:
+    """Return True if all names are right and requests succeed, so that waiting changes no fact."""
+    failures = (t for requests in history.networks.requests.values() for t in requests.failed)
+    return not wrong_names(history, end) and not any(end - SPREAD <= t < end for t in failures)
+
+
 def wrong_names(history: History, end: float) -> Counter[Name]:
     """Count the pairs of host and task for which the host's answer has been wrong for a while."""
     wrong: Counter[Name] = Counter()
@@ -125,7 +131,8 @@ def _name_changes(history: History, phase: Phase) -> Iterator[tuple[Name, float,
                 causes = [cause for cause in causes if cause.t <= t]
                 if task.running is not None:
                     causes.append(_Cause(task.running, "the task ran"))
-                cause = max([*causes, *_faults(history, host, task.node, t)])
+                # A node that was cut off also accuses others, whose names then vanish and return.
+                cause = max([*causes, *_faults(history, None, t)])
                 what = f"name appears on {where} after {cause.text}"
                 yield Name(task.service, what, cause.kind), t, cause.t
             for t in filter(watched.covers, listed.ends):
@@ -149,7 +156,7 @@ def _stops(history: History, start: float, end: float) -> Facts:
 
 def _why_gone(history: History, phase: Phase, task: TaskHistory, host: str, t: float) -> _Cause:
     """Return a fault of this phase, else the first reason that the task gives."""
-    faults = [cause for cause in _faults(history, host, task.node, t) if cause.t >= phase.start]
+    faults = [one for one in _faults(history, (host, task.node), t) if one.t >= phase.start]
     if faults:
         return max(faults)
     died = history.networks.died.get(task.id, inf)
@@ -163,10 +170,10 @@ def _last_step(history: History, t: float) -> _Cause:
     return _Cause(max(times, default=0.0), "the last step")
 
 
-def _faults(history: History, host: str, subject: str, t: float) -> Iterator[_Cause]:
-    """Yield the faults until `t` on a host, or on the node that the host sees."""
+def _faults(history: History, nodes: tuple[str, str] | None, t: float) -> Iterator[_Cause]:
+    """Yield the faults until `t` on a host and the node that it sees; None: on all nodes."""
     for step in history.steps:
-        if step.verb in FAULTS.values() and step.t <= t and step.subject in (host, subject):
+        if step.verb in FAULTS.values() and step.t <= t and (not nodes or step.subject in nodes):
             yield _fault(step)
 
 
@@ -180,7 +187,7 @@ def _member_changes(history: History) -> Iterator[tuple[Name, float, float]]:
     for (host, member), absent in history.networks.absent.items():
         for verb, times in (("drops a node", absent.starts), ("has a node back", absent.ends)):
             for t in times:
-                cause = max(_faults(history, host, member, t), default=_last_step(history, t))
+                cause = max(_faults(history, (host, member), t), default=_last_step(history, t))
                 yield Name("swarm", f"gossip {verb} after {cause.text}", cause.kind), t, cause.t
 
 

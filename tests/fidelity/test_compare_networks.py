@@ -2,6 +2,7 @@
 
 import gzip
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -110,3 +111,35 @@ def test_changes_after_a_fault_are_timed_from_it(fault, verb):
     assert 5 < found[f"name vanishes on other hosts after '{verb}', median"] < 12
     assert 5 < found[f"gossip drops a node after '{verb}', median"] < 12
     assert found["failed requests"] > 10
+
+
+HEAL, CRASH = 101.381, 126.585
+"""Times of the faults in the recording `names-worker-faults`."""
+
+
+def test_names_that_return_after_a_false_accusation_are_timed_from_the_fault():
+    (run,) = read_recording(RECORDINGS / "names-worker-faults.jsonl.gz")
+    facts = network_facts(run, Phase("", HEAL, HEAL, CRASH), CRASH)
+    assert {name.what for name in facts if "appears" in name.what and "median" in name.what} == {
+        "name appears on other hosts after 'reconnect', median"
+    }
+
+
+def test_a_longer_fault_is_compared_only_for_the_recorded_time():
+    (run,) = read_recording(RECORDINGS / "names-worker-faults.jsonl.gz")
+    requests = run.networks.requests["web"]
+    longer = replace(
+        run,
+        steps=tuple(replace(step, t=step.t + 5 * (step.t == HEAL)) for step in run.steps),
+        networks=replace(
+            run.networks, requests={"web": replace(requests, failed=(*requests.failed, HEAL + 3))}
+        ),
+    )
+    first, *_ = (row for row in compare([run], [longer]).rows if row.name.what == "failed requests")
+    assert (first.recorded, first.verdict) == ((183,), "equal")
+
+
+def test_the_boot_time_of_all_managers_is_no_election_timeout():
+    runs = read_recording(RECORDINGS / "names-manager-faults.jsonl.gz")
+    rows = [row for row in compare(runs, runs).rows if "new leader" in row.name.what]
+    assert [row.name.kind for row in rows] == ["work", "timer"]

@@ -392,6 +392,7 @@ def test_a_successful_request_is_explained_by_playing_the_run_again(tmp_path, ca
     ("flow", "message"),
     [
         ("to: web, rate: 10001/s", "a rate is at most 10000/s, found 10001/s"),
+        ("to: web, rate: 1000000000/s", "a rate is at most 10000/s, found 1000000000/s"),
         ("to: live==true, rate: 1/s", "'live==true' is neither a service nor a selector"),
         ("to: labels.a==b, rate: 1/s", "no service matches 'labels.a==b'"),
         ("to: web, rate: 1/s, via: host", "'web' publishes no port in host mode"),

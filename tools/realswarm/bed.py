@@ -105,6 +105,12 @@ class Host:
             os.kill(int(child), signal.SIGKILL)
         self._process.wait()
 
+    def network_of(self, container: str) -> Path:
+        """Return the network namespace of a running container."""
+        assert self._process is not None, "the host has booted"
+        inside = self.ask(f"/containers/{container}/json", 30)["NetworkSettings"]["SandboxKey"]
+        return Path(f"/proc/{self._process.pid}/root{inside}")
+
     def ask(self, path: str, patience: float = 3.0) -> Any:
         """Send a GET request to the engine and return the answer.
 

@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
+from tools.realswarm.clients import NETWORK, SERVICE, Client
 from tools.realswarm.watching import Watcher
 
 CREATE = "service create --detach --no-resolve-image --name"
@@ -24,6 +26,36 @@ class RecordedSwarm:
     def __init__(self, watcher: Watcher) -> None:
         self.watcher = watcher
         self._hosts = watcher.bed.hosts
+        self._clients: dict[str, Client] = {}
+
+    def serve_clients(self) -> None:
+        """Create a network with a client on every host, and six tasks that serve them."""
+        self.docker(f"network create -d overlay --attachable {NETWORK}")
+        self.start_clients(*self._hosts)
+        options = f"--replicas 6 --network {NETWORK} --endpoint-mode dnsrr"
+        self.docker(f"{CREATE} {SERVICE} {options} lab/web:v1")
+        self.until_running(web=6)
+        time.sleep(4)
+
+    def start_clients(self, *hosts: str) -> None:
+        """Start clients as soon as their hosts can attach them."""
+
+        def start(name: str) -> None:
+            host = self._hosts[name]
+            run = f"run --detach --name client --network {NETWORK} lab/web:v1 sleep 1000000"
+            host.wait()
+            while host.docker("rm --force client").returncode or host.docker(run).returncode:
+                time.sleep(2)
+            self._clients[name] = Client(self.watcher, host)
+
+        with ThreadPoolExecutor(len(hosts)) as pool:
+            list(pool.map(start, hosts))
+
+    def stop_clients(self, *hosts: str) -> None:
+        """Stop the clients of these hosts, or all."""
+        for host in hosts or list(self._clients):
+            if host in self._clients:
+                self._clients.pop(host).stop()
 
     def retry(self, line: str, to: str = "node-1") -> None:
         """Repeat a docker command until it succeeds."""
@@ -41,6 +73,7 @@ class RecordedSwarm:
 
     def crash(self, *hosts: str) -> None:
         """Cut the hosts' power."""
+        self.stop_clients(*hosts)
         for host in hosts:
             self._fault(host, CRASH, self._hosts[host].kill)
 
@@ -348,6 +381,36 @@ def short_history(swarm: RecordedSwarm) -> None:
     time.sleep(4)
 
 
+def names_worker_faults(swarm: RecordedSwarm) -> None:
+    """Clients send requests while a worker is cut off and comes back, and another one dies."""
+    swarm.serve_clients()
+    swarm.cut_off("node-5")
+    time.sleep(25)
+    swarm.reconnect("node-5")
+    time.sleep(25)
+    swarm.crash("node-6")
+    time.sleep(25)
+    swarm.boot("node-6")
+    swarm.start_clients("node-6")
+    time.sleep(5)
+    swarm.stop_clients()
+
+
+def names_manager_faults(swarm: RecordedSwarm) -> None:
+    """Clients send requests while all managers restart, and then the leader dies."""
+    managers = ("node-1", "node-2", "node-3")
+    swarm.serve_clients()
+    swarm.crash(*managers)
+    time.sleep(20)
+    for manager in managers:
+        swarm.boot(manager)
+    swarm.start_clients(*managers)
+    time.sleep(25)
+    swarm.crash(next(name for name, node in swarm.watcher.nodes.items() if node["leader"]))
+    time.sleep(25)
+    swarm.stop_clients()
+
+
 SITUATIONS: dict[str, Callable[[RecordedSwarm], None]] = {
     done.__name__.replace("_", "-"): done
     for done in (
@@ -367,6 +430,8 @@ SITUATIONS: dict[str, Callable[[RecordedSwarm], None]] = {
         removed_by_force,
         changed_under_way,
         short_history,
+        names_worker_faults,
+        names_manager_faults,
     )
 }
 """Situations by the name of their scenario."""

@@ -52,6 +52,8 @@ class Watcher:
         self._asked: Host | None = None
         self._names: dict[str, str] = {}
         """Id → name of nodes, services and tasks."""
+        self._owners: dict[str, str] = {}
+        """Address → name of its task. Swarm uses all others before it gives one out again."""
         self._counts: Counter[str] = Counter()
         self._thread = Thread(target=self._watch, daemon=True)
         self._thread.start()
@@ -61,6 +63,9 @@ class Watcher:
         """Stop recording; return the records in order of time."""
         self._on = False
         self._thread.join()
+        for record in self.records:
+            if record["kind"] == "lookup":  # A client may see an address before the polls do.
+                record["answer"] = [[self._owners[one], one] for one in record["answer"]]
         return sorted(self.records, key=lambda record: float(record["t"]))
 
     def put(self, kind: str, t: float, **fields: Any) -> None:
@@ -177,5 +182,8 @@ class Watcher:
             "created": round(created - self._began, 3),
             "ts": round(since - self._began, 3),
         }
+        for attachment in task.get("NetworksAttachments", ()):
+            for address in attachment.get("Addresses", ()):
+                self._owners[address.partition("/")[0]] = seen["task"]
         code = (status.get("ContainerStatus") or {}).get("ExitCode")
         return {**seen, "exit": code} if code else seen

@@ -31,7 +31,7 @@ LARGEST = 2**62
 
 _SHARE = re.compile(r"(\d{1,9}(?:\.\d{1,9})?)\s*%")
 _MEMORY = re.compile(r"(\d{1,18}(?:\.\d{1,9})?)\s*(?:([kmgtp])i?)?b?", re.IGNORECASE)
-_RATE = re.compile(r"(\d{1,9})\s*/\s*(s|m|h|d)")
+_RATE = re.compile(r"(\d{1,30})\s*/\s*(s|m|h|d)")
 _BANDWIDTH = re.compile(r"(\d{1,16}(?:\.\d{1,6})?)\s*([kmg]?)bit(?:/s)?", re.IGNORECASE)
 _SEEDS = re.compile(r"(\d{1,18})\s*(?:\.\.\s*(\d{1,18}))?")
 _DECIMAL = re.compile(r"\d{1,9}(?:\.\d{1,9})?")
@@ -97,6 +97,8 @@ def rate(value: object) -> Rate:
     found = _RATE.fullmatch(value.strip()) if isinstance(value, str) else None
     if found is None:
         hint = f"did you mean '{value}/s'?" if isinstance(value, int) else ""
+        if isinstance(value, str) and "." in value:
+            hint = "the number must be whole: write 30/m for 0.5/s"
         raise wrong("E112", "a rate is a number per time, such as 50/s or 10/m", hint)
     if int(found[1]) == 0:
         raise wrong("E105", "a rate of 0 sends no requests")

@@ -1,0 +1,25 @@
+# Question: what do clients see when all managers restart, and when the leader dies?
+# The same was done to a real swarm of six nodes on one busy machine; images: holds the times of its containers.
+# Each flow stands for the client on one host, which sent four times as many requests.
+simswarm: 1
+name: names-manager-faults
+title: Names and requests while all managers restart and the leader dies
+cluster: {managers: 3, workers: 3}
+images:
+  lab/web:v1: {pull: 0s, start: 11s..16s, stop: 100ms..1s}
+traffic:
+  - &client {to: web, rate: 100/m, via: dnsrr, from: m1, timeout: 1s}
+  - {<<: *client, from: m2}
+  - {<<: *client, from: m3}
+  - {<<: *client, from: w1}
+  - {<<: *client, from: w2}
+  - {<<: *client, from: w3}
+events:
+  - {at: 0s, docker: network create -d overlay --attachable appnet}
+  - {at: 1s, docker: service create --name web --replicas 6 --network appnet --endpoint-mode dnsrr lab/web:v1}
+  - {id: stop, at: 20s, crash: {target: managers, lose: nothing}}
+  - {id: start, after: stop + 21s, restart: managers}
+  - {id: crash, after: start + 65s, crash: {target: leader, lose: nothing}}
+until: 133s
+expect:
+  - {name: no request fails before, availability: {service: web, failed_requests: 0, during: 18s..stop}}
