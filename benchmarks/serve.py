@@ -1,7 +1,7 @@
 """Measure `simswarm serve`: many connections for a long time, and lists of a large swarm.
 
     python -m benchmarks.serve load [--connections 200] [--seconds 300]
-    python -m benchmarks.serve large [--nodes 1000]
+    python -m benchmarks.serve large [--nodes 1000] [--speed 1]
 
 The exit code is 1 if a goal is missed.
 """
@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import os
 import shutil
 import statistics
 import sys
@@ -23,6 +24,13 @@ import psutil
 from tests.engineapi.served import Served, served
 
 READS = ("/_ping", "/info", "/nodes", "/services?status=1", "/tasks", "/networks", "/swarm")
+LISTS = (
+    "node ls",
+    "service ls",
+    "service ps small",
+    "service ps --no-resolve web",
+    "service ps web",
+)
 WRITE_EVERY = 20
 GROWTH_LIMIT = 0.05
 ANSWER_LIMIT_SECONDS = 0.5
@@ -49,41 +57,51 @@ def _client(server: Served, number: int, end: float) -> Counter[int]:
     return statuses
 
 
+def _cpu_seconds(process: psutil.Process) -> float:
+    times = process.cpu_times()
+    return times.user + times.system
+
+
 def load(connections: int, seconds: int) -> bool:
     with served(speed="1") as server, ThreadPoolExecutor(connections) as pool:
         server.create("web", replicas=12)
         end, process = time.monotonic() + seconds, psutil.Process(server.pid)
+        before = _cpu_seconds(process)
         clients = [pool.submit(_client, server, number, end) for number in range(connections)]
         memory = []
         for _ in range(50):
             time.sleep(seconds / 50)
             memory.append(process.memory_info().rss / 2**20)
         statuses = sum((client.result() for client in clients), Counter())
+        cpu = _cpu_seconds(process) - before
     second, last = statistics.mean(memory[10:20]), statistics.mean(memory[40:])
     print(
         f"{statuses.total():,} requests on {connections} connections, by status: {dict(statuses)}"
     )
+    print(f"CPU time of the server: {1000 * cpu / statuses.total():.2f} ms per request")
     print(f"memory: {second:.1f} MiB in the second fifth, {last:.1f} MiB in the last")
     return max(statuses) < 300 and last <= second * (1 + GROWTH_LIMIT)
 
 
-def large(nodes: int, replicas: int) -> bool:
+def large(nodes: int, replicas: int, speed: str) -> bool:
     client, medians = shutil.which("docker") or sys.exit("this needs docker's client"), []
-    with served("--set", f"cluster.workers={nodes - 3}", speed="1") as server:
+    with served("--set", f"cluster.workers={nodes - 3}", speed=speed) as server:
         server.create("web", replicas=replicas)
         server.create("small", replicas=50)
         server.converge()
         process = psutil.Process(server.pid)
-        for command in ("node ls", "service ls", "service ps small", "service ps web"):
-            times, before = [], sum(process.cpu_times()[:2])
+        for command in LISTS:
+            times, before, own = [], _cpu_seconds(process), sum(os.times()[2:4])
             for _ in range(3):
                 start = time.perf_counter()
                 server.shell(client, f"docker {command}").check_returncode()
                 times.append(time.perf_counter() - start)
-            cpu = (sum(process.cpu_times()[:2]) - before) / len(times)
+            cpu = (_cpu_seconds(process) - before) / len(times)
+            of_client = (sum(os.times()[2:4]) - own) / len(times)
             medians.append(statistics.median(times))
             print(
-                f"docker {command}: {medians[-1]:.2f} s; CPU time of the server {cpu:.2f} s",
+                f"docker {command}: {medians[-1]:.2f} s; "
+                f"CPU time of the server {cpu:.2f} s, of the client {of_client:.2f} s",
                 flush=True,
             )
     return max(medians) < ANSWER_LIMIT_SECONDS
@@ -96,10 +114,11 @@ def main() -> int:
     parser.add_argument("--seconds", type=int, default=300)
     parser.add_argument("--nodes", type=int, default=1000)
     parser.add_argument("--replicas", type=int, default=1000)
+    parser.add_argument("--speed", default="1", help="of `large`; 0.02 leaves only the requests")
     options = parser.parse_args()
     if options.kind == "load":
         return not load(options.connections, options.seconds)
-    return not large(options.nodes, options.replicas)
+    return not large(options.nodes, options.replicas, options.speed)
 
 
 if __name__ == "__main__":

@@ -27,12 +27,12 @@ class BadFilter(Refusal):
 
 
 def _one_of(key: str, known: Sequence[str], read: Callable[[Json], str]) -> Test:
-    """Make a filter that accepts only the known values."""
+    """Make a filter that accepts only the known values, in any case."""
 
     def test(item: Json, value: str) -> bool:
-        if value not in known:
+        if value.lower() not in known:
             raise BadFilter(f"Invalid {key} filter: '{value}'")
-        return read(item) == value
+        return read(item) == value.lower()
 
     return test
 
@@ -41,6 +41,12 @@ def has_label(labels: Mapping[str, str], value: str) -> bool:
     """Tell whether a label matches `KEY` or `KEY=VALUE`."""
     key, equals, wanted = value.partition("=")
     return key in labels and (not equals or labels[key] == wanted)
+
+
+def _has_swarm_label(labels: Mapping[str, str], value: str) -> bool:
+    """Match a label as a manager does: `KEY=` accepts any value."""
+    key, _, wanted = value.partition("=")
+    return has_label(labels, value if wanted else key)
 
 
 def _id(item: Json, value: str) -> bool:
@@ -56,7 +62,7 @@ def _name_in_any_case(item: Json, value: str) -> bool:
 
 
 def _label(item: Json, value: str) -> bool:
-    return has_label(item["Spec"]["Labels"], value)
+    return _has_swarm_label(item["Spec"]["Labels"], value)
 
 
 def _mode(item: Json, value: str) -> bool:
@@ -97,7 +103,7 @@ SERVICES: Mapping[str, Test] = {"id": _id, "name": _name, "label": _label, "mode
 NODES: Mapping[str, Test] = {
     "id": _id,
     "name": _hostname,
-    "label": lambda item, value: has_label(
+    "label": lambda item, value: _has_swarm_label(
         item["Description"].get("Engine", {}).get("Labels", {}), value
     ),
     "node.label": _label,
@@ -111,7 +117,7 @@ TASKS: Mapping[str, Test] = {
     "name": lambda item, value: str(item["Name"]).startswith(value),
     "node": lambda item, value: item.get("NodeID") == value,
     "service": _service,
-    "label": lambda item, value: has_label(item["ServiceLabels"], value),
+    "label": lambda item, value: _has_swarm_label(item["ServiceLabels"], value),
     "desired-state": _one_of(
         "desired-state", tuple(STATE_NAMES.values()), lambda item: item["DesiredState"]
     ),

@@ -141,6 +141,7 @@ class EngineApp:
             return PlainTextResponse(f"client version {version} is too old. {limit}, {hint}\n", 400)
         headers.append((b"Docker-Experimental", b"false"))
         content, engines = await _read_body(http), target.engines
+        engines.session.has_new_request = True
         node = target.node or engines.default_node()
         request = ApiRequest(http, engines, node, path, _numbers(version), content, ref)
         if path.startswith("/simswarm/"):

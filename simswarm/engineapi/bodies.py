@@ -38,7 +38,7 @@ _TYPES = {
     "VolumeOptions:*VolumeOptions TmpfsOptions:*TmpfsOptions",
     "BindOptions": "Propagation NonRecursive:bool",
     "VolumeOptions": "NoCopy:bool Labels:map DriverConfig:*Driver",
-    "TmpfsOptions": "SizeBytes:uint64 Mode:uint32",
+    "TmpfsOptions": "SizeBytes:int64 Mode:uint32",
     "Driver": "Name Options:map",
     "HealthConfig": "Test:[]string Interval:int64 Timeout:int64 StartPeriod:int64 Retries:int",
     "DNSConfig": "Nameservers:[]string Search:[]string Options:[]string",
@@ -55,7 +55,7 @@ _TYPES = {
     "RestartPolicy": "Condition Delay:*int64 MaxAttempts:uint64! Window:*int64",
     "Placement": "Constraints:[]string Preferences:[]PlacementPreference MaxReplicas:uint64 "
     "Platforms:[]Platform",
-    "PlacementPreference": "Spread:SpreadOver!",
+    "PlacementPreference": "Spread:*SpreadOver",
     "SpreadOver": "SpreadDescriptor!",
     "Platform": "Architecture OS",
     "NetworkAttachmentConfig": "Target! Aliases:[]string DriverOpts:map",
@@ -83,9 +83,11 @@ _TYPES = {
     "ExternalCA": "Protocol! URL! Options:map CACert!",
     "TaskDefaults": "LogDriver:*Driver",
     "EncryptionConfig": "AutoLockManagers:bool!",
-    "InitRequest": "ListenAddr! AdvertiseAddr! DataPathPort:uint32 ForceNewCluster:bool Spec:Spec! "
-    "AutoLockManagers:bool Availability DefaultAddrPool:*[]string SubnetSize:uint32",
-    "JoinRequest": "ListenAddr! AdvertiseAddr! RemoteAddrs:[]string! JoinToken! Availability",
+    "InitRequest": "ListenAddr! AdvertiseAddr! DataPathAddr! DataPathPort:uint32 Spec:Spec! "
+    "ForceNewCluster:bool AutoLockManagers:bool Availability DefaultAddrPool:*[]string "
+    "SubnetSize:uint32",
+    "JoinRequest": "ListenAddr! AdvertiseAddr! DataPathAddr! RemoteAddrs:[]string! JoinToken! "
+    "Availability",
     "UnlockRequest": "UnlockKey!",
     "NetworkCreateRequest": "Name! CheckDuplicate:bool Driver! Scope! EnableIPv6:bool! IPAM:*IPAM "
     "Internal:bool! Attachable:bool! Ingress:bool! ConfigOnly:bool! ConfigFrom:ConfigSource! "
@@ -99,7 +101,15 @@ _TYPES = {
     "EndpointIPAMConfig": "IPv4Address IPv6Address LinkLocalIPs:[]string",
     "ContainerConfig": "Image! Hostname! Entrypoint:[]string! Cmd:[]string! Env:[]string! "
     "Labels:map! Tty:bool! HostConfig:HostConfig! NetworkingConfig:NetworkingConfig!",
-    "HostConfig": "NetworkMode AutoRemove:bool!",
+    "HostConfig": "NetworkMode AutoRemove:bool! RestartPolicy:ContainerRestart! Isolation! "
+    "Dns:*[]string DnsOptions:*[]string DnsSearch:*[]string Devices:*[]Device "
+    "BlkioWeightDevice:*[]WeightDevice BlkioDeviceReadBps:*[]ThrottleDevice "
+    "BlkioDeviceWriteBps:*[]ThrottleDevice BlkioDeviceReadIOps:*[]ThrottleDevice "
+    "BlkioDeviceWriteIOps:*[]ThrottleDevice",
+    "ContainerRestart": "Name! MaximumRetryCount:int!",
+    "Device": "PathOnHost! PathInContainer! CgroupPermissions!",
+    "WeightDevice": "Path! Weight:uint32!",
+    "ThrottleDevice": "Path! Rate:uint64!",
     "NetworkingConfig": "EndpointsConfig:map[string]EndpointSettings!",
     "ExecConfig": "Cmd:[]string! Env:[]string! Tty:bool! AttachStdin:bool! AttachStdout:bool! "
     "AttachStderr:bool!",
@@ -110,6 +120,7 @@ _TYPES = {
 _INTEGERS = {
     "int": range(-(2**63), 2**63),
     "int64": range(-(2**63), 2**63),
+    "uint8": range(2**8),
     "uint32": range(2**32),
     "uint64": range(2**64),
 }
@@ -174,6 +185,8 @@ def decode(value: Any, kind: str, struct: str = "", path: str = "") -> Any:
             return [decode(item, kind[2:], struct, path) for item in value]
         case str() if kind in ("string", "bytes"):
             return _valid(value) if kind == "string" else _from_base64(value)
+        case list() if kind == "bytes":
+            return bytes(decode(value, "[]uint8", struct, path))
         case bool():
             if kind == "bool":
                 return value

@@ -55,6 +55,8 @@ class LocalContainer:
     """By network name; without the networks of its task."""
     network_mode: str = "default"
     auto_remove: bool = False
+    settings: Json = field(default_factory=dict)
+    """Its `HostConfig`, as a client has sent it."""
 
 
 @dataclass(eq=False)

@@ -24,6 +24,7 @@ from simswarm.base.time import format_duration
 from simswarm.dockercli.api_json import Json, filled
 from simswarm.dockercli.formatters.units import natural, plain_image
 from simswarm.live.docker import connect
+from simswarm.model.defaults import ADDRESS_POOL
 from simswarm.model.networks import VXLAN_IDS
 from simswarm.model.versions import OLDEST, version
 from simswarm.scenario.loading.write import as_file
@@ -228,7 +229,7 @@ class SwarmCopy:
         ]
         return {"version": "3.9", "services": services} | filled(
             networks={
-                item["Name"]: _network(item)
+                item["Name"]: _network(item, self._snapshot.swarm)
                 for item in self._networks.values()
                 if item["Name"] in used
             },
@@ -295,7 +296,8 @@ class SwarmCopy:
             labels=_own_labels(spec),
             endpoint_mode=spec.get("EndpointSpec", {}).get("Mode") == "dnsrr" and "dnsrr",
             resources=filled(
-                limits=_amount(resources.get("Limits") or {}),
+                limits=_amount(resources.get("Limits") or {})
+                | _pick(resources.get("Limits"), "Pids"),
                 reservations=_amount(reserved) | filled(generic_resources=generic),
             ),
             placement=filled(
@@ -382,21 +384,29 @@ def _files(container: Json, kind: str) -> list[Json]:
     ]
 
 
-def _network(network: Json) -> Json:
+def _network(network: Json, swarm: Json) -> Json:
     if network["Name"] in ("host", "bridge"):
         return {"external": True}
     if network["Driver"] != "overlay":
         return {"driver": "overlay"}
     options = network.get("Options") or {}
-    subnets = [{"subnet": item["Subnet"]} for item in network["IPAM"].get("Config") or ()]
+    subnets = [item["Subnet"] for item in network["IPAM"].get("Config") or ()]
     return _pick(network, "Driver Attachable Internal") | filled(
         driver_opts={key: value for key, value in options.items() if key != VXLAN_IDS},
         labels=_own_labels(network),
-        # Subnets of the default size are chosen again: as given ones, they could be taken by then.
+        # Subnets from the pool are chosen again: as given ones, they could be taken by then.
         ipam=filled(
-            config=[item for item in subnets if not re.fullmatch(r"10\.0\..*/24", item["subnet"])]
+            config=[{"subnet": text} for text in subnets if not _is_from_pool(text, swarm)]
         ),
     )
+
+
+def _is_from_pool(text: str, swarm: Json) -> bool:
+    subnet = ip_network(text, strict=False)
+    pools = (
+        ip_network(pool, strict=False) for pool in swarm.get("DefaultAddrPool") or [ADDRESS_POOL]
+    )
+    return subnet.prefixlen == (swarm.get("SubnetSize") or 24) and any(map(subnet.overlaps, pools))
 
 
 def _quote_booleans(text: str) -> str:

@@ -20,11 +20,12 @@ from simswarm.dockercli.formatters.units import moment
 from simswarm.dockercli.script import answer
 from simswarm.engineapi.bodies import decode, parse_json
 from simswarm.engineapi.daemons import Daemon, Engines
-from simswarm.engineapi.errors import ApiError
+from simswarm.engineapi.errors import ApiError, not_simulated
 from simswarm.engineapi.session import Session
 from simswarm.engineapi.streams import json_line
 from simswarm.manager.controlapi.api import ControlApi
 from simswarm.model import objects
+from simswarm.model.secrets_configs import KINDS
 from simswarm.node.node import Node
 from simswarm.sim.driver import Host
 from simswarm.store import Store
@@ -36,6 +37,7 @@ ObjectT = TypeVar("ObjectT", bound=objects.StoredObject)
 RETURN_TIME: Duration = 30 * MILLISECOND
 """Time from a commit to its answer. It stands for the time that a real client needs before its next
 request, in which the allocator completes a new object."""
+PATTERN_LIMIT = 4
 NEVER = "0001-01-01T00:00:00Z"
 
 
@@ -122,18 +124,24 @@ class ApiRequest:
         given = parse_json(self.query("filters").strip() or "{}", status)
         if isinstance(given, dict):
             given = {key: [*item] if type(item) is dict else item for key, item in given.items()}
-        by_key = decode(given, "map[string][]string")
+        try:
+            by_key = decode(given, "map[string][]string")
+        except ApiError as error:
+            raise ApiError(status, error.message) from None
         for key in by_key:
             if known is not None and key not in known:
                 raise ApiError(400, f"Invalid filter '{key}'")
         return tuple((key, value) for key, values in by_key.items() for value in values)
 
-    def instant(self, key: str) -> Instant | None:
-        """Read seconds since 1970 by the client's clock, as a time of simulated wall clocks."""
+    def instant(self, key: str, prefix: str = "") -> Instant | None:
+        """Read seconds since 1970 by the client's clock, as a time of simulated wall clocks.
+
+        `prefix` begins the message for an invalid value.
+        """
         text = self.query(key)
-        found = re.fullmatch(r"([0-9]{1,10})(?:\.([0-9]+))?", text)
+        found = re.fullmatch(r"(-?[0-9]{1,10})(?:\.([0-9]+))?", text)
         if text and found is None:
-            raise ApiError(500, f'strconv.ParseInt: parsing "{text}": invalid syntax')
+            raise ApiError(500, f'{prefix}strconv.ParseInt: parsing "{text}": invalid syntax')
         if found is None:
             return None
         nanoseconds = int(found[1]) * SECOND + int((found[2] or "")[:9].ljust(9, "0"))
@@ -227,15 +235,32 @@ def json_response(value: object, status: int = 200) -> Response:
     return Response(json_line(value), status, media_type="application/json")
 
 
+def matches_pattern(name: str, pattern: str) -> bool:
+    """Search a name for a regular expression. An invalid one matches nothing, as in dockerd.
+
+    Raises:
+        ApiError: the search could take very long, because Python's engine backtracks.
+    """
+    bare = re.sub(r"\\.", "", pattern)
+    if re.search(r"\)[*+{]", bare) or len(re.findall(r"[*+?{]|\(", bare)) > PATTERN_LIMIT:
+        limit = f"more than {PATTERN_LIMIT} groups and repetitions"
+        raise not_simulated(f"patterns with a repeated group, or with {limit}")
+    try:
+        return re.search(pattern, name) is not None
+    except (re.error, OverflowError):
+        return False
+
+
 def resolve(kind: str, ref: str, items: Sequence[ObjectT]) -> ObjectT:
     """Find an object by its id, else by its name, else by a prefix of its id.
 
     Raises:
         ApiError: there is none, or several.
     """
+    fold = str.lower if kind in KINDS else str  # only secrets and configs are found in any case
     found = (
         [item for item in items if item.id == ref]
-        or [item for item in items if _name(item).lower() == ref.lower()]
+        or [item for item in items if fold(_name(item)) == fold(ref)]
         or [item for item in items if item.id.startswith(ref)]
     )
     if len(found) > 1:

@@ -15,9 +15,10 @@ from typing import Any, TypeVar
 from simswarm.base.engine import ContainerOptions, HealthCheck, OpenStdin, Ulimit, Windows
 from simswarm.base.values import labels
 from simswarm.dockercli.api_json import Json, dashed, filled
+from simswarm.dockercli.errors import rpc_error
 from simswarm.dockercli.values import MOST_REPLICAS
 from simswarm.engineapi.bodies import decode
-from simswarm.engineapi.errors import ApiError, not_simulated
+from simswarm.engineapi.errors import ApiError, api_error, not_simulated
 from simswarm.model import specs
 from simswarm.model.defaults import RESTART_DELAY, STOP_GRACE, UPDATE_MONITOR
 from simswarm.model.networks import NetworkReference
@@ -58,9 +59,26 @@ def with_defaults(body: Json) -> Json:
     return dict(decode(body, "ServiceSpec"))
 
 
-def member(body: Json, key: str, default: Member, error: str) -> Member:
+def drop_newer_fields(body: Json, api_version: tuple[int, ...]) -> None:
+    """Remove the fields that a client's version of the API doesn't have."""
+    task = body["TaskTemplate"]
+    container = task.get("ContainerSpec", {})
+    for since, parent, keys in (
+        ((1, 40), container, ("Sysctls",)),
+        ((1, 40), task.get("Placement", {}), ("MaxReplicas",)),
+        ((1, 41), container, ("CapabilityAdd", "CapabilityDrop", "Ulimits")),
+        ((1, 41), task.get("Resources", {}).get("Limits", {}), ("Pids",)),
+        ((1, 41), body["Mode"], ("ReplicatedJob", "GlobalJob")),
+    ):
+        for key in keys if api_version < since else ():
+            parent.pop(key, None)
+
+
+def member(body: Json, key: str, default: Member, error: str, *, any_case: bool = False) -> Member:
     """Read a word of an enumeration. `error` is the message for an unknown one, with `{}`."""
     members: dict[str, Member] = {dashed(item): item for item in (default, *type(default))}
+    if not any_case and key in body and body[key] not in members:
+        raise ApiError(400, error.format(body[key]))
     return members[_word(body, key, list(members), error)]
 
 
@@ -75,13 +93,14 @@ def _word(body: Json, key: str, known: Sequence[str], error: str = "") -> Any:
 
 def _task(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
     runtime = task.setdefault("Runtime", "container")
+    if runtime not in ("container", "plugin"):
+        raise ApiError(400, "unsupported runtime")
+    if ("ContainerSpec" in task) != (runtime == "container"):
+        raise ApiError(400, "mismatched Runtime and *Spec fields")
     if runtime == "plugin":
         raise not_simulated("services that run plugins")
-    if runtime != "container":
-        raise ApiError(400, "unsupported runtime")
-    if "ContainerSpec" not in task:
-        raise ApiError(400, "mismatched Runtime and *Spec fields")
     resources, placement = task.get("Resources", {}), task.get("Placement", {})
+    placement["Preferences"] = [item for item in placement.get("Preferences", ()) if item]
     return specs.TaskSpec(
         container=_container(task),
         reservations=_resources(resources.get("Reservations", {})),
@@ -89,7 +108,7 @@ def _task(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
         restart=_restart_policy(task.get("RestartPolicy")),
         placement=specs.Placement(
             tuple(placement.get("Constraints", ())),
-            tuple(item["Spread"]["SpreadDescriptor"] for item in placement.get("Preferences", ())),
+            tuple(item["Spread"]["SpreadDescriptor"] for item in placement["Preferences"]),
             placement.get("MaxReplicas", 0),
             tuple(
                 (platform.get("OS", ""), platform.get("Architecture", ""))
@@ -110,6 +129,11 @@ def _task(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
 def _container(task: Json) -> specs.ContainerSpec:
     body = task["ContainerSpec"]
     dns, tty = body.get("DNSConfig", {}), body.get("TTY", False)
+    for item in body.get("Configs", ()):
+        if "File" in item and "Runtime" in item:
+            raise ApiError(400, "invalid Config: cannot specify both File and Runtime")
+        if "File" not in item and "Runtime" not in item:
+            raise ApiError(400, "invalid Config: either File or Runtime should be set")
     configs = [item for item in body.get("Configs", ()) if "Runtime" not in item]
     options = ContainerOptions(
         user=body.get("User", ""),
@@ -152,11 +176,31 @@ def _container(task: Json) -> specs.ContainerSpec:
 def _isolation(container: Json) -> str | Windows:
     word = _word(container, "Isolation", ("default", "process", "hyperv"))
     isolation = "" if word == "default" else word
-    credentials = container.get("Privileges", {}).get("CredentialSpec") or {}
-    for source, place in filled(**credentials).items():
-        names = (item["ConfigName"] for item in container.get("Configs", ()) if "Runtime" in item)
-        return Windows(isolation, f"{source.lower()}://{place}", next(names, ""))
-    return isolation
+    credentials = container.get("Privileges", {}).get("CredentialSpec")
+    if credentials is None:
+        return isolation
+    source, configs = _credential_source(credentials), container.get("Configs", ())
+    names = {item["ConfigID"]: item["ConfigName"] for item in configs if "Runtime" in item}
+    place = credentials[source]
+    if source == "Config" and place not in names:
+        reason = "but that config isn't in config references with RuntimeTarget"
+        text = f"CredentialSpec references config '{place}', {reason}"
+        raise api_error(rpc_error("invalid argument", text))
+    return Windows(isolation, f"{source.lower()}://{place}", names.get(place, ""))
+
+
+def _credential_source(credentials: Json) -> str:
+    """Return the key of the one source that a credential spec must have."""
+    match [f'"{source.lower()}"' for source in filled(**credentials)]:
+        case [_]:
+            return next(iter(filled(**credentials)))
+        case []:
+            reason = 'must either provide "file", "registry", or "config" for credential spec'
+        case [first, second]:
+            reason = f"cannot specify both {first} and {second} credential specs"
+        case _:
+            reason = 'cannot specify both "config", "file", and "registry" credential specs'
+    raise ApiError(400, f"invalid CredentialSpec: {reason}")
 
 
 def _health_check(body: Json | None) -> HealthCheck | None:
@@ -168,6 +212,8 @@ def _health_check(body: Json | None) -> HealthCheck | None:
 
 def _mount(body: Json) -> specs.Mount:
     kind = _word(body, "Type", ("bind", "volume", "tmpfs", "npipe"), 'invalid MountType: "{}"')
+    if body.get("BindOptions") == {}:
+        del body["BindOptions"]
     if "BindOptions" in body:
         _word(body["BindOptions"], "Propagation", _PROPAGATIONS, 'invalid MountPropagation: "{}"')
     bind, volume, tmpfs = (body.get(f"{key}Options", {}) for key in ("Bind", "Volume", "Tmpfs"))

@@ -5,6 +5,7 @@ Invariants:
         instant of its own at which nothing else is due, so a replay has no ties to break.
     I2. The simulation runs in the event loop, in turns of about `TURN_SECONDS`. Handlers see it
         between steps.
+    I3. A simulation that is behind its speed leaves clients as much time as it takes itself.
 """
 
 from __future__ import annotations
@@ -64,6 +65,8 @@ class Session:
         self._calls = self._streams = 0
         self._rush_until: Instant = 0
         self._wakeup = asyncio.Event()
+        self.has_new_request = False
+        """Set by the server for each request, and cleared by the next turn that is behind."""
 
     def close(self) -> None:
         """Delete the temporary file of the recording."""
@@ -92,7 +95,9 @@ class Session:
             pause = TURN_SECONDS / 10 if self._calls or self._sleepers else TURN_SECONDS
             stands_still = self.speed == MAX and not self._streams
             if is_behind:
-                await asyncio.sleep(0)
+                # A request needs several rounds of the event loop; each would wait for a turn.
+                is_asked, self.has_new_request = self.has_new_request, False
+                await asyncio.sleep(TURN_SECONDS if is_asked else 0)
                 continue
             with suppress(TimeoutError):
                 async with asyncio.timeout(None if stands_still else pause):

@@ -226,12 +226,12 @@ KNOWN = {
         ids("logs-and-containers", 5, 17, 24),
     ),
     "the image's programs aren't simulated": (
-        "/tasks items|/exec|/containers/att",
-        [*ids("service", 8), *ids("logs-and-containers", 28), *ids("network", 36)],
+        r"/tasks items|/containers/att/json\.(Args|Config\.Cmd|Path)",
+        [*ids("service", 8), *ids("network", 36)],
     ),
-    "not simulated: usage, registries, the ingress sandbox as a service, pruning docker_gwbridge": (
-        ".*/stats|/auth|/networks/(ingress:|prune)",
-        [*ids("logs-and-containers", 30), *ids("errors-api", 155), *ids("network", 26, 45)],
+    "not simulated: registries, pruning docker_gwbridge": (
+        "/auth|/networks/prune",
+        [*ids("errors-api", 155), *ids("network", 45)],
     ),
     "w1 never finished joining as a manager": (
         r"/info\.Swarm\.LocalNodeState: recorded pending, found active$",

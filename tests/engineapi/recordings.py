@@ -37,7 +37,7 @@ OF_THE_MACHINE = re.compile(
 OF_CHANCE = re.compile(
     r"\.(Version\.Index|PID|Pid|TrustRoot|CertIssuerPublicKey|MacAddress|IPAddress|IPv4Address"
     r"|Addresses|EndpointIP|VirtualIPs\.Addr|LocalLBIndex|time|timeNano)$"
-    r"|containers/json\.(Created|Status)$"
+    r"|containers/json\.(Created|Status)$|/stats\.\w+\.(?!online_cpus|limit)"
 )
 """At these places, fields and types must be equal, but not values."""
 HEADERS = ("Api-Version", "Ostype", "Docker-Experimental", "Content-Type", "Cache-Control")

@@ -36,6 +36,16 @@ def test_constraints_select_the_same_nodes_and_all_network_drivers_work(folder):
     assert {name: services[name]["running"] for name in expected} == expected
 
 
+@pytest.mark.parametrize(("pool", "is_kept"), [("10.0.0.0/8", False), ("10.40.0.0/16", True)])
+def test_a_subnet_is_kept_unless_it_is_from_the_pool(pool, is_kept):
+    snapshot = Snapshot(**json.loads(Path(__file__).with_name("real-swarm.json").read_text()))
+    snapshot.swarm.update(DefaultAddrPool=[pool], SubnetSize=24)
+    back = next(network for network in snapshot.networks if network["Name"] == "back")
+    back["IPAM"]["Config"] = [{"Subnet": "10.0.5.0/24"}]
+    files = SwarmCopy(snapshot, with_env=False, with_configs=False).files()
+    assert (b"10.0.5.0/24" in files["stack.yml"]) == is_kept
+
+
 def test_yaml_1_1_reads_the_same_words(folder):
     service = yaml.safe_load((folder / "stack.yml").read_text())["services"]["full"]
     assert service["command"][2] == service["environment"]["Y"] == "yes"

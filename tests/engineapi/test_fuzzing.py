@@ -19,7 +19,9 @@ DOCKERD_500 = re.compile(
     r"|invalid character|unexpected EOF|strconv|Bad parameters|network .* (not found|is ambiguous)"
     r"|unrecognized rollback|unsupported registryAuthFrom|invalid join token|remote CA does not"
     r"|This node is not a swarm manager|subnet size|invalid base pool|invalid CIDR|Multiple IDs"
-    r"|Could not attach|container \w+ is not connected|exceeded max depth|invalid name",
+    r"|Could not attach|container \w+ is not connected|exceeded max depth|invalid name"
+    r"|json: cannot unmarshal|could not parse since|negative tail|tail value must|Datapath port"
+    r"|failed to parse value as time|service does not have a previous spec",
     re.DOTALL,
 )
 NUMBERS = [0, 1, -1, 2, 7, 65536, 2**31, 2**32 - 1, 10**9, 2**63 - 1, -(2**63), 2**64 - 1, 2**64]

@@ -1,5 +1,6 @@
 """Time, steering and recordings of `simswarm serve`."""
 
+import asyncio
 import json
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -148,6 +149,23 @@ def test_a_crash_at_the_instant_of_a_step_is_ordered_as_in_the_replay(is_in_file
         session.inject(Event.model_validate({"at": "0s", **action}))
         session.runner.advance(15 * SECOND)
         assert simswarm.run(session.recording()).digest == session.world.digest
+
+
+def test_a_simulation_that_is_behind_lets_a_request_finish_between_two_turns(monkeypatch):
+    turns = []
+
+    async def answer(session):
+        clock = asyncio.create_task(session.run())
+        session.has_new_request = True
+        for _ in range(5):  # the rounds of the event loop that a request needs
+            await asyncio.sleep(0)
+        clock.cancel()
+
+    with closing(Session(load_scenario("simswarm: 1\n"), 1)) as session:
+        monkeypatch.setattr("simswarm.engineapi.session.TURN_SECONDS", 3600)
+        monkeypatch.setattr(session, "_take_turn", lambda: turns.append(1) or True)
+        asyncio.run(answer(session))
+    assert len(turns) == 1
 
 
 def test_a_session_with_random_faults_replays():

@@ -7,7 +7,12 @@ from simswarm.dockercli.api_json import Json, filled
 from simswarm.dockercli.formatters.units import span
 from simswarm.engineapi.daemons import LocalContainer, long_id
 from simswarm.engineapi.endpoints.images import IMAGE_CONFIG, image_id, volume_path
-from simswarm.engineapi.endpoints.network_views import endpoint_json, endpoints_of, task_of
+from simswarm.engineapi.endpoints.network_views import (
+    endpoint_json,
+    endpoints_of,
+    host_ports,
+    task_of,
+)
 from simswarm.engineapi.errors import ApiError
 from simswarm.engineapi.request import NEVER, ApiRequest
 from simswarm.sim.machine.containers import Container
@@ -37,6 +42,15 @@ _HOST_CONFIG = {
     "ConsoleSize": [0, 0],
     "Isolation": "default",
 }
+_MEMORY = (
+    "active_anon active_file cache dirty inactive_anon inactive_file mapped_file pgfault "
+    "pgmajfault pgpgin pgpgout rss rss_huge unevictable writeback"
+)
+_DISK = (
+    "io_service_bytes io_serviced io_queue io_service_time io_wait_time io_merged io_time sectors"
+)
+_ANY_ADDRESSES = ("0.0.0.0", "::")
+_TRAFFIC = "bytes packets errors dropped"
 
 
 def find_container(request: ApiRequest, ref: str) -> LocalContainer:
@@ -96,7 +110,12 @@ def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
         "ImageID": image_id(config.image),
         "Command": " ".join(words),
         "Created": (request.host.wall(container.created) + request.shift) // SECOND,
-        "Ports": [],
+        "Ports": [
+            {"IP": address, "PrivatePort": port.target, "PublicPort": port.published}
+            | {"Type": port.protocol}
+            for port in host_ports(task_of(request, container))
+            for address in _ANY_ADDRESSES
+        ],
         "Labels": dict(config.labels),
         "State": _status(state),
         "Status": _status_text(state, request.session.world.now),
@@ -164,6 +183,32 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
     }
 
 
+def usage_json(request: ApiRequest, container: LocalContainer) -> Json:
+    """Return the counters of `docker stats`, which are all 0, and the container's limits."""
+    machine = request.host.config.description.resources
+    cpus = max(1, machine.nano_cpus // 10**9)
+    times = _each("total_usage usage_in_kernelmode usage_in_usermode", 0)
+    cpu = {
+        "cpu_usage": times | {"percpu_usage": [0] * cpus},
+        "system_cpu_usage": 0,
+        "online_cpus": cpus,
+        "throttling_data": _each("periods throttled_periods throttled_time", 0),
+    }
+    memory = {f"{prefix}{name}": 0 for prefix in ("", "total_") for name in _MEMORY.split()}
+    limit = container.state.config.memory_bytes or machine.memory_bytes
+    memory |= _each("hierarchical_memory_limit hierarchical_memsw_limit", limit)
+    traffic = (f"{way}_{name}" for way in ("rx", "tx") for name in _TRAFFIC.split())
+    return {
+        "blkio_stats": {f"{name}_recursive": [] for name in _DISK.split()},
+        "num_procs": 0,
+        "storage_stats": {},
+        "cpu_stats": cpu,
+        "precpu_stats": cpu,
+        "memory_stats": {"usage": 0, "max_usage": 0, "stats": memory, "limit": limit},
+        "networks": {"eth0": dict.fromkeys(traffic, 0)},
+    }
+
+
 def _host_config(request: ApiRequest, container: LocalContainer) -> Json:
     config, task = container.state.config, task_of(request, container)
     options = config.options
@@ -189,6 +234,7 @@ def _host_config(request: ApiRequest, container: LocalContainer) -> Json:
             for limit in options.ulimits
         ],
         **filled(Init=options.init, Sysctls=dict(options.sysctls)),
+        **container.settings,
     }
 
 
@@ -203,7 +249,12 @@ def _network_settings(request: ApiRequest, container: LocalContainer) -> Json:
         "SandboxKey": f"/var/run/docker/netns/{sandbox[:12]}",
         "HairpinMode": False,
         "LinkLocalIPv6PrefixLen": 0,
-        "Ports": {},
+        "Ports": {
+            f"{port.target}/{port.protocol}": [
+                {"HostIp": address, "HostPort": str(port.published)} for address in _ANY_ADDRESSES
+            ]
+            for port in host_ports(task_of(request, container))
+        },
         **{key: value for key, value in bridge.items() if key not in per_network},
         "Networks": endpoints,
     }

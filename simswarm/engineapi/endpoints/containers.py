@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Coroutine, Mapping
 
 from starlette.responses import Response
 
@@ -24,12 +24,19 @@ from simswarm.engineapi.endpoints.container_views import (
     find_container,
     health_of,
     summary_json,
+    usage_json,
 )
 from simswarm.engineapi.endpoints.images import image_id, images_json, is_in_registry
 from simswarm.engineapi.endpoints.network_views import connect, find_network
 from simswarm.engineapi.endpoints.networks import check_attachable
 from simswarm.engineapi.errors import ApiError, not_simulated
-from simswarm.engineapi.request import RETURN_TIME, ApiRequest, Routes, json_response
+from simswarm.engineapi.request import (
+    RETURN_TIME,
+    ApiRequest,
+    Routes,
+    json_response,
+    matches_pattern,
+)
 from simswarm.engineapi.streams import POLL_SECONDS, Stream, json_line
 from simswarm.model.image_names import is_image_name
 from simswarm.scenario.model import Event
@@ -37,8 +44,19 @@ from simswarm.sim.machine.containers import KILLED, Container
 from simswarm.sim.machine.shell import Shell, UnknownCommand
 
 _EXIT_BY_SIGNAL = {"": KILLED, "9": KILLED, "KILL": KILLED, "15": 0, "TERM": 0}
+_IGNORED_SIGNALS = ("1", "HUP", "10", "USR1", "12", "USR2", "18", "CONT", "28", "WINCH")
+"""A container's first process ignores them, or reloads its settings."""
+_FILTER_WORDS = {
+    "status": (
+        "created restarting running removing paused exited dead",
+        "Invalid filter 'status={}'",
+    ),
+    "health": ("starting healthy unhealthy none", "Unrecognised filter value for health: {}"),
+    "is-task": ("true false 1 0", "Invalid filter 'is-task=[{}]'"),
+}
+"""The values that a filter takes, and the message for any other."""
 _processes: set[asyncio.Task[None]] = set()
-"""The commands of running standalone containers; the event loop holds only weak references."""
+"""Commands that run in the background; the event loop holds only weak references."""
 
 
 def _filters(request: ApiRequest) -> Mapping[str, Test]:
@@ -51,8 +69,9 @@ def _filters(request: ApiRequest) -> Mapping[str, Test]:
     return {
         "id": lambda item, value: item["Id"].startswith(value),
         "name": lambda item, value: (
-            value.replace("^/", "^").lstrip("/") in f"^{item['Names'][0][1:]}$"
+            matches_pattern(item["Names"][0], value) or matches_pattern(item["Names"][0][1:], value)
         ),
+        "isolation": lambda item, value: True,  # only Windows has a choice
         "label": lambda item, value: has_label(item["Labels"], value),
         "status": lambda item, value: item["State"] == value,
         "exited": lambda item, value: str(state(item).exit_code) == value,
@@ -71,7 +90,12 @@ def _filters(request: ApiRequest) -> Mapping[str, Test]:
 
 async def _list(request: ApiRequest) -> object:
     tests = _filters(request)
-    filters, limit = request.filters(tests), request.count("limit") or None
+    filters, limit = request.filters((*tests, "publish", "expose")), request.count("limit") or None
+    for key, value in filters:
+        if key not in tests:
+            raise not_simulated(f"the filter '{key}' for containers")
+        if key in _FILTER_WORDS and value not in _FILTER_WORDS[key][0].split():
+            raise ApiError(400, _FILTER_WORDS[key][1].format(value))
     shows_all = request.flag("all") or limit or "status" in dict(filters)
     shown = [
         summary_json(request, container)
@@ -103,18 +127,15 @@ async def _top(request: ApiRequest) -> Json:
 
 async def _stats(request: ApiRequest) -> Response:
     """Report the limits of a container. It uses no resources."""
-    state = find_container(request, request.ref).state
-    limit = state.config.memory_bytes or request.host.config.description.resources.memory_bytes
-    cpu = {"cpu_usage": {"total_usage": 0}, "system_cpu_usage": 0}
+    container = find_container(request, request.ref)
+    state, usage = container.state, usage_json(request, container)
 
     async def samples() -> AsyncGenerator[bytes, None]:
         while True:
             times = dict.fromkeys(("read", "preread"), moment(time.time_ns()))
             yield json_line(
                 {"id": state.id, "name": f"/{state.config.name}", **times}
-                | {"cpu_stats": cpu, "precpu_stats": cpu, "blkio_stats": {}, "networks": {}}
-                | {"pids_stats": {"current": int(state.running)}}
-                | {"memory_stats": {"usage": 0, "limit": limit}}
+                | {"pids_stats": {"current": int(state.running)}, **usage}
             )
             if not state.running or (request.query("stream") and not request.flag("stream")):
                 return
@@ -153,6 +174,7 @@ async def _create(request: ApiRequest) -> Response:
     world = request.session.world
     state = Container(id, config, world.images.of(image))
     container = LocalContainer(state, world.now, {}, mode, host_config["AutoRemove"])
+    container.settings = host_config
     connect(request, container, network, body["NetworkingConfig"]["EndpointsConfig"].get(mode, {}))
     daemon.containers[id], daemon.images[image] = container, None
     daemon.report("create", state, request.wall)
@@ -176,10 +198,15 @@ async def _start(request: ApiRequest) -> Response:
     container.state = Container(old.id, old.config, old.behaviour)
     container.state.start(request.session.world.now)
     request.daemon.report("start", container.state, request.wall)
-    process = asyncio.create_task(_run(request, container))
+    run_in_background(_run(request, container))
+    return Response(status_code=204)
+
+
+def run_in_background(command: Coroutine[None, None, None]) -> None:
+    """Follow a command that no request waits for."""
+    process = asyncio.create_task(command)
     _processes.add(process)
     process.add_done_callback(_processes.discard)
-    return Response(status_code=204)
 
 
 async def _run(request: ApiRequest, container: LocalContainer) -> None:
@@ -218,9 +245,10 @@ async def _kill(request: ApiRequest) -> Response:
     prefix = f"Cannot kill container: {request.ref}: "
     container = find_running(request, request.ref, prefix)
     signal = request.query("signal").upper().removeprefix("SIG")
-    if signal not in _EXIT_BY_SIGNAL:
-        raise not_simulated("signals other than KILL and TERM")
-    await _exit(request, container, _EXIT_BY_SIGNAL[signal])
+    if signal in _EXIT_BY_SIGNAL:
+        await _exit(request, container, _EXIT_BY_SIGNAL[signal])
+    elif signal not in _IGNORED_SIGNALS:
+        raise not_simulated(f"the signal '{signal}'")
     return Response(status_code=204)
 
 

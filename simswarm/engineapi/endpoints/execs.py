@@ -8,11 +8,12 @@ from functools import partial
 from starlette.responses import Response
 
 from simswarm.base.time import SECOND
+from simswarm.base.values import replace
 from simswarm.dockercli.api_json import Json
 from simswarm.engineapi.daemons import LocalContainer
-from simswarm.engineapi.endpoints.containers import find_running
+from simswarm.engineapi.endpoints.containers import find_running, run_in_background
 from simswarm.engineapi.endpoints.network_views import endpoints_of
-from simswarm.engineapi.errors import ApiError, not_simulated
+from simswarm.engineapi.errors import ApiError
 from simswarm.engineapi.request import ApiRequest, Routes, json_response
 from simswarm.engineapi.streams import STDERR, STDOUT, Chunks, RawStream, frame
 from simswarm.sim.machine.containers import KILLED
@@ -62,14 +63,27 @@ async def _start(request: ApiRequest) -> Response:
     container = find_running(request, found["ContainerID"])
     if found["Running"] or found["ExitCode"] is not None:
         raise ApiError(409, f"Error: Exec command {request.ref} has already run")
-    if body["Detach"]:
-        raise not_simulated("detached commands, which would have no effect")
     shell = Shell.of(container.state.id, container.state.config)
-    shell.files = {path: request.engines.state.reveal(data) for path, data in shell.files.items()}
+    reveal = request.engines.state.reveal
+    shell.files = {
+        path: replace(file, data=reveal(file.data)) for path, file in shell.files.items()
+    }
     shell.variables.update(entry.partition("=")[::2] for entry in found["Env"])
+    shell.has_terminal = found["Tty"]
     shell.hosts = _neighbours(request, container)
     found["Running"] = True
-    return RawStream(partial(_talk, request, found, container, shell))
+    talk = partial(_talk, request, found, container, shell)
+    if not body["Detach"]:
+        return RawStream(talk)
+    no_input = asyncio.StreamReader()
+    no_input.feed_eof()
+    run_in_background(_discard(talk(no_input, is_detached=True)))
+    return Response()
+
+
+async def _discard(output: Chunks) -> None:
+    async for _ in output:
+        pass
 
 
 def _neighbours(request: ApiRequest, container: LocalContainer) -> dict[str, str]:
@@ -90,7 +104,10 @@ async def _talk(
     container: LocalContainer,
     shell: Shell,
     stdin: asyncio.StreamReader,
+    *,
+    is_detached: bool = False,
 ) -> Chunks:
+    wait = request.session.sleep if is_detached else request.session.spend
     code, tty, process = KILLED, found["Tty"], shell.run(found["Cmd"])
     try:
         while (
@@ -105,7 +122,7 @@ async def _talk(
                 continue
             end = request.session.now + step
             while container.state.running and request.session.now < end:
-                await request.session.spend(min(SECOND, end - request.session.now))
+                await wait(min(SECOND, end - request.session.now))
                 yield b""
     except StopIteration as ended:
         code = ended.value

@@ -8,6 +8,7 @@ from contextlib import aclosing
 from starlette.responses import Response
 
 from simswarm.base.engine import LogLine
+from simswarm.base.time import Instant
 from simswarm.dockercli.errors import rpc_error
 from simswarm.dockercli.formatters.units import log_time
 from simswarm.engineapi.daemons import LocalContainer
@@ -30,10 +31,17 @@ from simswarm.wire.control import CallFailed
 from simswarm.wire.logs import LogLines, LogOptions, LogSelector, SubscribeLogs
 
 
-def _options(request: ApiRequest, status: int) -> LogOptions:
+def _options(request: ApiRequest, *, is_of_swarm: bool) -> LogOptions:
     if not (request.flag("stdout") or request.flag("stderr")):
+        status = 500 if is_of_swarm else 400
         raise ApiError(status, "Bad parameters: you must choose at least one stream")
-    return LogOptions(request.flag("follow"), request.count("tail"), request.instant("since") or 0)
+    since = request.instant("since", "could not parse since timestamp: " * is_of_swarm)
+    text, tail = request.query("tail"), request.count("tail")
+    if is_of_swarm and tail is None and text not in ("", "all"):
+        if text.startswith("-") and text[1:].isdecimal():
+            raise ApiError(500, "negative tail values not supported")
+        raise ApiError(500, 'tail value must be a positive integer or "all"')
+    return LogOptions(request.flag("follow"), tail, since or 0)
 
 
 def _encode(request: ApiRequest, line: LogLine, details: str, *, tty: bool) -> bytes:
@@ -50,13 +58,13 @@ def _encode(request: ApiRequest, line: LogLine, details: str, *, tty: bool) -> b
 
 
 async def _of_service(request: ApiRequest) -> Response:
-    options, service = _options(request, 500), await find_service(request, request.ref)
+    options, service = _options(request, is_of_swarm=True), await find_service(request, request.ref)
     subscription = SubscribeLogs(LogSelector(services=(service.id,)), options)
     return Stream(_from_swarm(request, subscription, service.spec.task))
 
 
 async def _of_task(request: ApiRequest) -> Response:
-    options, task = _options(request, 500), await find_task(request)
+    options, task = _options(request, is_of_swarm=True), await find_task(request)
     subscription = SubscribeLogs(LogSelector(tasks=(task.id,)), options)
     return Stream(_from_swarm(request, subscription, task.spec))
 
@@ -77,9 +85,10 @@ async def _from_swarm(request: ApiRequest, subscription: SubscribeLogs, spec: Ta
 
 
 async def _of_container(request: ApiRequest) -> Response:
-    options, container = _options(request, 400), find_container(request, request.ref)
+    options, container = _options(request, is_of_swarm=False), find_container(request, request.ref)
     skipped = 0 if options.tail is None else max(0, len(container.state.log()) - options.tail)
-    return Stream(_from_container(request, container, options, skipped))
+    until = None if request.query("until") == "0" else request.instant("until")
+    return Stream(_from_container(request, container, options, skipped, until))
 
 
 async def _attach(request: ApiRequest) -> Response:
@@ -90,9 +99,14 @@ async def _attach(request: ApiRequest) -> Response:
 
 
 async def _from_container(
-    request: ApiRequest, container: LocalContainer, options: LogOptions, seen: int
+    request: ApiRequest,
+    container: LocalContainer,
+    options: LogOptions,
+    seen: int,
+    until: Instant | None = None,
 ) -> Chunks:
     tty = container.state.config.options.has_tty
+    period = range(options.since, 2**64 if until is None else until + 1)
     while True:
         state = container.state
         is_over = state.exit_code is not None or state.id not in request.daemon.containers
@@ -100,10 +114,8 @@ async def _from_container(
             LogLine(request.host.wall(at), text, error) for at, text, error in state.log()[seen:]
         ]
         seen += len(lines)
-        yield b"".join(
-            _encode(request, line, "", tty=tty) for line in lines if line.at >= options.since
-        )
-        if is_over or not options.follow:
+        yield b"".join(_encode(request, line, "", tty=tty) for line in lines if line.at in period)
+        if is_over or not options.follow or request.wall >= period.stop:
             return
         with request.session.streaming():
             await asyncio.sleep(POLL_SECONDS)

@@ -15,13 +15,15 @@ from simswarm.engineapi.bodies import decode
 from simswarm.engineapi.daemons import LocalContainer, long_id
 from simswarm.engineapi.errors import ApiError
 from simswarm.engineapi.request import ApiRequest
-from simswarm.model.networks import AddressPlan, Driver
+from simswarm.model.networks import AddressPlan, Attachment, Driver
 from simswarm.model.objects import Network, Node, Task, TaskState
+from simswarm.model.specs import Port
 from simswarm.store import Store
 from simswarm.wire.control import ListNetworks, NetworkList
 
 PREDEFINED = ("bridge", "host", "none")
 GATEWAY_BRIDGE = "docker_gwbridge"
+FIRST_EPHEMERAL_PORT = 32768
 _BRIDGE = "com.docker.network.bridge."
 _BUILT_IN: dict[str, Json] = {
     "bridge": {
@@ -150,6 +152,18 @@ def task_of(request: ApiRequest, container: LocalContainer) -> Task | None:
     return next((task for task in tasks if task.id == container.state.config.task), None)
 
 
+def host_ports(task: Task | None) -> list[Port]:
+    """Return the ports that a running task has opened on its node."""
+    if task is None or task.endpoint is None or task.status.state is not TaskState.RUNNING:
+        return []
+    ephemeral = FIRST_EPHEMERAL_PORT + int(task.id, 36) % 20_000
+    return [
+        replace(port, name="", published=port.published or ephemeral + index)
+        for index, port in enumerate(task.endpoint.ports)
+        if port.mode == "host"
+    ]
+
+
 def endpoints_of(request: ApiRequest, container: LocalContainer) -> dict[str, Json]:
     """Return a container's endpoints by network name."""
     task, endpoints = task_of(request, container), {}
@@ -206,7 +220,12 @@ def connect(request: ApiRequest, container: LocalContainer, network: Json, setti
             break
     endpoint = endpoint_json(network["Id"], container.state.config.name, address) | settings
     wanted = settings.get("IPAMConfig", {}).get("IPv4Address")
-    container.endpoints[network["Name"]] = endpoint | filled(Gateway=gateway, IPAddress=wanted)
+    endpoint |= filled(Gateway=gateway, IPAddress=wanted)
+    if network["Name"] not in PREDEFINED:
+        endpoint["Aliases"] = [*settings.get("Aliases", ()), container.state.id[:12]]
+    if network["Scope"] == "swarm" and "IPAMConfig" not in settings:
+        endpoint["IPAMConfig"] = filled(IPv4Address=endpoint["IPAddress"])
+    container.endpoints[network["Name"]] = endpoint
 
 
 def _load_balancers(request: ApiRequest) -> dict[str, str]:
@@ -256,7 +275,16 @@ def detailed(request: ApiRequest, network: Json, *, verbose: bool) -> Json:
         if node.description and any(item.network_id == id for item in node.attachments)
     ]
     shown = network | {"Containers": members, "Labels": network["Labels"] or {}, "Peers": peers}
-    return shown | filled(Services=verbose and _services(request, store, id))
+    services = _services(request, store, id) if verbose else {}
+    if verbose and network["Ingress"]:  # the load balancers appear as a service without a name
+        tasks = [
+            _backend(request, node, f"{name}-endpoint", item)
+            for node in store.find(Node)
+            for item in node.attachments
+            if node.description and item.network_id == id
+        ]
+        services[""] = {"VIP": "<nil>", "Ports": [], "LocalLBIndex": 0, "Tasks": tasks}
+    return shown | filled(Services=services)
 
 
 def _services(request: ApiRequest, store: Store, network_id: str) -> Json:
@@ -270,11 +298,15 @@ def _services(request: ApiRequest, store: Store, network_id: str) -> Json:
         vip = next((item.address for item in virtual if item.network_id == network_id), "<nil>")
         new = {"VIP": vip.partition("/")[0], "Ports": [], "LocalLBIndex": 256 + len(services)}
         services.setdefault(task.service_name, new).setdefault("Tasks", []).append(
-            {
-                "Name": task.name,
-                "EndpointID": long_id(network_id, task.name),
-                "EndpointIP": "".join(attached[0].addresses[:1]).partition("/")[0],
-                "Info": {"Host IP": request.engines.address(node.name)},
-            }
+            _backend(request, node, task.name, attached[0])
         )
     return services
+
+
+def _backend(request: ApiRequest, node: Node, name: str, attachment: Attachment) -> Json:
+    return {
+        "Name": name,
+        "EndpointID": long_id(attachment.network_id, name),
+        "EndpointIP": "".join(attachment.addresses[:1]).partition("/")[0],
+        "Info": {"Host IP": request.engines.address(node.name)},
+    }

@@ -5,20 +5,25 @@ Source: moby api/server/router/network and daemon/network.go, as recorded.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping
 from contextlib import suppress
+from ipaddress import IPv4Network
 
 from starlette.responses import Response
 
+from simswarm.base.time import Instant
 from simswarm.base.values import labels
 from simswarm.dockercli.api_json import Json
+from simswarm.dockercli.dates import moment_of
 from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.filters import NETWORKS, Test, select
-from simswarm.dockercli.new_networks import check_network
+from simswarm.dockercli.flags import BadValue
+from simswarm.dockercli.new_networks import check_network, parse_subnet
 from simswarm.engineapi.endpoints import network_views as views
 from simswarm.engineapi.endpoints.container_views import find_container
 from simswarm.engineapi.errors import ApiError, not_simulated
-from simswarm.engineapi.request import ApiRequest, Routes, json_response
+from simswarm.engineapi.request import ApiRequest, Routes, json_response, matches_pattern
 from simswarm.model.networks import (
     CONFIG_FROM_LABEL,
     OVERLAY,
@@ -38,6 +43,7 @@ _LOCAL_POOLS = (
     *(f"192.168.{number}.0/20" for number in range(0, 256, 16)),
 )
 _PRUNE_FILTERS: Mapping[str, Test] = {
+    "until": lambda item, value: _instant(item["Created"]) <= _instant(value),
     "label": NETWORKS["label"],
     "label!": lambda item, value: not NETWORKS["label"](item, value),
 }
@@ -54,7 +60,7 @@ async def _list(request: ApiRequest) -> object:
         **NETWORKS,
         "name": lambda item, value: (
             NETWORKS["name"](item, value)
-            or (item["Scope"] == "local" and value in f"^{item['Name']}$")
+            or (item["Scope"] == "local" and matches_pattern(item["Name"], value))
         ),
         "type": lambda item, value: NETWORKS["type"](item, value) != is_built_in(item),
         "dangling": lambda item, value: NETWORKS["dangling"](item, value) != is_used(item),
@@ -94,6 +100,8 @@ async def _create(request: ApiRequest) -> Response:
     name, driver, known = body["Name"], body["Driver"], await views.visible_networks(request)
     if name in views.PREDEFINED:
         raise ApiError(403, f"{name} is a pre-defined network and cannot be created")
+    if name == "default":
+        raise ApiError(403, "operation is not permitted on predefined default network ")
     for other in known:
         is_checked = "CheckDuplicate" in body
         # dockerd looks an empty name up as a request for its default network
@@ -120,16 +128,26 @@ async def _create(request: ApiRequest) -> Response:
 
 
 def _with_subnet(body: Json, known: list[Json]) -> Json:
-    """Choose a subnet for a local network that has none."""
-    if "Config" in body.get("IPAM", {}) or body["ConfigOnly"]:
+    """Choose a subnet for a local network that has none; refuse one that is taken."""
+    if body["ConfigOnly"]:
         return body
-    taken = {item["Subnet"] for network in known for item in network["IPAM"]["Config"] or ()}
+    if "Config" in body.get("IPAM", {}):
+        local = [item for item in known if item["Scope"] == "local" and not item["ConfigOnly"]]
+        if any(own.overlaps(other) for own in _subnets([body]) for other in _subnets(local)):
+            raise ApiError(403, "Pool overlaps with other one on this address space")
+        return body
+    taken = _subnets(known)
     for subnet in _LOCAL_POOLS:
-        if subnet not in taken:
+        if not any(map(IPv4Network(subnet).overlaps, taken)):
             config = {"Subnet": subnet, "Gateway": subnet.rpartition(".")[0] + ".1"}
             return body | {"IPAM": body.get("IPAM", {}) | {"Config": [config]}}
     pool = "an available, non-overlapping IPv4 address pool among the defaults"
     raise ApiError(404, f"could not find {pool} to assign to the network")
+
+
+def _subnets(networks: list[Json]) -> list[IPv4Network]:
+    texts = (item["Subnet"] for network in networks for item in network["IPAM"]["Config"] or ())
+    return [subnet for subnet in map(parse_subnet, texts) if isinstance(subnet, IPv4Network)]
 
 
 async def _delete(request: ApiRequest, network: Json) -> None:
@@ -151,10 +169,15 @@ async def _remove(request: ApiRequest) -> Response:
     return Response(status_code=204)
 
 
+def _instant(text: str) -> Instant:
+    try:
+        return moment_of(text, time.time_ns())
+    except BadValue as error:
+        raise ApiError(500, str(error)) from None
+
+
 async def _prune(request: ApiRequest) -> Json:
-    filters, deleted = request.filters((*_PRUNE_FILTERS, "until")), []
-    if "until" in dict(filters):
-        raise not_simulated("the filter 'until' for networks")
+    filters, deleted = request.filters(_PRUNE_FILTERS), []
     for network in select(await views.visible_networks(request), filters, _PRUNE_FILTERS):
         is_needed = network["Name"] == views.GATEWAY_BRIDGE and request.node.agent is not None
         if not (network["Ingress"] or network["ConfigOnly"] or is_needed):

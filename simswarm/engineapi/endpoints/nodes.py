@@ -32,7 +32,9 @@ async def find_node(request: ApiRequest, ref: str) -> tuple[Node, Sequence[Manag
 
 def availability_of(body: Json) -> Availability:
     """Read the field `Availability`."""
-    return member(body, "Availability", Availability.ACTIVE, 'invalid Availability: "{}"')
+    return member(
+        body, "Availability", Availability.ACTIVE, 'invalid Availability: "{}"', any_case=True
+    )
 
 
 def _json(request: ApiRequest, node: Node, managers: Sequence[ManagerStatus]) -> Json:
@@ -58,7 +60,7 @@ async def _inspect(request: ApiRequest) -> Json:
 async def _update(request: ApiRequest) -> None:
     body, version = request.body("NodeSpec"), request.object_version("node")
     request.require_manager()
-    role = member(body, "Role", NodeRole.WORKER, 'invalid Role: "{}"')
+    role = member(body, "Role", NodeRole.WORKER, 'invalid Role: "{}"', any_case=True)
     spec = NodeSpec(body["Name"], labels(body["Labels"]), role, availability=availability_of(body))
     node, _ = await find_node(request, request.ref)
     await request.ask(UpdateNode(node.id, version, spec), NodeResult)

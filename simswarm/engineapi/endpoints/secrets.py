@@ -30,6 +30,8 @@ def _json(request: ApiRequest, item: SecretOrConfig) -> Json:
 
 def _spec(kind: SecretOrConfigKind, request: ApiRequest) -> SecretOrConfigSpec:
     body = request.body(f"{kind.title()}Spec")
+    if "Driver" in body and "Name" not in body["Driver"]:
+        raise api_error(rpc_error("invalid argument", "secret driver must have a name"))
     driver, templating = (body.get(key, {}).get("Name", "") for key in ("Driver", "Templating"))
     return SecretOrConfigSpec(
         body["Name"], body["Data"], labels(body["Labels"]), driver, templating
@@ -37,11 +39,16 @@ def _spec(kind: SecretOrConfigKind, request: ApiRequest) -> SecretOrConfigSpec:
 
 
 async def _list(kind: SecretOrConfigKind, request: ApiRequest) -> object:
+    """List the objects that have all the labels, and any of the names or ids."""
     tests = dict(SECRETS_AND_CONFIGS)
     if kind == "secret":
-        tests["names"] = lambda item, value: item["Spec"]["Name"] == value
+        tests["names"] = lambda item, value: item["Spec"]["Name"].lower() == value.lower()
     filters = request.filters(tests)
-    return select([_json(request, item) for item in await _all(kind, request)], filters, tests)
+    names = [(key, value) for key, value in filters if key != "label"]
+    shown = [_json(request, item) for item in await _all(kind, request)]
+    if names:
+        shown = [item for item in shown if any(tests[key](item, value) for key, value in names)]
+    return select(shown, tuple(pair for pair in filters if pair[0] == "label"), tests)
 
 
 async def _inspect(kind: SecretOrConfigKind, request: ApiRequest) -> Json:

@@ -12,24 +12,33 @@ from starlette.responses import Response
 from simswarm.base.values import replace
 from simswarm.dockercli.api_json import Json, filled
 from simswarm.dockercli.api_service_json import port_json, service_json, task_json
+from simswarm.dockercli.errors import rpc_error
 from simswarm.dockercli.filters import SERVICES, TASKS, Test, select
 from simswarm.engineapi.bodies import decode
 from simswarm.engineapi.endpoints.images import image_digest, is_in_registry
-from simswarm.engineapi.endpoints.network_views import attached_network_json
+from simswarm.engineapi.endpoints.network_views import (
+    PREDEFINED,
+    attached_network_json,
+    host_ports,
+    local_networks,
+)
 from simswarm.engineapi.endpoints.nodes import find_node
-from simswarm.engineapi.errors import ApiError
+from simswarm.engineapi.errors import ApiError, api_error
 from simswarm.engineapi.request import ApiRequest, Routes, json_response, resolve
-from simswarm.engineapi.service_specs import service_spec, with_defaults
+from simswarm.engineapi.service_specs import drop_newer_fields, service_spec, with_defaults
 from simswarm.manager.orchestrator.tasks import is_dirty
 from simswarm.model.image_names import is_image_name, tagged
 from simswarm.model.objects import STATE_NAMES, Network, Node, Service, Task, TaskState
 from simswarm.model.specs import ServiceSpec
 from simswarm.wire import control
 
-FIRST_EPHEMERAL_PORT = 32768
 _RUNTIME: Mapping[str, Test] = {"runtime": lambda item, value: value == "container"}
 _SERVICE_FILTERS = {**SERVICES, **_RUNTIME}
 _TASK_FILTERS = {key: TASKS[key] for key in ("id", "name", "label", "desired-state")} | {**_RUNTIME}
+_LOCAL_NETWORK = (
+    "The network {} cannot be used with services. Only networks scoped to the swarm can be used, "
+    "such as those created with the overlay driver."
+)
 _NOT_PINNED = (
     "image {0} could not be accessed on a registry to record\nits digest. Each node will access "
     "{0} independently,\npossibly leading to different nodes running different\n"
@@ -84,16 +93,29 @@ async def _inspect(request: ApiRequest) -> Json:
     return shown
 
 
+async def _network_id(request: ApiRequest, ref: str) -> str:
+    known = (await request.ask(control.ListNetworks(), control.NetworkList)).networks
+    try:
+        return resolve("network", ref, known).id
+    except ApiError as error:
+        if error.status != 404:
+            raise
+        missing = error.message
+    if ref in PREDEFINED:
+        raise ApiError(404, f"could not find the corresponding predefined swarm network: {missing}")
+    for network in local_networks(request):
+        if network["Name"] == ref or network["Id"].startswith(ref):
+            raise ApiError(403, _LOCAL_NETWORK.format(network["Name"]))
+    raise ApiError(500, missing)
+
+
 async def _prepare(request: ApiRequest, body: Json) -> tuple[ServiceSpec, list[str]]:
     """Resolve a spec's networks and, for old clients, its image. Return it with warnings."""
     request.require_manager()
+    drop_newer_fields(body, request.api_version)
     task, warnings = body["TaskTemplate"], []
     for reference in task.get("Networks", body.get("Networks", ())):
-        known = (await request.ask(control.ListNetworks(), control.NetworkList)).networks
-        try:
-            reference["Target"] = resolve("network", reference["Target"], known).id
-        except ApiError as error:
-            raise ApiError(500, error.message) from None
+        reference["Target"] = await _network_id(request, reference["Target"])
     image = task.get("ContainerSpec", {}).get("Image", "")
     if request.api_version < (1, 30) and is_image_name(image) and "@" not in image:
         if is_in_registry(request, image):
@@ -137,10 +159,18 @@ async def _update(request: ApiRequest) -> Json:
     service = await find_service(request, request.ref)
     if request.query("registryAuthFrom") not in ("", "spec", "previous-spec"):
         raise ApiError(500, "unsupported registryAuthFrom value")
+    if request.query("registryAuthFrom") == "previous-spec" and service.previous_spec is None:
+        raise ApiError(500, "service does not have a previous spec")
     if (rollback := request.query("rollback")) not in ("", "none", "previous"):
         raise ApiError(500, f"unrecognized rollback option {rollback}")
+    spec = replace(spec, name=spec.name or service.id)  # dockerd makes one up, which is a new one
     update = control.UpdateService(service.id, version, spec, rollback == "previous")
     shown = decode(_json(request, service)["Spec"], "ServiceSpec")
+    if body.get("Networks") != shown.get("Networks") and (
+        body["TaskTemplate"].get("Networks") == shown["TaskTemplate"].get("Networks")
+    ):
+        text = "networks must be migrated to TaskSpec before being changed"
+        raise api_error(rpc_error("unimplemented", text))
     if spec.task == service_spec(shown).task:
         # A scenario's service may have details that JSON can't express. Keep its tasks running.
         update = replace(update, spec=replace(spec, task=service.spec.task))
@@ -180,15 +210,8 @@ def _task_json(request: ApiRequest, task: Task, networks: Json) -> Json:
         }
     for attachment in shown.get("NetworksAttachments", ()):
         attachment["Network"] = networks.get(attachment["Network"]["ID"], attachment["Network"])
-    if task.endpoint is not None and task.status.state is TaskState.RUNNING:
-        ephemeral = FIRST_EPHEMERAL_PORT + int(task.id, 36) % 20_000
-        ports = [
-            port_json(replace(port, name="", published=port.published or ephemeral + index))
-            for index, port in enumerate(task.endpoint.ports)
-            if port.mode == "host"
-            for _ in ("IPv4", "IPv6")
-        ]
-        shown["Status"]["PortStatus"] = filled(Ports=ports)
+    ports = [port_json(port) for port in host_ports(task) for _ in ("IPv4", "IPv6")]
+    shown["Status"]["PortStatus"] = filled(Ports=ports)
     return shown
 
 
@@ -197,12 +220,18 @@ async def _list_tasks(request: ApiRequest) -> object:
     services = [await find_service(request, ref) for key, ref in filters if key == "service"]
     nodes = [(await find_node(request, ref))[0] for key, ref in filters if key == "node"]
     for key, value in filters:
-        if key == "desired-state" and value not in STATE_NAMES.values():
+        if key == "desired-state" and value.lower() not in STATE_NAMES.values():
             raise ApiError(500, f"Invalid desired-state filter: '{value}'")
     wanted = control.ListTasks(
         tuple(item.id for item in services), tuple(item.id for item in nodes)
     )
-    tasks = list((await request.ask(wanted, control.TaskList)).tasks)
+    # Tasks that only wait for the reaper are left out. If `docker stack rm --detach=false` sees
+    # them in fewer polls than there are tasks, it never ends.
+    tasks = [
+        task
+        for task in (await request.ask(wanted, control.TaskList)).tasks
+        if task.desired_state is not TaskState.REMOVE or task.status.state <= TaskState.RUNNING
+    ]
     if "_up-to-date" in dict(filters) and (store := request.store) is not None:
         current = {service.id: service for service in services or store.find(Service)}
         tasks = [

@@ -128,6 +128,9 @@ def _merged(base: ClusterSpec, body: Json) -> ClusterSpec:
     if body.get("Name", base.name) != base.name:
         raise ApiError(400, f'swarm spec must be named "{base.name}"')
     raft, authority = body["Raft"], body["CAConfig"]
+    for item in authority.get("ExternalCAs", ()):
+        if item["Protocol"].lower() != "cfssl":
+            raise ApiError(400, f'invalid protocol: "{item["Protocol"]}"')
     heartbeat = body["Dispatcher"].get("HeartbeatPeriod", base.dispatcher_heartbeat)
     if 0 < heartbeat < SHORTEST_HEARTBEAT:
         raise not_simulated("heartbeat periods below 100 ms")
@@ -189,23 +192,27 @@ def _own_address(request: ApiRequest, body: Json) -> tuple[str, int]:
     if not body["ListenAddr"]:
         raise ApiError(400, 'invalid ListenAddr "": invalid empty address')
     address, port = request.daemon.address, SWARM_PORT
+    interfaces = ("", "eth0", "lo", request.name)
+    if body["DataPathAddr"] not in interfaces and not _is_host_address(body["DataPathAddr"]):
+        wanted = "a non-zero IP address or network interface (without a port number)"
+        raise ApiError(400, f"data path address must be {wanted}")
     for key, error in (
         ("ListenAddr", "listen address must be an IP address"),
         ("AdvertiseAddr", "advertise address must be a non-zero IP address"),
     ):
         host, port = _split(body[key], port)
-        if host in ("", "eth0", "lo", request.name):
-            continue
-        try:
-            if not ip_address(host).is_unspecified:
-                address = host
-            elif key == "AdvertiseAddr":
-                raise ValueError(host)
-        except ValueError:
-            raise ApiError(
-                400, f"{error} or network interface (with optional port number)"
-            ) from None
+        if _is_host_address(host):
+            address = host
+        elif host not in interfaces and not (key == "ListenAddr" and host in ("0.0.0.0", "::")):
+            raise ApiError(400, f"{error} or network interface (with optional port number)")
     return address, port
+
+
+def _is_host_address(text: str) -> bool:
+    try:
+        return not ip_address(text).is_unspecified
+    except ValueError:
+        return False
 
 
 def _refuse_member(request: ApiRequest) -> None:
@@ -218,6 +225,10 @@ def _first_spec(request: ApiRequest, body: Json) -> ClusterSpec:
     size = body.get("SubnetSize", spec.subnet_size)
     if size > 29:
         raise ApiError(500, f"subnet size is out of range: {size}")
+    if not 1024 <= (port := body.get("DataPathPort", DATA_PATH_PORT)) <= 49151:
+        raise ApiError(500, f"Datapath port number is not in valid range (1024-49151) : {port}")
+    if not body.get("DefaultAddrPool"):
+        size = spec.subnet_size  # a size counts only with a pool
     pools = []
     for text in body.get("DefaultAddrPool") or [spec.address_pool]:
         pool = parse_subnet(text)

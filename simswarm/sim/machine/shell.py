@@ -3,21 +3,23 @@
 Nothing is executed. A process is a generator that yields its output and its pauses, and returns its
 exit code. It raises `UnknownCommand` where it meets a program or syntax that isn't simulated.
 
-Programs: `true false exit sleep echo cat ls hostname env test [ nslookup sh -c`.
+Programs: `true false exit sleep echo cat ls hostname tty env test [ nslookup sh -c`.
 Syntax: `; && ||`, `while`, quotes, variables, `$((i+1))`, `>&2`, `trap`, `sleep N & wait`.
 """
 
 from __future__ import annotations
 
+import math
 import operator
 import posixpath
 import re
+import stat
 from collections import deque
 from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, TypeAlias
 
-from simswarm.base.engine import ContainerConfig
+from simswarm.base.engine import ContainerConfig, ContainerFile
 from simswarm.base.time import HOUR, MINUTE, SECOND, Duration
 
 COMMAND_LIMIT = 10_000
@@ -66,11 +68,14 @@ class Shell:
     """The environment of one process."""
 
     variables: dict[str, str] = field(default_factory=dict)
-    files: Mapping[str, bytes] = field(default_factory=dict)
+    files: Mapping[str, ContainerFile] = field(default_factory=dict)
+    """By path."""
     hosts: Mapping[str, str] = field(default_factory=dict)
     """Addresses by name."""
     stdin: bytes | None = b""
     """None: it stays open without input."""
+    has_terminal: bool = False
+    """Set for `docker exec -t`."""
     _commands: int = 0
     _depth: int = 0
     _background: Duration = 0
@@ -81,7 +86,7 @@ class Shell:
         """Return the environment of a container's processes."""
         variables = {"HOSTNAME": config.hostname or id[:12]}
         variables.update(entry.partition("=")[::2] for entry in config.env)
-        files = {file.path: file.data for file in config.files}
+        files = {file.path: file for file in config.files}
         return cls(variables, files, stdin=None if config.options.tty else b"")
 
     def run(self, words: Sequence[str]) -> Process:
@@ -113,6 +118,8 @@ class Shell:
                 yield _lines([" ".join(texts)])
             case ["hostname"]:
                 yield _lines([self.variables.get("HOSTNAME", "")])
+            case ["tty"] if self.has_terminal:
+                yield _lines(["/dev/pts/0"])
             case ["env"]:
                 yield _lines([f"{name}={value}" for name, value in self.variables.items()])
             case ["nslookup", name] if name in self.hosts:
@@ -129,23 +136,55 @@ class Shell:
                 raise UnknownCommand(" ".join(words))
         return 0
 
-    def _read(self, program: str, paths: Sequence[str]) -> Process:
+    def _read(self, program: str, words: Sequence[str]) -> Process:
         """Print files or folders. Only secrets and configs are known, not the image's files."""
-        code = 0
+        options = [word for word in words if program == "ls" and re.fullmatch("-[1aAl]+", word)]
+        paths, flags = [word for word in words if word not in options], "".join(options)
+        if not paths:
+            raise UnknownCommand(" ".join([program, *words]))
+        code, shown, folders = 0, list[str](), list[list[str]]()
         for given in paths:
             path = posixpath.normpath(posixpath.join("/", given))
             folder = path.rstrip("/") + "/"
             inside = [name.removeprefix(folder) for name in self.files if name.startswith(folder)]
-            if path in self.files:
-                yield Output(self.files[path]) if program == "cat" else _lines([given])
+            if path in self.files and program == "cat":
+                yield Output(self.files[path].data)
+            elif path in self.files:
+                shown.append(self._entry(path, given, flags))
             elif inside and program == "ls":
-                yield _lines(sorted({name.partition("/")[0] for name in inside}))
+                title = [f"{given}:"] * (len(paths) > 1)
+                folders.append(title + self._listing(folder, inside, flags))
             elif not inside and folder.startswith("/run/secrets/"):
                 yield Output(f"{program}: {given}: No such file or directory\n".encode(), True)
                 code = 1
             else:
                 raise UnknownCommand(f"{program} {given}")
+        for lines in folders:
+            shown += [""] * bool(shown) + lines
+        if shown:
+            yield _lines(shown)
         return code
+
+    def _listing(self, folder: str, inside: Sequence[str], flags: str) -> list[str]:
+        names = sorted({path.partition("/")[0] for path in inside} | {".", ".."})
+        hidden = r"$" if "a" in flags else r"\.\.?$" if "A" in flags else r"\."
+        names = [name for name in names if not re.match(hidden, name)]
+        sizes = (
+            len(self.files[folder + name].data) for name in names if folder + name in self.files
+        )
+        total = [f"total {sum(4 * math.ceil(size / 4096) for size in sizes)}"] * ("l" in flags)
+        return total + [self._entry(folder + name, name, flags) for name in names]
+
+    def _entry(self, path: str, name: str, flags: str) -> str:
+        """Return a line of `ls`, as BusyBox writes it. Files have no time."""
+        if "l" not in flags:
+            return name
+        file = self.files.get(path) or ContainerFile(path, b"", mode=0o755)
+        mode = stat.filemode(
+            file.mode & 0o7777 | (stat.S_IFREG if path in self.files else stat.S_IFDIR)
+        )
+        user, group = ("root" if id == "0" else id for id in (file.uid, file.gid))
+        return f"{mode}    1 {user:8} {group:8} {len(file.data):9} Jan  1  1970 {name}"
 
     def _shell(self, text: str) -> Process:
         self._depth += 1
