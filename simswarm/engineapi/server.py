@@ -233,6 +233,7 @@ class Server:
         path = main.with_name(f"{main.stem}-fork{self._forks}.sock")
         end, state = request.session.now, deepcopy(request.engines.state)
         session = Session(load_locked(request.session.recording()), request.session.speed)
+        session.waiting = list(request.session.waiting)
         self._cleanup.callback(session.close)
         while session.now < end:
             session.runner.advance(min(end, session.now + SECOND))

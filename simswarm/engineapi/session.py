@@ -22,6 +22,7 @@ from itertools import count
 from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant, format_duration
 from simswarm.base.values import Value
 from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.state.variables import snapshot
 from simswarm.scenario.loading.write import in_words, written
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.sim.trace_store import TraceStore
@@ -54,6 +55,8 @@ class Session:
         self._listeners = self.runner.simulation.actions.calls.listeners
         events = self.runner.scenario.events
         self.event_ids = [event.id for event in events if event.id is not None]
+        self.waiting: list[tuple[Event, bool]] = []
+        """Injected events with `after` or `when`, each with the last value of its trigger."""
         self._number = len(events)
         self._spool = tempfile.TemporaryFile("w+", encoding="utf-8")  # noqa: SIM115 - see close
         self._spool.writelines(f"- {in_words(event)}\n" for event in events)
@@ -112,6 +115,8 @@ class Session:
             limits += [self._sleepers[0][0]] if self._sleepers else []
             limits += [at for at in (due, self._rush_until) if at > self.now]
             self._advance(int(min(limits)))
+            if self.waiting:
+                self._fire_waiting()
             if time.monotonic() - start > TURN_SECONDS:
                 return True
         return False
@@ -165,13 +170,19 @@ class Session:
     # ── changes ──────────────────────────────────────────────────────────────────────────────
 
     def inject(self, event: Event, at: Instant | None = None) -> None:
-        """Fire an event now, or schedule it for a later time."""
+        """Fire an event now, or schedule it for a later time. One with `every` starts now."""
         while self.world.env.next_due() <= self.world.now:
             self._advance(self.now + 1)
         now, number = self.now + 1, self._number
-        if at is not None and at > now:
-            self._add(Event.model_validate({"at": "0s", "note": f"{event.verb} is planned"}), now)
-        self._add(event, max(now, at or 0))
+        timed: dict[str, object]
+        if event.every is not None:
+            start = max(now, event.every.start)
+            timed = {"every": event.every.model_copy(update={"start": start})}
+        else:
+            timed = {"at": max(now, at or 0), "after": None, "when": None}
+        if timed.get("at") != now:
+            self._add(Event.model_validate({"at": f"{now}ns", "note": f"{event.verb} is planned"}))
+        self._add(event.model_copy(update=timed))
         self._advance(now)
         if event.call is not None:
             self.runner.simulation.timeline.forget(number)
@@ -179,8 +190,28 @@ class Session:
             self.event_ids.append(event.id)
         self._wakeup.set()
 
-    def _add(self, event: Event, at: Instant) -> None:
-        event = event.model_copy(update={"at": at})
+    def await_trigger(self, event: Event) -> None:
+        """Inject an event when its `after` or `when` is due; it is recorded with that time."""
+        self.waiting.append((event, event.when is not None and self._is_triggered(event)))
+        self._fire_waiting()
+
+    def _is_triggered(self, event: Event) -> bool:
+        view = self.runner.simulation.view
+        if event.when is not None:
+            return event.when.evaluate({**snapshot(view), "time": self.now / SECOND})
+        return event.after is not None and event.after.id in view.event_times.fired
+
+    def _fire_waiting(self) -> None:
+        states = [(event, held, self._is_triggered(event)) for event, held in self.waiting]
+        self.waiting = [(event, holds) for event, held, holds in states if held or not holds]
+        fired = self.runner.simulation.view.event_times.fired
+        for event in (due := [event for event, held, holds in states if holds and not held]):
+            after = event.after
+            self.inject(event, None if after is None else fired[after.id] + after.delay)
+        if due:
+            self._fire_waiting()  # others may wait for these
+
+    def _add(self, event: Event) -> None:
         self._spool.write(f"- {in_words(event)}\n")
         self.runner.simulation.inject(self._number, event)
         self._number += 1

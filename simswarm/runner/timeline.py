@@ -80,10 +80,8 @@ class Timeline:
         """Schedule the events with a fixed time, and evaluate the conditions for the first time."""
         for planned in self._plan.values():
             match planned.event.trigger:
-                case At(at):
-                    self._schedule(at, planned, FIRE)
-                case Every() as every:
-                    self._schedule(every.start + self._draw(every.period, planned), planned, FIRE)
+                case At() | Every() as trigger:
+                    self._schedule_first(planned, trigger)
                 case AfterEvent(id, _):
                     self._by_trigger.setdefault(id, []).append(planned)
                 case Condition() as condition:
@@ -94,10 +92,16 @@ class Timeline:
             heappush(self._agenda, (self._window.end, WINDOW, FIRE))
 
     def add(self, number: int, event: Event) -> None:
-        """Schedule one more event; it has a fixed time, and the next number in file order."""
-        assert event.at is not None
+        """Schedule one more event; it has `at` or `every`, and the next number in file order."""
+        assert isinstance(event.trigger, At | Every)
         self._plan[number] = _Planned(number, event)
-        self._schedule(event.at, self._plan[number], FIRE)
+        self._schedule_first(self._plan[number], event.trigger)
+
+    def _schedule_first(self, planned: _Planned, trigger: At | Every) -> None:
+        if isinstance(trigger, At):
+            self._schedule(trigger.at, planned, FIRE)
+        else:
+            self._schedule(trigger.start + self._draw(trigger.period, planned), planned, FIRE)
 
     def forget(self, number: int) -> None:
         """Free the memory of an added event that has fired and isn't undone."""

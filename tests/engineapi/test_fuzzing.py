@@ -81,6 +81,9 @@ def samples():
         {"scale": {"a": 2}},
         {"join": {"node": "w4"}},
         {"docker": "node ls"},
+        {"when": "nodes.w2.state == 'down' || time > 60", "id": "a", "pause": "w1", "for": "1s"},
+        {"after": "a + 1s", "note": "later"},
+        {"every": {"period": "1s", "times": 2}, "note": "again"},
     ]
     return bodies
 

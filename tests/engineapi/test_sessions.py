@@ -69,7 +69,8 @@ def test_a_manager_without_a_quorum_refuses_reads(server):
     ("path", "body", "text"),
     [
         ("inject", {"crahs": "m1"}, "crash"),
-        ("inject", {"crash": "m1", "every": "1s"}, "scenario file"),
+        ("inject", {"crash": "m1", "after": "nothing"}, "no event has the id"),
+        ("inject", {"crash": "m1", "when": "services.nosuch.running > 1"}, "no service 'nosuch'"),
         ("inject", {"deploy": "/etc/passwd"}, "is not read"),
         ("advance", {"by": "soon"}, "soon"),
         ("advance", {}, "until: converged"),
@@ -132,6 +133,24 @@ def test_a_session_with_concurrent_requests_replays_to_the_same_digest(tmp_path,
     calls = (event.call.request for event in again.scenario.events if event.call)
     assert all(b"hunter2" not in getattr(getattr(call, "spec", ""), "data", b"") for call in calls)
     assert file.stat().st_mode & 0o777 == 0o600
+
+
+def test_injected_events_with_every_trigger_fire_and_replay(tmp_path):
+    file = tmp_path / "session.yaml"
+    with served("--set", "cluster.managers=1", "--record", file) as server:
+        server.advance("10s")
+        server.create("web", replicas=2)
+        server.inject(id="up", when="services.web.running == 2", pause="w1", **{"for": "1s"})
+        server.inject(after="up + 3s", pause="w2", **{"for": "1s"})
+        server.inject(every={"period": "6s", "times": 2}, pause="w3", **{"for": "1s"})
+        server.inject(when="time > 5", crash="m1")  # true at the start is no edge
+        server.advance("20s")
+        lines = server.get("/simswarm/trace?follow=0&kind=process.pause").splitlines()
+    records = [json.loads(line[5:]) for line in lines if line.startswith(b"data:")]
+    assert [record["node"] for record in records] == ["w1", "w2", "w3", "w3"]
+    assert records[1]["t"] - records[0]["t"] == pytest.approx(3)
+    assert "crash" not in file.read_text()
+    assert f"x-digest: {simswarm.run(file).digest}\n" in file.read_text()
 
 
 @pytest.mark.parametrize("is_in_file", [True, False])

@@ -11,9 +11,11 @@ from simswarm.base.time import HOUR, MINUTE, SECOND, Duration, parse_duration
 from simswarm.dockercli.api_json import Json
 from simswarm.engineapi.errors import ApiError
 from simswarm.engineapi.request import RETURN_TIME, ApiRequest, Routes
-from simswarm.engineapi.session import MAX
+from simswarm.engineapi.session import MAX, Session
 from simswarm.engineapi.streams import POLL_SECONDS, Chunks, Stream
+from simswarm.runner.simulation import asks_about_gossip
 from simswarm.scenario.loading.load import load_data
+from simswarm.scenario.model import Event
 from simswarm.scenario.text.positions import Document
 
 BATCH = 1000
@@ -76,22 +78,49 @@ async def _advance(request: ApiRequest) -> Json:
     return await _status(request)
 
 
-async def _inject(request: ApiRequest) -> Json:
-    session, given = request.session, _mapping(request, "{crash: leader, for: 30s}")
-    if given.keys() & {"after", "every", "when"}:
-        hint = "put events with after, every or when in the scenario file"
-        raise ApiError(400, f"an injected event fires now, or at the time of its 'at'; {hint}")
+def _event(session: Session, given: Json) -> Event:
+    """Read an event as the last one of a scenario in which it can name all that exists now."""
     if "call" in given or str(given.get("id")).startswith("stream-"):
         raise ApiError(400, "'call' and ids that begin with 'stream-' are reserved for recordings")
+    waiting = [event.id for event, _ in session.waiting if event.id is not None]
+    if given.get("id") in waiting:
+        raise ApiError(400, f"the id '{given['id']}' is taken")
+    # A recording has a waiting event only if it has fired, so nothing may heal it before.
+    ids = session.event_ids + ([] if "heal" in given else waiting)
+    earlier: list[Json] = [{"id": id, "note": "earlier"} for id in ids]
     scenario = session.runner.scenario
+    if "when" in given:
+        services = session.runner.simulation.view.committed.services.values()
+        names = (facts.service.spec.name for facts in services)
+        earlier += [{"docker": f"service create --name {name} app"} for name in names]
+        earlier += [
+            {"join": name} for name in list(session.world.hosts)[len(scenario.cluster.machines) :]
+        ]
     data = scenario.model_dump(include={"simswarm", "name", "cluster", "env"}, exclude_none=True)
-    earlier = [{"id": id, "at": "0s", "note": "earlier"} for id in session.event_ids]
-    event = load_data(data | {"events": [*earlier, {"at": "0s", **given}]}).events[-1]
-    if "at" in given and (event.at or 0) < session.now:
-        raise ApiError(400, f"'at' is in the past: the time is {session.now / SECOND:.3f}s")
+    trigger = {} if given.keys() & {"after", "every", "when"} else {"at": "0s"}
+    events = [*({"at": "0s", **event} for event in earlier), trigger | given]
+    loaded = load_data(data | {"events": events})
+    if asks_about_gossip(loaded) and not scenario.cluster.gossip:
+        raise ApiError(400, "this swarm has no gossip: serve it with --set cluster.gossip=on")
+    return loaded.events[-1]
+
+
+async def _inject(request: ApiRequest) -> Json:
+    session, given = request.session, _mapping(request, "{crash: leader, for: 30s}")
+    event = _event(session, given)
+    end = event.at if "at" in given else None if event.every is None else event.every.until
+    fired = session.runner.simulation.view.event_times.fired
+    if event.after is not None and event.after.id in fired:
+        end = fired[event.after.id] + event.after.delay
+    if end is not None and end < session.now:
+        times = f"{end / SECOND:.3f}s is in the past: the time is {session.now / SECOND:.3f}s"
+        raise ApiError(400, f"the event can't fire, because {times}")
     warnings = session.runner.simulation.actions.warnings
     warnings.clear()
-    session.inject(event, event.at)
+    if event.after is None and event.when is None:
+        session.inject(event, event.at)
+    else:
+        session.await_trigger(event)
     remarks = [warning.partition(": ")[2] for warning in warnings]
     await session.spend(RETURN_TIME)
     return await _status(request) | {"warnings": remarks}
