@@ -222,7 +222,7 @@ def _mount(body: Json) -> specs.Mount:
         "bind.propagation": bind.get("Propagation"),
         "bind.nonrecursive": bind.get("NonRecursive"),
         "volume.nocopy": volume.get("NoCopy"),
-        "tmpfs.size": tmpfs.get("SizeBytes"),
+        "tmpfs.size": max(0, tmpfs.get("SizeBytes", 0)),
         "tmpfs.mode": tmpfs.get("Mode"),
     }
     options = {key: str(value).lower() for key, value in settings.items() if value}

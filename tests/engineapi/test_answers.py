@@ -130,6 +130,16 @@ def test_an_old_client_cannot_set_newer_fields(server):
     assert ("Sysctls" in shown, "CapabilityAdd" in shown) == (True, False)
 
 
+def test_a_negative_size_of_a_tmpfs_is_shown_as_it_was_sent(server):
+    mount = {"Type": "tmpfs", "Target": "/t", "TmpfsOptions": {"SizeBytes": -1}}
+    server.post(
+        "/services/create", spec("tmp", {"Mounts": [mount]}, Mode={"Replicated": {"Replicas": 0}})
+    )
+    shown = server.get("/services/tmp")["Spec"]["TaskTemplate"]["ContainerSpec"]
+    server.ok("DELETE", "/services/tmp")
+    assert shown["Mounts"] == [mount]
+
+
 def test_a_container_shows_its_ports_limits_its_logs_and_survives_sighup(server, container):
     path = f"/containers/{container['Id']}"
     assert {(port["PublicPort"], port["Type"]) for port in container["Ports"]} == {(5353, "udp")}
