@@ -204,6 +204,10 @@ KNOWN = {
         r"/networks|/tasks items|.*RunningTasks|output",
         [*ids("errors-on-worker", 17, 21), *ids("service", 27, 31, 70, 71, 75, 78)],
     ),
+    "the ingress network worked only on m1, because of that kernel": (
+        r"/networks/ingress\.Services\.\.Tasks items",
+        ids("network", 26),
+    ),
     "the answer caught a transient state": (
         r"/tasks( items|.Slot)|.*(RunningTasks|UpdateStatus|RootRotation)"
         r"|/networks/(net1|ov2)|output",

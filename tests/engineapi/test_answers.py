@@ -168,8 +168,11 @@ def test_a_detached_command_runs_while_time_passes(server, container):
 
 def test_a_client_that_waits_for_a_removal_sees_no_stopped_task(server):
     """`docker stack rm --detach=false` never ends if it sees one in too few polls."""
-    server.inject(image={"slow": {"stop": "400ms"}})  # it stops just before the first poll
-    server.post("/services/create", spec("gone", {"Image": "slow"}, Labels={"gone": ""}))
+    server.inject(image={"slow": {"stop": "100ms..3s"}})
+    mode = {"Replicated": {"Replicas": 10}}
+    server.post("/services/create", spec("gone", {"Image": "slow"}, Labels={"gone": ""}, Mode=mode))
     server.converge()
     server.ok("DELETE", "/services/gone")
-    assert server.get("/tasks" + filters(label="gone")) == []
+    polls = [server.get("/tasks" + filters(label="gone")) for _ in range(10)]
+    assert {task["Status"]["State"] for tasks in polls for task in tasks} == {"running"}
+    assert polls[-1] == []
