@@ -204,6 +204,10 @@ KNOWN = {
         r"/networks|/tasks items|.*RunningTasks|output",
         [*ids("errors-on-worker", 17, 21), *ids("service", 27, 31, 70, 71, 75, 78)],
     ),
+    "the ingress network worked only on m1, because of that kernel": (
+        r"/networks/ingress\.Services\.\.Tasks items",
+        ids("network", 26),
+    ),
     "the answer caught a transient state": (
         r"/tasks( items|.Slot)|.*(RunningTasks|UpdateStatus|RootRotation)"
         r"|/networks/(net1|ov2)|output",
@@ -226,12 +230,12 @@ KNOWN = {
         ids("logs-and-containers", 5, 17, 24),
     ),
     "the image's programs aren't simulated": (
-        "/tasks items|/exec|/containers/att",
-        [*ids("service", 8), *ids("logs-and-containers", 28), *ids("network", 36)],
+        r"/tasks items|/containers/att/json\.(Args|Config\.Cmd|Path)",
+        [*ids("service", 8), *ids("network", 36)],
     ),
-    "not simulated: usage, registries, the ingress sandbox as a service, pruning docker_gwbridge": (
-        ".*/stats|/auth|/networks/(ingress:|prune)",
-        [*ids("logs-and-containers", 30), *ids("errors-api", 155), *ids("network", 26, 45)],
+    "not simulated: registries, pruning docker_gwbridge": (
+        "/auth|/networks/prune",
+        [*ids("errors-api", 155), *ids("network", 45)],
     ),
     "w1 never finished joining as a manager": (
         r"/info\.Swarm\.LocalNodeState: recorded pending, found active$",

@@ -1,5 +1,6 @@
 """Time, steering and recordings of `simswarm serve`."""
 
+import asyncio
 import json
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -68,7 +69,8 @@ def test_a_manager_without_a_quorum_refuses_reads(server):
     ("path", "body", "text"),
     [
         ("inject", {"crahs": "m1"}, "crash"),
-        ("inject", {"crash": "m1", "every": "1s"}, "scenario file"),
+        ("inject", {"crash": "m1", "after": "nothing"}, "no event has the id"),
+        ("inject", {"crash": "m1", "when": "services.nosuch.running > 1"}, "no service 'nosuch'"),
         ("inject", {"deploy": "/etc/passwd"}, "is not read"),
         ("advance", {"by": "soon"}, "soon"),
         ("advance", {}, "until: converged"),
@@ -133,6 +135,24 @@ def test_a_session_with_concurrent_requests_replays_to_the_same_digest(tmp_path,
     assert file.stat().st_mode & 0o777 == 0o600
 
 
+def test_injected_events_with_every_trigger_fire_and_replay(tmp_path):
+    file = tmp_path / "session.yaml"
+    with served("--set", "cluster.managers=1", "--record", file) as server:
+        server.advance("10s")
+        server.create("web", replicas=2)
+        server.inject(id="up", when="services.web.running == 2", pause="w1", **{"for": "1s"})
+        server.inject(after="up + 3s", pause="w2", **{"for": "1s"})
+        server.inject(every={"period": "6s", "times": 2}, pause="w3", **{"for": "1s"})
+        server.inject(when="time > 5", crash="m1")  # true at the start is no edge
+        server.advance("20s")
+        lines = server.get("/simswarm/trace?follow=0&kind=process.pause").splitlines()
+    records = [json.loads(line[5:]) for line in lines if line.startswith(b"data:")]
+    assert [record["node"] for record in records] == ["w1", "w2", "w3", "w3"]
+    assert records[1]["t"] - records[0]["t"] == pytest.approx(3)
+    assert "crash" not in file.read_text()
+    assert f"x-digest: {simswarm.run(file).digest}\n" in file.read_text()
+
+
 @pytest.mark.parametrize("is_in_file", [True, False])
 def test_a_crash_at_the_instant_of_a_step_is_ordered_as_in_the_replay(is_in_file):
     with closing(Session(load_scenario("simswarm: 1\nseed: 1\n"), MAX)) as probe:
@@ -148,6 +168,23 @@ def test_a_crash_at_the_instant_of_a_step_is_ordered_as_in_the_replay(is_in_file
         session.inject(Event.model_validate({"at": "0s", **action}))
         session.runner.advance(15 * SECOND)
         assert simswarm.run(session.recording()).digest == session.world.digest
+
+
+def test_a_simulation_that_is_behind_lets_a_request_finish_between_two_turns(monkeypatch):
+    turns = []
+
+    async def answer(session):
+        clock = asyncio.create_task(session.run())
+        session.has_new_request = True
+        for _ in range(5):  # the rounds of the event loop that a request needs
+            await asyncio.sleep(0)
+        clock.cancel()
+
+    with closing(Session(load_scenario("simswarm: 1\n"), 1)) as session:
+        monkeypatch.setattr("simswarm.engineapi.session.TURN_SECONDS", 3600)
+        monkeypatch.setattr(session, "_take_turn", lambda: turns.append(1) or True)
+        asyncio.run(answer(session))
+    assert len(turns) == 1
 
 
 def test_a_session_with_random_faults_replays():
