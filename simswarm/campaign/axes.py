@@ -52,6 +52,8 @@ def _availability(check: expect.Availability) -> Axis:
         return Axis(f"p{percent} of latencies in seconds", _seconds(limit))
     if check.failed_requests is not None:
         return Axis("failed requests", check.failed_requests)
+    if check.broken_connections is not None:
+        return Axis("broken connections", check.broken_connections)
     if check.min is not None:
         return Axis("lowest share of running tasks in %", check.min / 1e4)
     return Axis("longest downtime in seconds", _seconds(check.max_downtime))

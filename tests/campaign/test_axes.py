@@ -7,6 +7,7 @@ import pytest
 import simswarm
 from simswarm.campaign.axes import axis_of
 from simswarm.cli.app import run
+from simswarm.scenario.shipped import find_scenario
 
 SCENARIO = """\
 simswarm: 1
@@ -30,6 +31,11 @@ def test_the_limit_is_as_far_from_the_measured_value_as_the_margin_says():
     for outcome in done.expectations:
         limit = axis_of(done.scenario, outcome.name).limit
         assert abs(limit - outcome.measured) == pytest.approx(outcome.margin), outcome
+
+
+def test_broken_connections_have_their_own_axis():
+    scenario = simswarm.load_scenario(find_scenario("idle-connections-break"))
+    assert axis_of(scenario, "10 idle minutes don't") == ("broken connections", 0)
 
 
 def test_the_plot_of_a_sweep_has_limit_and_axis_title(tmp_path, monkeypatch):
