@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -67,6 +68,12 @@ def test_a_planted_breach_is_named_with_its_place(source, line, expected, packag
 )
 def test_sets_may_be_asked_measured_and_sorted(source):
     assert problems(f'"""Doc."""\n{source}', "raft/fine.py") == []
+
+
+def test_the_rules_cover_every_package_below_the_line():
+    linter = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]
+    (line,) = (one for one in linter["contracts"] if one["name"].startswith("the line"))
+    assert {f"simswarm.{package}" for package in BELOW_THE_LINE} == set(line["source_modules"])
 
 
 def test_a_function_that_fills_more_than_a_screen_is_named():

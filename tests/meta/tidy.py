@@ -15,7 +15,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 BELOW_THE_LINE = (
-    "base", "raft", "model", "store", "wire", "raftmember", "manager", "agent", "node", "pki"
+    "base", "raft", "gossip", "model", "pki", "store", "wire", "raftmember", "manager", "agent",
+    "node",
 )  # fmt: skip
 DETERMINISTIC = (*BELOW_THE_LINE, "sim", "check")
 MODULE_LINES, FUNCTION_LINES = 600, 70
