@@ -74,6 +74,14 @@ def read_file(path: Path, most: int) -> bytes:
     return content
 
 
+def write_atomically(path: Path, content: bytes) -> None:
+    """Write a file, and create its folder if needed. Readers never see a part of the file."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    temporary = path.with_name(path.name + ".part")
+    temporary.write_bytes(content)
+    temporary.replace(path)
+
+
 def read_lines(stream: IO[bytes] | gzip.GzipFile) -> Iterator[bytes]:
     """Yield the lines of a file.
 

@@ -20,7 +20,7 @@ from pathlib import Path
 from simswarm.campaign.executor import process_pool
 from simswarm.fidelity.judging import Comparison, compare
 from simswarm.fidelity.recorded import read_recording
-from simswarm.fidelity.showing import is_telling, named, recorded, rest, shortened, summary
+from simswarm.fidelity.showing import is_notable, named, recorded, rest, shortened, summary
 from simswarm.fidelity.sides import sample
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
@@ -126,7 +126,7 @@ def markdown(comparison: Comparison) -> Iterator[str]:
         rows = list(found)
         yield f"| **{_cell(shortened(phase))}** | | | {rest(rows)} |"
         for row in rows:
-            if is_telling(row):
+            if is_notable(row):
                 verdict = "**differs**" if row.verdict == "different" else row.verdict
                 cells = named(row), recorded(row), row.simulated, verdict
                 yield "| " + " | ".join(_cell(cell) for cell in cells) + " |"

@@ -19,11 +19,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from simswarm.agent.container import VOLUME_OWNER
 from simswarm.agent.logs import LOGS_OWNER, LogPublisher
-from simswarm.agent.reporter import REPORT_TIMER, Reporter
-from simswarm.agent.session import SESSION_TIMER, Phase, Remotes, Session
+from simswarm.agent.session import REPORT_TIMER, SESSION_TIMER, Phase, Remotes, Reporter, Session
 from simswarm.agent.taskdb import DATABASE_OWNER, TASKS_FILE, TaskDatabase
-from simswarm.agent.volumes import VOLUME_OWNER
 from simswarm.agent.worker import TASK_OWNER, Worker
 from simswarm.base.effects import Address, Channel, EngineResult, Outbox, TimerKey, Token
 from simswarm.base.engine import ContainerPrinted, EngineOccurrence

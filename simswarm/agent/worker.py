@@ -20,11 +20,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
-from simswarm.agent.container import NodeDependencies
-from simswarm.agent.reporter import Reporter
+from simswarm.agent.container import VOLUME_OWNER, NodeDependencies, NodeVolumes
+from simswarm.agent.session import Reporter
 from simswarm.agent.task import TaskManager
 from simswarm.agent.taskdb import TaskDatabase
-from simswarm.agent.volumes import VOLUME_OWNER, NodeVolumes
 from simswarm.base.effects import Outbox, TimerKey
 from simswarm.base.engine import (
     ContainerDied,

@@ -139,7 +139,7 @@ class Posted(Value, frozen=True, tag="posted"):
 
     id: int
     body: bytes = b""
-    """The response's body, truncated to `most` bytes."""
+    """The response's body, truncated to `max_response_bytes` bytes."""
     status: int = 0
     """The HTTP status; 0 if no request was sent."""
     error: str = ""
@@ -259,9 +259,9 @@ class Post(Value, frozen=True, tag="post"):
     """If empty, only open a connection."""
     trust: bytes
     """The root certificates that verify the server, in PEM."""
-    within: Duration
+    timeout: Duration
     """Time limit for the whole request."""
-    most: int
+    max_response_bytes: int
     """Maximum number of bytes of the response to read."""
 
 
@@ -376,10 +376,12 @@ class Outbox:
         """Cancel an engine command."""
         self._effects.append(CancelEngine(id))
 
-    def post(self, url: str, body: bytes, trust: bytes, *, within: Duration, most: int) -> int:
+    def post(
+        self, url: str, body: bytes, trust: bytes, *, timeout: Duration, max_response_bytes: int
+    ) -> int:
         """Send a request to a server outside the swarm, and return the id of its response."""
         self._post_id += 1
-        self._effects.append(Post(self._post_id, url, body, trust, within, most))
+        self._effects.append(Post(self._post_id, url, body, trust, timeout, max_response_bytes))
         return self._post_id
 
     def use_credentials(self, certificate: bytes, key: bytes, trust: bytes) -> None:

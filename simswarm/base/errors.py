@@ -136,3 +136,9 @@ class ScenarioError(SimswarmError):
     """A scenario file has an error."""
 
     code = "invalid argument"
+
+
+def describe_os_error(error: OSError) -> str:
+    """Format an error with its file: `/path/trace.ndjson: No space left on device`."""
+    where = "" if error.filename is None else f"{error.filename}: "
+    return f"{where}{error.strerror or error}"

@@ -56,7 +56,7 @@ _KEYWORDS = ("if", "with", "range", "else", "end")
 _MAPS = ("Labels", "Options", "Sysctls")
 """Fields whose keys users choose: a missing key is no error."""
 _CONSTANTS = ("true", "false", "nil")
-_REFUSED = ("define", "template", "block", "break", "continue")
+_UNSUPPORTED = ("define", "template", "block", "break", "continue")
 
 
 class BadTemplate(SimswarmError):
@@ -116,11 +116,11 @@ class Scope(NamedTuple):
         return Scope(dot, self.variables.new_child(), self.functions)
 
 
-class _Wrong(Exception):
+class _ParseError(Exception):
     """The template is invalid. The message is Go's."""
 
 
-class _Missing(Exception):
+class _RenderError(Exception):
     """A template uses a missing field or function. The message is close to Go's.
 
     `path`: the expression, if known. `offset`: the position of the missing part in it.
@@ -145,7 +145,7 @@ def render(template: str, value: Any, name: str = "", functions: Functions = _NO
         return _run(parts, Scope(value, ChainMap({"$": value}), {**FUNCTIONS, **functions}))
     except RecursionError:
         raise BadTemplate(f"template: {name}:1: nested too deeply") from None
-    except _Missing as missing:
+    except _RenderError as missing:
         path = missing.path or template
         column = template.find(path) + missing.offset
         where = f'template: {name}:1:{column}: executing "{name}" at <{path}>'
@@ -160,12 +160,12 @@ def compiled(template: str, name: str = "", functions: Functions = _NO_FUNCTIONS
         Unsupported: the template is valid in Go, but uses an unsupported part of the language.
     """
     try:
-        return _read(template, functions)
-    except _Wrong as wrong:
-        raise BadTemplate(f"template: {name}:1: {wrong}") from None
+        return _parse(template, functions)
+    except _ParseError as error:
+        raise BadTemplate(f"template: {name}:1: {error}") from None
 
 
-def _read(template: str, functions: Functions) -> Part:
+def _parse(template: str, functions: Functions) -> Part:
     pieces: list[str | Action] = []
     at, trims = 0, False
     for found in _ACTION.finditer(template):
@@ -177,12 +177,12 @@ def _read(template: str, functions: Functions) -> Part:
         at, trims = found.end(), bool(found[3])
     rest = template[at:]
     if "{{" in rest:
-        raise _Wrong("unclosed action")
+        raise _ParseError("unclosed action")
     pieces.append(rest.lstrip() if trims else rest)
-    reader = _BlockParser(pieces)
-    parts = reader.read(0)
-    if reader.left:
-        raise _Wrong("unexpected {{end}}")
+    parser = _BlockParser(pieces)
+    parts = parser.read(0)
+    if parser.left:
+        raise _ParseError("unexpected {{end}}")
     return parts
 
 
@@ -192,24 +192,24 @@ def _tokens(action: str, functions: Functions) -> tuple[Token, ...]:
     while at < len(action):
         match = _TOKEN.match(action, at)
         if match is None or match.end() == at:
-            sign = action[at:].strip()[:1]
-            raise _Wrong(f'unexpected "{sign}" in command')
+            symbol = action[at:].strip()[:1]
+            raise _ParseError(f'unexpected "{symbol}" in command')
         token = Token(str(match.lastgroup), match.group(str(match.lastgroup)))
         if token.kind == "number" and not _fits_64_bits(token.text):
-            raise _Wrong(f'integer overflow: "{token.text}"')
+            raise _ParseError(f'integer overflow: "{token.text}"')
         found.append(token)
         at = match.end()
         if token.kind == "word" and action[at : at + 1] == ".":
-            raise _Wrong("unexpected <.> in operand")
+            raise _ParseError("unexpected <.> in operand")
     if not found:
-        raise _Wrong("missing value for command")
+        raise _ParseError("missing value for command")
     word = found[0].text
-    if word in _REFUSED:
+    if word in _UNSUPPORTED:
         raise Unsupported(f"'{word}' in a template is not supported yet")
     for token in found:
         known = (*_KEYWORDS, *_CONSTANTS, *FUNCTIONS, *functions)
         if token.kind == "word" and token.text not in known:
-            raise _Wrong(f'function "{token.text}" not defined')
+            raise _ParseError(f'function "{token.text}" not defined')
     return tuple(found)
 
 
@@ -229,7 +229,7 @@ class _BlockParser:
     def read(self, depth: int) -> Part:
         """Parse everything up to the end of this block."""
         if depth > DEPTH_LIMIT:
-            raise _Wrong("nested too deeply")
+            raise _ParseError("nested too deeply")
         parts: list[str | Action | Block] = []
         while self.left:
             piece = self.left[-1]
@@ -247,7 +247,7 @@ class _BlockParser:
 
     def _block(self, word: str, condition: tuple[Token, ...], depth: int) -> Block:
         if not condition:
-            raise _Wrong(f"missing value for {word}")
+            raise _ParseError(f"missing value for {word}")
         body = self.read(depth + 1)
         otherwise: Part = ()
         closing = self._closing()
@@ -263,7 +263,7 @@ class _BlockParser:
         """Return the `end` or `else` that ends a block."""
         piece = self.left.pop() if self.left else ""
         if isinstance(piece, str):
-            raise _Wrong("unexpected EOF")
+            raise _ParseError("unexpected EOF")
         return piece.tokens
 
 
@@ -301,7 +301,7 @@ def _run_block(block: Block, scope: Scope) -> str:
     elif isinstance(value, Sequence) and not isinstance(value, str):
         items = list(enumerate(value))
     else:
-        raise _Missing(f"range can't iterate over {shown(value)}")
+        raise _RenderError(f"range can't iterate over {shown(value)}")
     output = []
     for item in items:
         inside = scope.inside(item[1])
@@ -347,7 +347,7 @@ def _pipeline(tokens: tuple[Token, ...], scope: Scope) -> Any:
 def _command(tokens: list[Token], scope: Scope, last: tuple[Any, ...]) -> Any:
     """Evaluate a function call, or a single value."""
     if not tokens:
-        raise _Missing("missing value for command")
+        raise _RenderError("missing value for command")
     name = tokens[0]
     if name.kind == "word" and name.text not in _CONSTANTS:
         function = scope.functions[name.text]
@@ -356,17 +356,17 @@ def _command(tokens: list[Token], scope: Scope, last: tuple[Any, ...]) -> Any:
             return function(*arguments)
         except SimswarmError as error:
             call = " ".join(token.text for token in tokens)
-            raise _Missing(f"error calling {name.text}: {error.message}", call) from None
+            raise _RenderError(f"error calling {name.text}: {error.message}", call) from None
         except (TypeError, ValueError, LookupError, AttributeError):
-            raise _Missing(f"error calling {name.text}: wrong arguments") from None
+            raise _RenderError(f"error calling {name.text}: wrong arguments") from None
     values = _operands(tokens, scope)
     if callable(values[0]):
         try:
             return values[0](*values[1:], *last)
         except TypeError:
-            raise _Missing(f"wrong arguments for {name.text.removeprefix('.')}") from None
+            raise _RenderError(f"wrong arguments for {name.text.removeprefix('.')}") from None
     if len(values) != 1 or last:
-        raise _Missing("can't give argument to non-function")
+        raise _RenderError("can't give argument to non-function")
     return values[0]
 
 
@@ -382,7 +382,7 @@ def _operands(tokens: list[Token], scope: Scope) -> list[Any]:
                 depth += {"(": 1, ")": -1}.get(tokens[at].text, 0)
                 at += 1
             if depth:
-                raise _Missing("unclosed left paren")
+                raise _RenderError("unclosed left paren")
             value = _pipeline(tuple(tokens[begin : at - 1]), scope)
             if at < len(tokens) and tokens[at].kind == "field" and tokens[at].text != ".":
                 value = _field(value, tokens[at].text)
@@ -400,7 +400,7 @@ def _operand(token: Token, scope: Scope) -> Any:
         case "variable":
             name, dot, path = token.text.partition(".")
             if name not in scope.variables:
-                raise _Missing(f'undefined variable "{name}"')
+                raise _RenderError(f'undefined variable "{name}"')
             value = scope.variables[name]
             return _field(value, dot + path) if dot else value
         case "number":
@@ -411,27 +411,27 @@ def _operand(token: Token, scope: Scope) -> Any:
             try:
                 return json.loads(token.text)
             except ValueError:
-                raise _Missing("invalid syntax") from None
+                raise _RenderError("invalid syntax") from None
         case "word" if token.text in _CONSTANTS:
             return {"true": True, "false": False, "nil": None}[token.text]
-    raise _Missing(f"unexpected {token.text}")
+    raise _RenderError(f"unexpected {token.text}")
 
 
 def _field(value: Any, path: str) -> Any:
     at, before = 0, ""
     for name in path.split(".")[1:]:
         if value is None or isinstance(value, Nil):
-            raise _Missing(f"nil pointer evaluating .{name}", path, at)
+            raise _RenderError(f"nil pointer evaluating .{name}", path, at)
         if not isinstance(value, Mapping):
-            raise _Missing(f"can't evaluate field {name}", path, at)
+            raise _RenderError(f"can't evaluate field {name}", path, at)
         if name not in value and before in _MAPS:
             return None
         if name not in value and name not in LEFT_OUT:
             if isinstance(value, Struct):
                 if name in value.methods:
                     return value.methods[name]
-                raise _Missing(f"can't evaluate field {name} in type {value.type}", path, at)
-            raise _Missing(f'map has no entry for key "{name}"', path, at)
+                raise _RenderError(f"can't evaluate field {name} in type {value.type}", path, at)
+            raise _RenderError(f'map has no entry for key "{name}"', path, at)
         value = value[name] if name in value else LEFT_OUT[name]
         at, before = at + len(name) + 1, name
     return value
@@ -459,8 +459,8 @@ def shown(value: Any) -> str:
 def to_json(value: Any) -> str:
     """Encode a value as JSON like Go: without spaces, and with `<`, `>` and `&` escaped."""
     text = json.dumps(value, separators=(",", ":"), ensure_ascii=False, default=lambda nil: None)
-    for sign in "<>&\u2028\u2029":
-        text = text.replace(sign, f"\\u{ord(sign):04x}")
+    for symbol in "<>&\u2028\u2029":
+        text = text.replace(symbol, f"\\u{ord(symbol):04x}")
     return text
 
 

@@ -37,7 +37,7 @@ from simswarm.runner.results.result import ENGINE
 
 T = TypeVar("T")
 KINDS = ("local", "dask")
-PATIENCE = 10
+CONNECT_SECONDS = 10
 """Seconds that a scheduler has to answer."""
 
 
@@ -57,9 +57,9 @@ class Workers(Executor):
         self.count = count
         self._inner = inner
 
-    def submit(self, function: Callable[..., T], /, *given: Any, **named: Any) -> Future[T]:
+    def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         """Call a function of simswarm in a worker."""
-        return self._inner.submit(_carry_out, identity(), function, given, named)
+        return self._inner.submit(_run_in_worker, identity(), function, args, kwargs)
 
     def __exit__(
         self,
@@ -75,7 +75,7 @@ class Workers(Executor):
         # a pool forgets its processes and its thread during shutdown
         processes = dict(getattr(self._inner, "_processes", None) or {})
         thread = getattr(self._inner, "_executor_manager_thread", None)
-        # Killed workers fail every order that they had. In Python 3.11 a cancelled one among them
+        # Killed workers fail all their jobs. In Python 3.11 a cancelled one among them
         # ends the pool's thread with a traceback, so that none is cancelled then.
         self._inner.shutdown(wait=wait, cancel_futures=cancel_futures and wait)
         if not wait:
@@ -114,20 +114,20 @@ def result_of(future: Future[T]) -> T:
         return future.result()
     except Exception as error:
         gone = isinstance(error, BrokenExecutor | CancelledError)
-        if not gone and type(error).__name__ not in _GONE:
+        if not gone and type(error).__name__ not in _WORKER_LOST:
             raise
         why = f"{type(error).__name__}: {error}".removesuffix(": ")
         message = f"a worker is gone ({why}): finished runs are kept; the same command continues"
         raise FailedPrecondition(message) from error
 
 
-_GONE = ("KilledWorker", "CommClosedError", "FutureCancelledError")
+_WORKER_LOST = ("KilledWorker", "CommClosedError", "FutureCancelledError")
 """Dask's errors for a lost worker, by name, because Dask is imported only when needed."""
 _one_at_a_time = threading.Lock()
 
 
-def _carry_out(
-    expected: str, function: Callable[..., T], given: tuple[Any, ...], named: dict[str, Any]
+def _run_in_worker(
+    expected: str, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> T:
     """Run a job in a worker.
 
@@ -137,7 +137,7 @@ def _carry_out(
     if identity() != expected:
         raise FailedPrecondition(f"a worker has {identity()}; here is {expected}: update it")
     with _one_at_a_time:
-        return function(*given, **named)
+        return function(*args, **kwargs)
 
 
 def open_workers(
@@ -177,17 +177,17 @@ def process_pool(count: int | None = None, *, fork: bool = False) -> Workers:
     count = count or os.cpu_count() or 1
     if fork and sys.platform == "linux" and threading.active_count() == 1:
         gc.freeze()  # a collection in a worker would copy every page
-        pool = ProcessPoolExecutor(count, multiprocessing.get_context("fork"), _begin)
+        pool = ProcessPoolExecutor(count, multiprocessing.get_context("fork"), _init_worker)
         pool.submit(identity)  # forks all workers now, before a progress bar starts its thread
         return Workers(pool, count)
     method = "forkserver" if "forkserver" in multiprocessing.get_all_start_methods() else "spawn"
     context = multiprocessing.get_context(method)
     context.set_forkserver_preload(["simswarm.campaign.job"])
-    pool = ProcessPoolExecutor(count, mp_context=context, initializer=_begin)
+    pool = ProcessPoolExecutor(count, mp_context=context, initializer=_init_worker)
     return Workers(pool, count)
 
 
-def _begin() -> None:
+def _init_worker() -> None:
     """Initialise a worker of this machine."""
     # Ctrl-C reaches every process of a terminal; only the first one handles it
     signal.signal(signal.SIGINT, signal.SIG_IGN)
@@ -218,15 +218,14 @@ def dask_cluster(scheduler: str) -> Workers:
 
     Raises:
         FailedPrecondition: Dask is not installed, the scheduler doesn't answer, or there are no
-        workers with
-            the same simswarm.
+            workers with the same simswarm.
     """
     with needed_by("--executor dask"):
         import distributed
     try:
         # distributed has no type hints
         make: Any = distributed.Client
-        client = make(scheduler, timeout=PATIENCE, set_as_default=False)
+        client = make(scheduler, timeout=CONNECT_SECONDS, set_as_default=False)
     except (OSError, ValueError, TypeError) as error:
         hint = "start one with `dask scheduler`, and workers with `dask worker ADDRESS`"
         why = str(error).splitlines()[0] if str(error) else type(error).__name__

@@ -1,9 +1,8 @@
 """Finds the inputs of a scenario that its verdicts depend on, and the values at which a verdict
 changes.
 
-    inputs ──> each at 0.1, 0.3, 3 and 10 times its value, over some seeds ──> change of the
-    verdicts
-           ──> if one changes: find the value in between by halving ──> "holds while start < 1.4 s"
+    inputs ──> each at 0.1, 0.3, 3 and 10 times its value, over some seeds ──> verdicts
+           ──> if one changes: find the value by bisection ──> "holds while start < 1.4 s"
 
 Inputs are times that were estimated or measured: the behaviour of images, the delay of the network,
 the tick of managers. A distribution is scaled as a whole and described by its middle. The verdict
@@ -39,9 +38,9 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.images import ImageBehaviour
 
 FACTORS = (0.1, 0.3, 3.0, 10.0)
-FROM_NOTHING: tuple[Duration, ...] = (100 * MILLISECOND, SECOND, 10 * SECOND)
+VALUES_FOR_ZERO: tuple[Duration, ...] = (100 * MILLISECOND, SECOND, 10 * SECOND)
 """The values that are tried for an input that is 0."""
-HALVINGS = 6
+BISECTION_STEPS = 6
 """This finds the value to within a few per cent."""
 LAN_LATENCY: Duration = 250 * MICROSECOND
 
@@ -158,9 +157,9 @@ class Sensitivity:
         self._inputs = list(inputs(scenario))
         self._seeds = tuple(seeds)
         self._pool, self._on_run = pool, on_run
-        cells = 1 + sum(len(FACTORS if given.middle else FROM_NOTHING) for given in self._inputs)
+        cells = 1 + sum(len(FACTORS if given.middle else VALUES_FOR_ZERO) for given in self._inputs)
         self._finished, self._planned = 0, cells * len(seeds)
-        self.base = self._ask([Cell(())])[0] or Outcome({}, {}, {})
+        self.base = self._run_cells([Cell(())])[0] or Outcome({}, {}, {})
         """The results without changes."""
 
     def effects(self, on_done: Callable[[Input], None] | None = None) -> list[Effect]:
@@ -184,8 +183,8 @@ class Sensitivity:
 
     def _effect(self, given: Input) -> Effect:
         now = given.middle
-        tried = [round(now * factor) for factor in FACTORS] if now else list(FROM_NOTHING)
-        outcomes = self._ask([given.cell(middle) for middle in tried])
+        tried = [round(now * factor) for factor in FACTORS] if now else list(VALUES_FOR_ZERO)
+        outcomes = self._run_cells([given.cell(middle) for middle in tried])
         known = [(middle, one) for middle, one in zip(tried, outcomes, strict=True) if one]
         verdict_change = max((self._verdict_change(one) for _, one in known), default=0.0)
         time_changes = [change for _, one in known for change in self._time_changes(one)]
@@ -229,30 +228,30 @@ class Sensitivity:
             same = middle
         if other is None:
             return None
-        for _ in range(HALVINGS):
+        for _ in range(BISECTION_STEPS):
             between = round((same * other) ** 0.5) if same and other else (same + other) // 2
             self._planned += len(self._seeds)
-            asked = self._ask([given.cell(between)])[0]
-            if between in (same, other) or asked is None:
+            result = self._run_cells([given.cell(between)])[0]
+            if between in (same, other) or result is None:
                 break
-            if (asked.pass_rates[name] > 0.5) == holds:
+            if (result.pass_rates[name] > 0.5) == holds:
                 same = between
             else:
                 other = between
         return Flip(name, holds, (other > same) == holds, (same + other) // 2)
 
-    def _ask(self, cells: Sequence[Cell]) -> list[Outcome | None]:
+    def _run_cells(self, cells: Sequence[Cell]) -> list[Outcome | None]:
         """Run cells over all seeds; None for settings that can't run."""
-        orders = [
+        futures = [
             [self._pool.submit(judge_run, self._text, cell, seed) for seed in self._seeds]
             for cell in cells
         ]
-        for order in chain(*orders):
-            result_of(order)
+        for future in chain(*futures):
+            result_of(future)
             self._finished += 1
             if self._on_run is not None:
                 self._on_run(self._finished, self._planned)
-        return [_outcome([result_of(order) for order in row]) for row in orders]
+        return [_outcome([result_of(future) for future in row]) for row in futures]
 
 
 Verdicts = dict[str, tuple[bool, float | None]]
@@ -269,7 +268,7 @@ def judge_run(text: str, cell: Cell, seed: int) -> Verdicts | None:
     # without `deployed`, which only some runs have
     for one in play(scenario, seed=seed).result["expectations"][: len(scenario.expect)]:
         value = one["measured"]
-        timed = isinstance(value, float) and not isinstance(value, bool)
+        timed = isinstance(value, float)
         found[one["name"]] = one["verdict"] == "pass", value if timed else None
     return found
 

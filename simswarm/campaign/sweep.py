@@ -41,7 +41,7 @@ from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.expect import expectation_names
 
-SEEDS_A_JOB = 4
+SEEDS_PER_JOB = 4
 WAITING_JOBS = 4
 """Jobs submitted to the executor beyond those that its workers are doing."""
 FAILURES_KEPT = 20
@@ -154,9 +154,10 @@ class Sweep:
         keeps them.
 
         Args:
-            executor: runs the jobs. workers: the number of its workers. on_rows: called with new
-            rows. remote: True if the workers have other disks: the bundles of failed runs are then
-            made here.
+            executor: Runs the jobs.
+            workers: The number of its workers.
+            on_rows: Called with new rows.
+            remote: True if the workers have other disks; failed runs are then saved here.
         """
         jobs = self._jobs(workers, remote)
         running: dict[Future[list[Row]], Job] = {}
@@ -187,7 +188,7 @@ class Sweep:
     def _jobs(self, workers: int, remote: bool) -> Iterator[Job]:
         done = {(row["cell"], row["seed"]) for row in self.rows}
         text, plan = lock(self.plan.scenario), self.plan
-        size = max(1, min(SEEDS_A_JOB, self.left // (SEEDS_A_JOB * workers)))  # keep all busy
+        size = max(1, min(SEEDS_PER_JOB, self.left // (SEEDS_PER_JOB * workers)))  # keep all busy
         for cell, seeds in split_runs(len(plan.cells), plan.seeds, done, size):
             kept = (
                 None

@@ -14,7 +14,7 @@ from simswarm.cli.state import put, put_json, state
 
 
 def print_version() -> None:
-    """Version and engine number."""
+    """Print the version and the engine number."""
     from simswarm.base.edition import ENGINE
 
     put(f"simswarm {__version__} (engine {ENGINE})")

@@ -69,7 +69,7 @@ COMMANDS: dict[str, Callable[..., None] | typer.Typer] = {
 
 
 class _Commands(TyperGroup):
-    """Builds only the command that is called: all of them take longer than most answers."""
+    """Builds only the command that is called, because building all of them is slow."""
 
     def __init__(self, **attributes: Any) -> None:
         super().__init__(**attributes)
@@ -181,13 +181,13 @@ def _acknowledge(words: Sequence[str]) -> None:
 
 
 def run(words: Sequence[str]) -> int:
-    """Carry out a command line and return its exit code."""
+    """Run a command line and return its exit code."""
     if not __debug__:
         sys.stderr.write("simswarm checks itself while it runs: start Python without -O\n")
         return exits.USAGE
     state.reset()
     first = global_flags_first(words)
-    # known before anything else is, so that a bad command line is answered in it too
+    # set first, so that usage errors are printed in this format too
     state.format = _format(first)
     if state.owns_process:
         _acknowledge(first)
@@ -198,6 +198,6 @@ def run(words: Sequence[str]) -> int:
     else:
         code = exits.OK
     if code == exits.USAGE:
-        # words that were no command line: the reasons are on stderr
+        # typer has printed the reason to stderr
         exits.answer_failure(code, "bad usage")
     return code

@@ -1,16 +1,21 @@
-"""Finding the bundles that commands are given."""
+"""Opens the run bundles that command lines name."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Annotated
+
+import typer
 
 from simswarm.cli.exits import Refused
 
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
+
+
+BUNDLE = Annotated[str, typer.Argument(help="A run bundle; 'last': the newest.")]
 
 
 def open_bundle(text: str) -> Bundle:
@@ -27,7 +32,7 @@ def open_bundle(text: str) -> Bundle:
 
 @contextmanager
 def trusting(*bundles: Bundle) -> Iterator[None]:
-    """While what is in bundles is used as what simswarm writes: what isn't so is their fault."""
+    """Report errors from unexpected content in this block as damage of the bundles."""
     try:
         yield
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:

@@ -2,7 +2,7 @@
 
     saving ──on_text──> the smallest file so far ──> Ctrl-C loses nothing
 
-Not here: the search (`cli/hunt.py`), making files smaller (`hunt/shrinker.py`).
+Not here: the search (`cli/hunt.py`), shrinking (`hunt/shrinker.py`).
 """
 
 from __future__ import annotations
@@ -28,18 +28,17 @@ def saving(path: Path) -> Iterator[OnText]:
     def save(text: str, played: int) -> None:
         write(path, text)
         lines = text.count("\n- ") + text.count("\n  - ")
-        show(f"making it small: {lines} lines left after {played} runs")
+        show(f"shrinking: {lines} lines left after {played} runs")
 
-    with activity("making it small") as show:
+    with activity("shrinking") as show:
         yield save
 
 
 def write(path: Path, text: str) -> None:
-    """Write a file at once or not at all."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    half_written = path.with_name(path.name + ".part")
-    half_written.write_text(text, encoding="utf-8")
-    half_written.replace(path)
+    """Write a text file atomically."""
+    from simswarm.userfiles import write_atomically
+
+    write_atomically(path, text.encode())
 
 
 def remark(caught: Counterexample, name: str) -> str:
@@ -52,13 +51,13 @@ def remark(caught: Counterexample, name: str) -> str:
         f"See it: simswarm run {name}   (exit code 1)",
     ]
     if caught.necessary:
-        spare = [
+        unnecessary = [
             words for words, needed in zip(caught.left, caught.necessary, strict=True) if not needed
         ]
         lines.append(
             "Without any one of its faults and events it is gone."
-            if not spare
-            else "Not necessary: " + "; ".join(spare)
+            if not unnecessary
+            else "Not necessary: " + "; ".join(unnecessary)
         )
     return "".join(f"# {line}\n" for line in lines)
 

@@ -1,4 +1,4 @@
-"""`simswarm check`: everything wrong or doubtful with scenario files, all at once."""
+"""`simswarm check`: list all errors and warnings of scenario and stack files."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import USAGE, Refused, guarded
+from simswarm.cli.show import plural
 from simswarm.cli.state import put, put_result, state
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings, variables
 
@@ -25,7 +26,7 @@ def check(
     env_file: ENV_FILE = None,
     client: CLIENT = None,
 ) -> None:
-    """Validate scenario and stack files: errors, and what is probably not meant."""
+    """Validate scenario and stack files; list errors and warnings."""
     if explain is not None:
         _explain(explain)
         return
@@ -68,11 +69,7 @@ def _print(found: dict[str, list[Problem]]) -> None:
         if not problems:
             put(f"{file}: fine")
         elif not state.quiet:
-            put(f"{file}: {_count(errors, 'error')}, {_count(warnings, 'warning')}")
-
-
-def _count(number: int, word: str) -> str:
-    return f"{number} {word}" + ("" if number == 1 else "s")
+            put(f"{file}: {plural(errors, 'error')}, {plural(warnings, 'warning')}")
 
 
 def _report(found: dict[str, list[Problem]], errors: int) -> dict[str, Any]:

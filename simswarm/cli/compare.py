@@ -27,13 +27,13 @@ def compare(
         str, typer.Argument(help="A run bundle, a sweep's folder, or a scenario file.")
     ],
     seeds: Annotated[
-        str | None, typer.Option(help="A..B: the seeds that chance is judged by; default: 1..100.")
+        str | None, typer.Option(help="A..B: the seeds to simulate; default: 1..100.")
     ] = None,
     workers: JOBS = None,
 ) -> None:
     """Compare a simulated run with a recorded one: states, counts, orders and times.
 
-    What involves chance is judged by playing the run's scenario over many seeds.
+    Random results are compared with those of the run's scenario over many seeds.
     """
     from simswarm.fidelity import judging, sides
     from simswarm.fidelity.phases import program

@@ -1,4 +1,4 @@
-"""`simswarm demo`: a shipped scenario, for the first contact."""
+"""`simswarm demo`: run a shipped scenario, for new users."""
 
 from __future__ import annotations
 

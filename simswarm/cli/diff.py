@@ -39,7 +39,7 @@ def _print(found: dict[str, Any]) -> None:
         return
     first = found["first_difference"]
     if first is None:
-        put("the traces are equal; the difference is below what they show")
+        put("the traces are equal; the runs differ in steps that traces don't record")
     else:
         put(f"first difference   {first['t']:.3f} s   record {first['record']}")
         put(f"  a  {_record(first['a'])}")
@@ -52,16 +52,8 @@ def _print(found: dict[str, Any]) -> None:
     rows += [(f"{entry['name']} running", entry["running"]) for entry in found["services"]]
     width = max(len(name) for name, _ in rows)
     for name, (a, b) in rows:
-        mark = " " if a == b else "*"
-        put(
-            f"{mark} {name:<{width}}  {_short(a)} -> {_short(b)}"
-            if a != b
-            else _same(name, a, width)
-        )
-
-
-def _same(name: str, value: object, width: int) -> str:
-    return f"  {name:<{width}}  {_short(value)}"
+        mark, values = (" ", _short(a)) if a == b else ("*", f"{_short(a)} -> {_short(b)}")
+        put(f"{mark} {name:<{width}}  {values}")
 
 
 def _short(value: object) -> str:

@@ -1,4 +1,4 @@
-"""Exit codes, and which error ends in which.
+"""Exit codes, and the translation of exceptions into them.
 
 0 all held · 1 an expectation or invariant failed · 2 bad usage or file · 3 undecided
 4 bug in simswarm · 5 not deterministic · 6 live refused or unreachable · 130 interrupted
@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, ParamSpec
 
 import typer
 
+from simswarm.base.errors import describe_os_error
 from simswarm.base.extras import needed_by
 from simswarm.base.printable import printable
 
@@ -31,11 +32,11 @@ P = ParamSpec("P")
 
 
 class Refused(Exception):
-    """A command can't go on because of what it was given; ends in code 2."""
+    """A command got invalid arguments or files; the exit code is 2."""
 
 
-class Wrecked(Exception):
-    """simswarm itself failed during a run; `saved` is what there is of it."""
+class RunCrashed(Exception):
+    """simswarm itself failed during a run; `saved` is the path of the partial bundle."""
 
     def __init__(self, cause: Exception, saved: str) -> None:
         super().__init__(str(cause))
@@ -50,24 +51,24 @@ def guarded(command: Callable[P, None]) -> Callable[P, None]:
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
         try:
             with needed_by(f"simswarm {command.__name__}"):
-                _until_written(command, *args, **kwargs)
+                _call_and_flush(command, *args, **kwargs)
         except typer.Exit:
             raise
         except KeyboardInterrupt:
             _end(INTERRUPTED, "interrupted")
         except BrokenPipeError:
-            # whoever read our output has had enough
+            # the reader has closed the pipe, as `head` does
             _abandon_stdout()
             raise typer.Exit(OK) from None
         except Exception as error:
-            _explain(error)
+            _exit_with_error(error)
 
     return run
 
 
 @contextlib.contextmanager
 def sigterm_interrupts() -> Iterator[None]:
-    """While this lasts, SIGTERM ends the command like Ctrl-C."""
+    """Treat SIGTERM like Ctrl-C in this block."""
 
     def interrupt(number: int, frame: object) -> NoReturn:
         raise KeyboardInterrupt
@@ -82,7 +83,7 @@ def sigterm_interrupts() -> Iterator[None]:
         signal.signal(signal.SIGTERM, before)
 
 
-def _until_written(command: Callable[P, None], *args: P.args, **kwargs: P.kwargs) -> None:
+def _call_and_flush(command: Callable[P, None], *args: P.args, **kwargs: P.kwargs) -> None:
     """Call a command and flush stdout, so that errors in writing are noticed here and not when the
     interpreter ends."""
     try:
@@ -93,7 +94,7 @@ def _until_written(command: Callable[P, None], *args: P.args, **kwargs: P.kwargs
     sys.stdout.flush()
 
 
-def _explain(error: Exception) -> NoReturn:
+def _exit_with_error(error: Exception) -> NoReturn:
     from simswarm.base.errors import ScenarioError, SimswarmError, Unsupported
     from simswarm.cli.state import state
 
@@ -104,12 +105,11 @@ def _explain(error: Exception) -> NoReturn:
             _end(USAGE, error.message, getattr(error, "problems", ()))
         case SimswarmError(code="failed precondition"):
             _end(USAGE, f"error: {error.message}")
-        case Wrecked(cause=cause, saved=saved):
+        case RunCrashed(cause=cause, saved=saved):
             _report_bug(cause, saved, verbose=state.verbose)
         case OSError():
             _abandon_unwritable_stdout()
-            where = "" if error.filename is None else f"{error.filename}: "
-            _end(USAGE, f"error: {where}{error.strerror or error}")
+            _end(USAGE, f"error: {describe_os_error(error)}")
         case _:
             _report_bug(error, "", verbose=state.verbose)
 
@@ -155,6 +155,6 @@ def answer_failure(code: int, text: str, problems: Sequence[Problem] = ()) -> No
         if problems:
             answer["problems"] = [problem.fields() for problem in problems]
         put_json(answer)
-        # a place that can't be written to has been complained about already
+        # an unwritable stdout has been reported already
         with contextlib.suppress(OSError):
             sys.stdout.flush()

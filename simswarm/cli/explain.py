@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.bundles import open_bundle, trusting
+from simswarm.cli.bundles import BUNDLE, open_bundle, trusting
 from simswarm.cli.exits import Refused, guarded
 from simswarm.cli.run import span_of
 from simswarm.cli.state import put, put_result
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @guarded
 def explain(
-    bundle: Annotated[str, typer.Argument(help="A run bundle; 'last': the newest.")],
+    bundle: BUNDLE,
     what: Annotated[str, typer.Argument(help="What to explain: task or request.")],
     name: Annotated[
         str,
@@ -30,9 +30,9 @@ def explain(
         str | None, typer.Option(help="When, such as 41s; default: the end of the run.")
     ] = None,
 ) -> None:
-    """Say why a task has its node, or why it waits: every node with its filters and ranks.
+    """Explain why a task was placed on its node, or why it is pending.
 
-    Of a request: the table entries that routed it, and what was there.
+    Shows every node with its filters and ranks. For a request: the table entries that routed it.
     """
     from simswarm.hunt.api import is_hunt
     from simswarm.runner.explain import explain_task
@@ -42,12 +42,12 @@ def explain(
         _explain_request(bundle, name)
         return
     if what != "task":
-        raise Refused(f"simswarm explain explains a task or a request, no {what}: … task web.3")
+        raise Refused(f"simswarm explain explains a task or a request, not '{what}': … task web.3")
     opened = open_bundle(bundle)
     if is_hunt(opened.lock):
         raise Refused("a hunt of managers alone has no tasks")
     if "live" in opened.result:
-        raise Refused("a live run can't be played again: explain a simulated one")
+        raise Refused("a live run can't be repeated: explain a simulated one")
     end = round(float(opened.result["simulated_seconds"]) * 1e9)
     moment = end if at is None else min(end, span_of(at, "--at"))
     found = explain_task(load_locked(opened.lock), name, moment)
@@ -104,10 +104,10 @@ def _verdict(found: Explanation, decision: Decision) -> str:
     chosen = next((candidate for candidate in decision.candidates if candidate.chosen), None)
     if chosen is None:
         return f"{fit}: it waits"
-    return f"placed at {found.decided / 1e9:.1f} s: {fit}, {_why(chosen, decision)}"
+    return f"placed at {found.decided / 1e9:.1f} s: {fit}, {_reason_for_choice(chosen, decision)}"
 
 
-def _why(chosen: Candidate, decision: Decision) -> str:
+def _reason_for_choice(chosen: Candidate, decision: Decision) -> str:
     """Say what distinguished the chosen node from the other eligible ones."""
     others = [
         candidate for candidate in decision.candidates if candidate.fits and not candidate.chosen
@@ -117,11 +117,11 @@ def _why(chosen: Candidate, decision: Decision) -> str:
     if decision.preferences:
         others = [one for one in others if one.preference_values == chosen.preference_values]
         place = f"its branch {'/'.join(chosen.preference_values) or '(no label)'} was due"
-        return f"{place}, and it {_rank(chosen, others)}" if others else place
-    return f"it {_rank(chosen, others)}"
+        return f"{place}, and it {_deciding_rank(chosen, others)}" if others else place
+    return f"it {_deciding_rank(chosen, others)}"
 
 
-def _rank(chosen: Candidate, others: list[Candidate]) -> str:
+def _deciding_rank(chosen: Candidate, others: list[Candidate]) -> str:
     levels = (
         ("failures", "had the fewest recent failures"),
         ("service_tasks", "had the fewest tasks of the service"),

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from simswarm.cli.bundles import open_bundle
+from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, Refused, guarded
 from simswarm.cli.run import span_of
 from simswarm.cli.state import put, put_json, say, state
@@ -19,14 +19,14 @@ SPECIFICATION = ("SwarmRaft.tla", "RaftTrace.tla", "RaftTrace.cfg")
 
 @guarded
 def export(
-    bundle: Annotated[str, typer.Argument(help="A run bundle; 'last': the newest.")],
+    bundle: BUNDLE,
     to: Annotated[str, typer.Option("--to", help="The format: tla (Raft's events for TLC).")],
     out: Annotated[
         Path | None, typer.Option(help="The folder to write; else beside the bundle.")
     ] = None,
     until: Annotated[str | None, typer.Option(help="Up to here, such as 20s.")] = None,
 ) -> None:
-    """Write a run's Raft events as a TLA+ trace, with the specification that TLC checks it by."""
+    """Write a run's Raft events as a TLA+ trace, with the specification to check it against."""
     from simswarm.check.formal.tla import TRACE_MODULE, module
     from simswarm.hunt.api import is_hunt
     from simswarm.runner.formal import traced
@@ -40,7 +40,7 @@ def export(
     end = None if until is None else span_of(until, "--until")
     found = traced(load_locked(opened.lock), end)
     if until is None and found.digest != opened.result.get("digest"):
-        say("the bundle's run did not come again: simswarm replay --verify says where it differs")
+        say("the run could not be reproduced: simswarm replay --verify says where it differs")
         raise typer.Exit(NOT_DETERMINISTIC)
     folder = out or opened.path.with_suffix(".tla")
     folder.mkdir(parents=True, exist_ok=True)

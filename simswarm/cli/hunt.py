@@ -1,7 +1,7 @@
 """`simswarm hunt`: runs with random faults until an invariant is violated, and shrinks the failing
 run.
 
-Not here: making runs small and saving them (`cli/caught.py`), `simswarm run` for hunts' files
+Not here: saving and printing counterexamples (`cli/caught.py`), `simswarm run` for hunts' files
 (`cli/hunt_file.py`).
 """
 
@@ -27,10 +27,10 @@ from simswarm.cli.exits import (
     sigterm_interrupts,
 )
 from simswarm.cli.progress import activity, time_left
-from simswarm.cli.run import settings
+from simswarm.cli.run import overrides
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
-from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, variables
+from simswarm.cli.variables import ENV, ENV_FILE
 
 if TYPE_CHECKING:
     from simswarm.hunt.search import Figures, Search
@@ -40,9 +40,9 @@ SCENARIOS = {"O": "control-plane", "Q": "gossip"}
 """The shipped scenarios in which planted bugs are hunted, by the first letter of their ids."""
 HUNTS = Path(".simswarm/hunts")
 SEEDS_WITHOUT_BUDGET = 1000
-MOST_SEEDS = 1 << 31
-MOST_SHRUNK = 10
-"""Of distinct violations, with --keep-going."""
+MAX_SEEDS = 1 << 31
+MAX_SHRUNK = 10
+"""The maximum number of distinct violations that --keep-going shrinks."""
 
 
 FILE = Annotated[
@@ -60,8 +60,8 @@ PROFILE = Annotated[
 SEEDS = Annotated[
     str | None, typer.Option(help="N: seeds 1..N; or A..B. Default: 1..1000, or the budget.")
 ]
-BUDGET = Annotated[str | None, typer.Option(help="Stop after so long, such as 60s or 10m.")]
-MUTANT = Annotated[str, typer.Option(help="Plant this bug first; `list` shows all there are.")]
+BUDGET = Annotated[str | None, typer.Option(help="Stop after this time, such as 60s or 10m.")]
+MUTANT = Annotated[str, typer.Option(help="Plant this bug first; `list` shows all.")]
 SET = Annotated[
     list[str] | None, typer.Option("--set", help="With FILE: PATH=VALUE in it, as in run.")
 ]
@@ -79,7 +79,7 @@ KEEP_GOING = Annotated[
     bool, typer.Option("--keep-going", help="Collect distinct violations, not just the first.")
 ]
 FRESH = Annotated[
-    bool, typer.Option("--fresh", help="Begin anew, even where another hunt was stopped.")
+    bool, typer.Option("--fresh", help="Start over instead of resuming a stopped hunt.")
 ]
 OUT = Annotated[Path, typer.Option(help="Folder for what is found, and the journal.")]
 REPLAY = Annotated[Path | None, typer.Option(hidden=True, help="The same as: simswarm run FILE.")]
@@ -105,13 +105,13 @@ def hunt(
     scheduler: SCHEDULER = None,
     replay: REPLAY = None,
 ) -> None:
-    """Hunt bugs: draw faults, look at every step, and make what fails as small as it gets.
+    """Search for bugs with random faults, and shrink the runs that fail.
 
-    Without FILE, managers alone: Raft, its log and its disk under load. With FILE, that scenario's
-    whole swarm: faults are drawn among its events; its expectations and all invariants must hold.
+    Without FILE, only managers run: Raft, its log and its disk under load. With FILE, that
+    scenario's whole swarm runs with added faults; its expectations and all invariants must hold.
 
-    What is found is a scenario file: `simswarm run` shows it again, exactly. A hunt that was
-    stopped (Ctrl-C, SIGTERM, --budget) goes on with the same command.
+    A failure is saved as a scenario file, which `simswarm run` reproduces exactly. The same command
+    resumes a hunt that was stopped (Ctrl-C, SIGTERM, --budget).
     """
     if mutant == "list":
         _list_mutants()
@@ -121,7 +121,7 @@ def hunt(
         return
     for_files: dict[str, object] = {"--set": set, "--env": env, "--env-file": env_file}
     for_files |= {"--between": between, "--no-quorum": not keep_quorum}
-    if file is None and _shows_in_swarms(mutant):
+    if file is None and _needs_whole_swarm(mutant):
         file = SCENARIOS[mutant[0].upper()]
     if file is None:
         for flag, value in for_files.items():
@@ -129,9 +129,9 @@ def hunt(
                 raise Refused(f"{flag} goes with a FILE")
         target = _managers(profile, mutant)
     else:
-        if mutant and not _shows_in_swarms(mutant):
+        if mutant and not _needs_whole_swarm(mutant):
             raise Refused(f"--mutant {mutant} is for managers alone: leave FILE out")
-        given = settings(set or []) | variable_settings(variables(env, env_file))
+        given = overrides(set, env, env_file)
         target = _swarm(file, profile, given, between, keep_quorum, mutant.upper())
     limit = _budget(budget)
     first, last = _range(seeds, endless=limit is not None)
@@ -151,13 +151,15 @@ def _managers(profile: str, mutant: str) -> Target:
     from simswarm.hunt.mutants import MUTANTS, OF_SWARMS
     from simswarm.hunt.target import Managers
 
-    _known("--profile", profile, PROFILES)
+    _require_known("--profile", profile, PROFILES)
     if mutant:
-        _known("--mutant", mutant.upper(), (*MUTANTS, *OF_SWARMS), "--mutant list shows all")
+        _require_known(
+            "--mutant", mutant.upper(), (*MUTANTS, *OF_SWARMS), "--mutant list shows all"
+        )
     return Managers(profile, mutant.upper())
 
 
-def _shows_in_swarms(mutant: str) -> bool:
+def _needs_whole_swarm(mutant: str) -> bool:
     from simswarm.hunt.mutants import OF_SWARMS
 
     return mutant.upper() in OF_SWARMS
@@ -181,7 +183,7 @@ def _swarm(
     path = find_scenario(file)
     if is_hunt(path):
         raise Refused(f"{file} is what a hunt has found: simswarm run {file} plays it")
-    _known("--profile", profile, PROFILES)
+    _require_known("--profile", profile, PROFILES)
     scenario = load_scenario(path, given, runnable=True)
     window = _window(between)
     if (failure := run_scenario(scenario).failure) is not None:
@@ -192,7 +194,7 @@ def _swarm(
     return Swarm(lock(scenario), profile, keep_quorum, window)
 
 
-def _known(flag: str, word: str, known: Any, where: str = "") -> None:
+def _require_known(flag: str, word: str, known: Any, where: str = "") -> None:
     from simswarm.scenario.text.errors import did_you_mean
 
     if word not in known:
@@ -224,14 +226,14 @@ def _budget(text: str | None) -> float | None:
 
 def _range(seeds: str | None, *, endless: bool) -> tuple[int, int]:
     if seeds is None:
-        return 1, (MOST_SEEDS if endless else SEEDS_WITHOUT_BUDGET)
+        return 1, (MAX_SEEDS if endless else SEEDS_WITHOUT_BUDGET)
     first, dots, last = seeds.partition("..")
     try:
         low, high = (int(first), int(last)) if dots else (1, int(first))
     except ValueError:
         raise Refused(f"--seeds {seeds}: a number, or such as 1001..2000") from None
     if not 0 <= low <= high:
-        raise Refused(f"--seeds {seeds}: the first is not above the last")
+        raise Refused(f"--seeds {seeds}: the first seed must not be above the last")
     return low, high
 
 
@@ -285,12 +287,12 @@ def _search(
                     waits = search.is_over
                 finally:
                     pool.shutdown(wait=waits)
-            for seed, invariant, message in search.distinct[:MOST_SHRUNK]:
+            for seed, invariant, message in search.distinct[:MAX_SHRUNK]:
                 say(f"seed {seed} fails: {invariant}", style="bold red")
                 say(f"  {message}")
-                caught.append(_make_small(search.target, seed, out))
+                caught.append(_shrink(search.target, seed, out))
         except KeyboardInterrupt:
-            _say_how_to_go_on(search, caught)
+            _print_resume_hint(search, caught)
             raise
         except NotReproducible as error:
             say(f"NOT DETERMINISTIC: {error.message}")
@@ -308,21 +310,21 @@ def _announce(search: Search) -> None:
         say(f"{_done(search.figures)} are done already: going on at seed {search.next_seed}")
 
 
-def _make_small(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path]:
+def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path]:
     """Shrink a seed's failing scenario, and save the smallest file at every step."""
     from simswarm.cli.caught import remark, saving, write
 
     path = out / f"{target.label}-{seed}.yaml"
     found = target.catch(seed)
     write(path, remark(found, str(path)) + found.text)
-    say(f"saved {path}; making it small …")
+    say(f"saved {path}; shrinking it …")
     with saving(path) as save:
         small = target.make_small(seed, save)
     write(path, remark(small, str(path)) + small.text)
     return small, path
 
 
-def _say_how_to_go_on(search: Search, caught: list[tuple[Counterexample, Path]]) -> None:
+def _print_resume_hint(search: Search, caught: list[tuple[Counterexample, Path]]) -> None:
     say(f"\nstopped: {_done(search.figures)}")
     for _, path in caught:
         say(f"found  {path}")
@@ -359,16 +361,16 @@ def _report(search: Search, caught: list[tuple[Counterexample, Path]]) -> NoRetu
         for catch, path in caught:
             tell(catch, path)
         if not caught:
-            _tell_nothing(search)
+            _print_no_violation(search)
     if caught:
         raise typer.Exit(FAILED)
     raise typer.Exit(OK if search.figures.runs else UNDECIDED)
 
 
-def _tell_nothing(search: Search) -> None:
+def _print_no_violation(search: Search) -> None:
     figures = search.figures
     put(f"held: {_done(figures)} in {figures.cpu_seconds:.1f} CPU-seconds")
-    seen = ", ".join(f"{name} {many:,}" for name, many in sorted(figures.counters.items()))
+    seen = ", ".join(f"{name} {count:,}" for name, count in sorted(figures.counters.items()))
     put(f"  not recoverable {figures.not_recoverable}, undecided {figures.unknown}")
     if seen:
         put(f"  {seen}")

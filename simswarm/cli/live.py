@@ -1,6 +1,6 @@
 """`simswarm live`: the same nodes as real processes with real containers.
 
-    live check FILE   what of a scenario can be done live, and what not
+    live check FILE   the parts of a scenario that can't run live
     live up           one process per node, formed into a swarm
     live run FILE     a scenario on it, or on one of its own that is removed afterwards
     live watch        its trace, as it grows
@@ -26,9 +26,9 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 import typer
 
 from simswarm.cli.exits import LIVE, VERDICTS, Refused, guarded, sigterm_interrupts
-from simswarm.cli.run import FILE, SET, repeating, settings, span_of
+from simswarm.cli.run import FILE, SET, overrides, repeating, span_of
 from simswarm.cli.state import put, put_json, say, state
-from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, variables
+from simswarm.cli.variables import ENV, ENV_FILE
 
 if TYPE_CHECKING:
     from simswarm.live.supervisor.state import StateFolder
@@ -41,7 +41,7 @@ P = ParamSpec("P")
 EngineName = Literal["docker", "none"]
 FOREVER = 1 << 62
 """In nanoseconds."""
-RUNS_FOLDER = Path(".simswarm/runs")
+
 
 NAME = Annotated[str, typer.Option("--name", help="Which live swarm.")]
 FOLDER = Annotated[
@@ -94,10 +94,10 @@ def check(
     env_file: ENV_FILE = None,
     engine: ENGINE = "docker",
 ) -> None:
-    """Say what of a scenario can be done live."""
+    """List the parts of a scenario that can't run live."""
     backend, has_image = _backend(engine)
-    given = settings(set or []) | variable_settings(variables(env, env_file))
-    _, problems = _checked(file, given, has_image)
+    given = overrides(set, env, env_file)
+    _, problems = _load_and_check(file, given, has_image)
     refused = [problem for problem in problems if problem.is_error]
     if state.format == "text":
         _print_check(file, backend, problems, len(refused))
@@ -137,7 +137,7 @@ def _backend(engine: EngineName) -> tuple[dict[str, Any], Callable[[str], bool] 
     return found, functools.partial(has_image, client)
 
 
-def _checked(
+def _load_and_check(
     file: str, given: dict[str, Any], has_image: Callable[[str], bool] | None
 ) -> tuple[Scenario, list[Problem]]:
     """Load a scenario, and check that a live swarm can run it.
@@ -175,23 +175,23 @@ def up(
     from simswarm.runner.live_keeper import start_keeper
     from simswarm.scenario.model.cluster import Cluster, RaftTuning
 
-    _require(engine)
+    _require_engine(engine)
     if span_of(tick, "--tick") < MILLISECOND:
         raise Refused("--tick: at least 1ms")
     raft = RaftTuning.model_validate({"tick": tick})
     cluster = Cluster(managers=managers, workers=workers, raft=raft)
     folder = _folder(name, dir)
-    with _swept_on_error(folder):
+    with _take_down_on_error(folder):
         world = start_swarm(folder, cluster, engine)
         try:
             took = form_swarm(world, cluster)
-            _tell_up(world, took)
+            _print_nodes(world, took)
         finally:
             world.close()
         start_keeper(folder)
 
 
-def _tell_up(world: LiveWorld, took: float) -> None:
+def _print_nodes(world: LiveWorld, took: float) -> None:
     nodes = {
         host.name: {"pid": host.pid, "address": host.endpoint} for host in world.hosts.values()
     }
@@ -237,7 +237,9 @@ def watch(
     dir: FOLDER = None,
     kind: Annotated[str, typer.Option(help="Only kinds like this, such as 'task.*'.")] = "*",
     node: Annotated[str, typer.Option(help="Only this node's records.")] = "*",
-    for_: Annotated[str | None, typer.Option("--for", help="Only so long, such as 30s.")] = None,
+    for_: Annotated[
+        str | None, typer.Option("--for", help="Stop after this time, such as 30s.")
+    ] = None,
 ) -> None:
     """Print a live swarm's trace as it grows, from its beginning. Touches nothing."""
     from simswarm.live.supervisor.world import LiveWorld
@@ -255,7 +257,7 @@ def watch(
 
 
 class _Printer:
-    """Prints records that fit."""
+    """Prints the records that match a kind and a node."""
 
     def __init__(self, kind: str, node: str) -> None:
         self._kind, self._node = kind, node
@@ -286,28 +288,28 @@ def run(
     trace: Annotated[Path | None, typer.Option(help="Write the trace here, as NDJSON.")] = None,
     keep: Annotated[bool, typer.Option("--keep", help="Leave the swarm running.")] = False,
 ) -> None:
-    """Carry a scenario out in real time, and judge it as a simulated run.
+    """Run a scenario in real time, with the same checks as a simulated run.
 
-    A swarm of that name that is up is used if it is what the scenario asks for; else one is
-    started, and removed afterwards.
+    A running swarm of that name is used if it matches the scenario. Without one, a swarm is started
+    and removed afterwards.
     """
     backend, has_image = _backend(engine)
-    _require(engine)
-    given = settings(set or []) | variable_settings(variables(env, env_file))
-    scenario, problems = _checked(file, given, has_image)
+    _require_engine(engine)
+    given = overrides(set, env, env_file)
+    scenario, problems = _load_and_check(file, given, has_image)
     _refuse(problems)
     say(f"live on {backend['text']}")
     folder = _folder(name, dir)
     end = None if until is None else span_of(until, "--until")
-    done = _on_running(folder, scenario, end) if folder.exists else None
+    done = _run_on_existing_swarm(folder, scenario, end) if folder.exists else None
     if done is None:
-        done = _on_own(folder, scenario, engine, end, keep=keep)
+        done = _run_on_new_swarm(folder, scenario, engine, end, keep=keep)
     _report_run(done, repeating(file, set, env, env_file), out, trace)
     raise typer.Exit(VERDICTS[done.verdict])
 
 
 def _refuse(problems: list[Problem]) -> None:
-    """Stop at what can't be done live, having said all of it."""
+    """Print all problems, and exit if any of them prevents a live run."""
     refused = [problem for problem in problems if problem.is_error]
     for problem in problems:
         say(problem.text())
@@ -316,7 +318,7 @@ def _refuse(problems: list[Problem]) -> None:
         raise typer.Exit(LIVE)
 
 
-def _on_running(folder: StateFolder, scenario: Scenario, until: int | None) -> Run:
+def _run_on_existing_swarm(folder: StateFolder, scenario: Scenario, until: int | None) -> Run:
     from simswarm.runner.live import take_over
 
     world = take_over(folder, scenario.cluster)
@@ -327,14 +329,14 @@ def _on_running(folder: StateFolder, scenario: Scenario, until: int | None) -> R
         world.close()
 
 
-def _on_own(
+def _run_on_new_swarm(
     folder: StateFolder, scenario: Scenario, engine: EngineName, until: int | None, *, keep: bool
 ) -> Run:
     from simswarm.live.supervisor.takedown import take_down
     from simswarm.runner.live import start_swarm
     from simswarm.runner.live_keeper import start_keeper
 
-    with _swept_on_error(folder):
+    with _take_down_on_error(folder):
         world = start_swarm(folder, scenario.cluster, engine, level=scenario.x_trace)
         try:
             done = _play(world, scenario, until)
@@ -362,10 +364,10 @@ def _play(world: LiveWorld, scenario: Scenario, until: int | None) -> Run:
 def _report_run(done: Run, asked: list[str], out: Path | None, trace: Path | None) -> None:
     from simswarm.cli import show
     from simswarm.report.story import Story
-    from simswarm.runner.results.bundle import write_trace
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER, write_trace
 
     mark = done.result["trace_digest"].removeprefix("sha256:")[:6]
-    path = (out or RUNS_FOLDER) / f"{done.scenario.name}-live-{mark}.swrun"
+    path = (out or DEFAULT_FOLDER) / f"{done.scenario.name}-live-{mark}.swrun"
     unsaved = ""
     try:
         if trace is not None:
@@ -400,7 +402,7 @@ def _folder(name: str, dir: Path | None) -> StateFolder:
         raise Refused(error.message) from None
 
 
-def _require(engine: EngineName) -> None:
+def _require_engine(engine: EngineName) -> None:
     """Refuse to begin without the engine.
 
     Raises:
@@ -416,8 +418,8 @@ def _require(engine: EngineName) -> None:
 
 
 @contextmanager
-def _swept_on_error(folder: StateFolder) -> Iterator[None]:
-    """Leave nothing behind if what follows doesn't end well."""
+def _take_down_on_error(folder: StateFolder) -> Iterator[None]:
+    """Take a new swarm down if this block raises an exception."""
     from simswarm.live.supervisor.takedown import take_down
 
     existed = folder.path.exists()

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.bundles import open_bundle
+from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, VERDICTS, guarded
 from simswarm.cli.run import perform, span_of
 from simswarm.cli.state import put, put_json, say, state
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 @guarded
 def replay(
-    bundle: Annotated[str, typer.Argument(help="A run bundle; 'last': the newest.")],
+    bundle: BUNDLE,
     to: Annotated[str | None, typer.Option(help="Stop here and show the state.")] = None,
     verify: Annotated[
         bool, typer.Option("--verify", help="Compare digests; name the first difference.")
@@ -94,7 +94,7 @@ def _first_difference(opened: Bundle, done: Run) -> str:
         if record is None or record.line() != line:
             here = "(no more records)" if record is None else record.line().decode()
             return f"record {number}: {line.decode()} became {here}"
-    return "the traces are equal; the difference is below what they show"
+    return "the traces are equal; the runs differ in steps that traces don't record"
 
 
 def _show_state(scenario: Any, to: int) -> None:

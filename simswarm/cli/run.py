@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, Refused, Wrecked, guarded
+from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, Refused, RunCrashed, guarded
 from simswarm.cli.state import say, state
 from simswarm.cli.variables import (
     ENV,
@@ -71,10 +71,10 @@ def run(
         hunt_file.refuse_flags(
             until=until, fork_at=fork_at, with_=with_, env=env or env_file, predict=predict
         )
-        _make_room(out, trace)
+        _prepare_output(out, trace)
         asked = repeating(file, set)
         hunt_file.run(file, seed, settings(set or []), out, trace, verify=verify, asked=asked)
-    given = settings(set or []) | variable_settings(variables(env, env_file))
+    given = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), given, runnable=True)
     meta: dict[str, Any] = {"settings": without_secrets(set, None)[0]}
     if fork_at is not None:
@@ -83,9 +83,9 @@ def run(
         scenario = forked(scenario, span_of(fork_at, "--fork-at"), with_ or [], seed)
         meta["fork"] = {"at": fork_at, "with": with_ or []}
     elif with_:
-        raise Refused("--with needs --fork-at: when is it to happen?")
+        raise Refused("--with needs --fork-at, the time at which it happens")
     end = None if until is None else span_of(until, "--until")
-    _make_room(out, trace)
+    _prepare_output(out, trace)
     options = {"--until": until, "--fork-at": fork_at, "--with": with_}
     asked = repeating(file, set, env, env_file, options)
     try:
@@ -124,7 +124,7 @@ def repeating(
     env_files: Sequence[Path] | None = None,
     others: Mapping[str, object] = NO_OPTIONS,
 ) -> list[str]:
-    """Return the words that ask for the same run."""
+    """Return the arguments that repeat a run, without the values of secrets."""
     words = [file]
     settings, variables = without_secrets(set, env)
     options = {"--set": settings, "--env-file": env_files, "--env": variables, **others}
@@ -134,8 +134,8 @@ def repeating(
     return words
 
 
-def _make_room(out: Path | None, trace: Path | None) -> None:
-    """Find out before the run whether its results can be kept."""
+def _prepare_output(out: Path | None, trace: Path | None) -> None:
+    """Create the output folders, so that an unwritable one fails before the run."""
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
     (out or DEFAULT_FOLDER).mkdir(parents=True, exist_ok=True)
@@ -146,7 +146,7 @@ def _make_room(out: Path | None, trace: Path | None) -> None:
 
 
 class Stopped(KeyboardInterrupt):
-    """Ctrl-C: the run ends earlier than it should; `run` is what there is of it."""
+    """Ctrl-C has ended a run early; `run` is the part that was simulated."""
 
     def __init__(self, run: Run) -> None:
         super().__init__("interrupted")
@@ -171,17 +171,17 @@ def interruptible(progress: Progress) -> Iterator[Progress]:
             raise KeyboardInterrupt
         was_pressed = True
 
-    def tell(now: int, end: int) -> None:
+    def check_and_report(now: int, end: int) -> None:
         if was_pressed:
             raise Interrupted
         progress(now, end)
 
     if threading.current_thread() is not threading.main_thread():
-        yield tell
+        yield check_and_report
         return
     before = signal.signal(signal.SIGINT, on_signal)
     try:
-        yield tell
+        yield check_and_report
     finally:
         signal.signal(signal.SIGINT, before)
 
@@ -189,11 +189,11 @@ def interruptible(progress: Progress) -> Iterator[Progress]:
 def perform(
     scenario: Scenario, seed: int | None, until: int | None, *, predict: bool = False
 ) -> Run:
-    """Play a scenario, with a header and a progress bar.
+    """Run a scenario, with a header and a progress bar.
 
     Raises:
         Stopped: interrupted by Ctrl-C; it contains the run so far.
-        Wrecked: a bug in simswarm ended the run; it contains the run so far.
+        RunCrashed: a bug in simswarm ended the run; it contains the run so far.
     """
     from simswarm.base.errors import ScenarioError, Unsupported
     from simswarm.cli import show
@@ -227,9 +227,9 @@ def perform(
         name, text = f"{scenario.name}-{runner.seed}-bug.swrun", f"{type(error).__name__}: {error}"
         result = {"scenario": scenario.name, "seed": runner.seed, "digest": "", "verdict": None}
         records = runner.world.trace
-        wreck = Run(scenario, runner.seed, scenario.until, result | {"error": text}, records)
-        path = wreck.save(DEFAULT_FOLDER / name, error=text)
-        raise Wrecked(error, str(path)) from error
+        partial_run = Run(scenario, runner.seed, scenario.until, result | {"error": text}, records)
+        path = partial_run.save(DEFAULT_FOLDER / name, error=text)
+        raise RunCrashed(error, str(path)) from error
 
 
 def report(
@@ -240,7 +240,7 @@ def report(
     *,
     predict: bool = False,
 ) -> None:
-    """Tell what happened, and keep it. `asked`: the words that ask for the same run."""
+    """Print a run and save its bundle. `asked`: the arguments that repeat it."""
     from simswarm.cli import show
     from simswarm.report.story import Story, turning_points
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
@@ -252,6 +252,13 @@ def report(
     show.verdicts(done)
     show.closing(done, asked, str(bundle))
     show.answer(done)
+
+
+def overrides(
+    set: list[str] | None, env: Sequence[str] | None, env_files: Sequence[Path] | None
+) -> dict[str, Any]:
+    """Return the values that `--set`, `--env` and `--env-file` put in a scenario, by path."""
+    return settings(set or []) | variable_settings(variables(env, env_files))
 
 
 def settings(words: list[str]) -> dict[str, Any]:

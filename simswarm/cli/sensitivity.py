@@ -9,11 +9,11 @@ import typer
 
 from simswarm.cli.exits import guarded
 from simswarm.cli.progress import counted_runs
-from simswarm.cli.run import FILE, SET, settings
+from simswarm.cli.run import FILE, SET, overrides
 from simswarm.cli.show import plural
 from simswarm.cli.state import put, put_result, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER, read_seeds
-from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, variables
+from simswarm.cli.variables import ENV, ENV_FILE
 
 if TYPE_CHECKING:
     from simswarm.campaign.sensitivity import Effect, Input, Sensitivity
@@ -39,7 +39,7 @@ def sensitivity(
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
-    given = settings(set or []) | variable_settings(variables(env, env_file))
+    given = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), given, runnable=True)
     chosen = read_seeds(seeds) or []
     with (

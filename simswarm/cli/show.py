@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
 
-REMARK_AT = 64
+REMARK_COLUMN = 64
 STYLES = {"pass": "green", "fail": "bold red", "undecided": "yellow"}
 WORDS = {"pass": "PASS", "fail": "FAIL", "undecided": "UNDECIDED"}
 
 
 def plural(count: int, word: str) -> str:
-    """`1 worker`, `3 workers`."""
+    """Format a count: `1 worker`, `3 workers`."""
     return f"{count:,} {word}" if count == 1 else f"{count:,} {word}s"
 
 
@@ -56,7 +56,7 @@ def story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
             continue
         head = f"  {line.t / 1e9:7.1f}s  {line.text}"
         remark = f"  ({line.remark})" if line.remark else ""
-        say(f"{head:<{REMARK_AT}}{remark}" if remark else head)
+        say(f"{head:<{REMARK_COLUMN}}{remark}" if remark else head)
     say()
 
 
@@ -129,12 +129,12 @@ def _quoted(word: str) -> str:
 
 
 def closing(run: Run, asked: Sequence[str], bundle: str | None) -> None:
-    """Tell how to read this run, and the next useful commands.
+    """Print the caveats and warnings of a run, and commands to try next.
 
     Args:
         run: The run.
-        asked: The words of `simswarm run` that ask for it, without a seed.
-        bundle: Where it is kept.
+        asked: The arguments of `simswarm run` that repeat it, without a seed.
+        bundle: The path of its bundle.
     """
     free = all(machine.service_time == 0 for machine in run.scenario.cluster.machines)
     remarks = ["1 seed: an example, not a probability"]

@@ -26,10 +26,10 @@ def shrink(
     bundle: Annotated[str, typer.Argument(help="A bundle of a failed run; 'last': the newest.")],
     out: Annotated[Path | None, typer.Option(help="The file to write the scenario to.")] = None,
 ) -> None:
-    """Make a failed run as small as it gets: the scenario as YAML, on stdout and in a file.
+    """Shrink a failed run to a minimal scenario; print it and save it as YAML.
 
     Faults and events are left out until each one that remains is necessary; then nodes, services
-    and settings get simpler. The same invariant, or the same expectation, goes on failing.
+    and settings get simpler. The same invariant or expectation still fails.
     """
     from simswarm.cli.caught import fields, remark, saving, write
     from simswarm.cli.show import run_command
@@ -87,7 +87,7 @@ def _of_swarm(opened: Bundle, on_text: OnText) -> Counterexample:
 
 
 def _failed(opened: Bundle) -> bool:
-    """True if the bundle's own scenario is the first that fails, to be kept if interrupted."""
+    """True if the bundle's run failed; its scenario is then saved first, in case of Ctrl-C."""
     return opened.result.get("verdict") == "fail"
 
 

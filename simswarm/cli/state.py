@@ -27,7 +27,7 @@ class State:
         self.reset()
 
     def reset(self) -> None:
-        """Back to what holds without any flag."""
+        """Restore the defaults."""
         self.format: Format = "text"
         self.quiet = False
         self.verbose = False

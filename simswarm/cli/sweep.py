@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,10 +12,10 @@ import typer
 
 from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, Refused, guarded
 from simswarm.cli.progress import counted_runs
-from simswarm.cli.run import FILE, SET, repeating, settings
-from simswarm.cli.show import run_command
+from simswarm.cli.run import FILE, SET, overrides, repeating
+from simswarm.cli.show import plural, run_command
 from simswarm.cli.state import put, put_json, say, state
-from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, variables
+from simswarm.cli.variables import ENV, ENV_FILE
 
 if TYPE_CHECKING:
     from simswarm.campaign.journal import Row
@@ -47,7 +48,7 @@ def sweep(
     executor: EXECUTOR = "local",
     scheduler: SCHEDULER = None,
 ) -> None:
-    """Run a scenario many times: seeds × grid. A sweep that was stopped goes on."""
+    """Run a scenario many times: seeds × grid. An interrupted sweep is resumed."""
     from simswarm.campaign.executor import open_workers
     from simswarm.campaign.journal import locked_folder, short_id
     from simswarm.campaign.sweep import Sweep, plan
@@ -57,7 +58,7 @@ def sweep(
 
     if is_hunt(find_scenario(file)):
         raise Refused("a hunt's file is one run: simswarm run plays it, simswarm hunt makes more")
-    given = settings(set or []) | variable_settings(variables(env, env_file))
+    given = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), given, runnable=True)
     planned = plan(scenario, read_seeds(seeds))
     folder = out or SWEEPS / f"{scenario.name}-{short_id(planned.parameters)}"
@@ -94,7 +95,7 @@ def read_seeds(text: str | None) -> list[int] | None:
 
 def _show_plan(running: Sweep) -> None:
     plan = running.plan
-    cells = "1 cell" if len(plan.cells) == 1 else f"{len(plan.cells)} cells"
+    cells = plural(len(plan.cells), "cell")
     say(f"{plan.scenario.name}: {cells} × {len(plan.seeds)} seeds = {plan.total:,} runs")
     if running.rows:
         say(f"{len(running.rows):,} of them are done already in {running.folder}")
@@ -137,10 +138,7 @@ def _show_failures(failures: Sequence[dict[str, Any]], bundles: Path) -> None:
 def _report(running: Sweep, paths: list[Path], asked: Sequence[str]) -> None:
     failures = _failures(running, asked)
     summaries = running.summary()
-    verdicts: dict[str, int] = {}
-    for summary in summaries:
-        for verdict, count in summary.verdicts.items():
-            verdicts[verdict] = verdicts.get(verdict, 0) + count
+    verdicts = Counter(row["verdict"] for row in running.rows)
     if state.format == "text":
         for summary in summaries:
             _show_cell(summary)

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
-from simswarm.cli.bundles import open_bundle
+from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import guarded
 from simswarm.cli.run import span_of
 from simswarm.cli.state import put, put_json, state
@@ -15,7 +15,7 @@ from simswarm.cli.state import put, put_json, state
 
 @guarded
 def trace(
-    bundle: Annotated[str, typer.Argument(help="A run bundle; 'last': the newest.")],
+    bundle: BUNDLE,
     kind: Annotated[str | None, typer.Option(help="Only kinds like this: 'task.*'.")] = None,
     node: Annotated[str | None, typer.Option(help="Only records of this node.")] = None,
     since: Annotated[str | None, typer.Option(help="From here on, such as 20s.")] = None,

@@ -31,7 +31,7 @@ from simswarm.store import ObjectChange, Outcome, Put, Selector, Store, Tx
 START = Now(mono=1_000 * SECOND, wall=1_700_000_000 * SECOND)
 
 
-class AtOnce:
+class InstantProposer:
     """Commits each proposal immediately and records it."""
 
     def __init__(self) -> None:
@@ -71,7 +71,7 @@ class Bench:
     """A store, a clock and timers, with the control loops under test."""
 
     def __init__(self, seed: int = 1) -> None:
-        self.proposer = AtOnce()
+        self.proposer = InstantProposer()
         self.out = Outbox(lambda value: b"", START)
         self.store = Store(self.proposer, lambda: self.out.now)
         self.proposer.store = self.store

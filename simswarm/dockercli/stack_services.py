@@ -33,9 +33,9 @@ from simswarm.dockercli.stacks import (
 from simswarm.dockercli.values import nano_cpus
 from simswarm.model import compose, specs
 from simswarm.model.compose import Config, NetworkConfig, ServiceConfig
-from simswarm.model.conversion import stored_spec
 from simswarm.model.networks import NetworkReference
 from simswarm.model.secrets_configs import KINDS, Reference
+from simswarm.model.specs import stored_spec
 from simswarm.model.versions import NEWEST, version
 from simswarm.model.volumes import CLUSTER, GROUP
 

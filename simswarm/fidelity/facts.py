@@ -121,7 +121,7 @@ def _service(view: _View, service: str) -> Iterator[tuple[tuple[str, Kind], Valu
     yield from _at_the_end(view, service, tasks)
     made = [task for task in tasks if view.within(task.created)]
     yield ("tasks made", "count"), len(made)
-    low, high = _running_span(view, tasks)
+    low, high = _running_range(view, tasks)
     yield ("fewest running", "count"), low
     yield ("most running", "count"), high
     states = [
@@ -130,8 +130,8 @@ def _service(view: _View, service: str) -> Iterator[tuple[tuple[str, Kind], Valu
         if update.service == service and view.within(update.t)
     ]
     if states:
-        said = " > ".join(f"{state.state} ({plain(state.message)})" for state in states)
-        yield ("update", "words"), said
+        texts = " > ".join(f"{state.state} ({plain(state.message)})" for state in states)
+        yield ("update", "words"), texts
     yield from _durations(view, service, tasks, made)
     yield from _orders(view, tasks, made)
 
@@ -202,10 +202,10 @@ def plain(text: str) -> str:
     return text.strip()
 
 
-def _running_span(view: _View, tasks: list[TaskHistory]) -> tuple[int, int]:
+def _running_range(view: _View, tasks: list[TaskHistory]) -> tuple[int, int]:
     """Return the lowest and the highest number of tasks that ran at a time, without those that had
     to stop."""
-    turns = []
+    deltas = []
     count = 0
     for task in tasks:
         began = task.running
@@ -216,12 +216,12 @@ def _running_span(view: _View, tasks: list[TaskHistory]) -> tuple[int, int]:
         if began <= view.start:
             count += 1
         elif began <= view.end:
-            turns.append((began, 1))
+            deltas.append((began, 1))
         if ended is not None and ended <= view.end:
-            turns.append((ended, -1))
+            deltas.append((ended, -1))
     low = high = count
-    for _, turn in sorted(turns):
-        count += turn
+    for _, delta in sorted(deltas):
+        count += delta
         low, high = min(low, count), max(high, count)
     return low, high
 
@@ -239,7 +239,7 @@ def _durations(
     for task in made:
         before = _predecessor(task, tasks)
         if before is not None:
-            causes = [before.ended, before.asked, *_openings(view, task)]
+            causes = [before.ended, before.asked, *_node_available_times(view, task)]
             past = [t for t in causes if t is not None and t <= task.created + view.blur]
             if past:
                 add("replaced after", "timer", task.created, min(max(past), task.created))
@@ -256,14 +256,14 @@ def _durations(
         t for task in tasks for t in (task.running, task.ended) if view.within(t) and t is not None
     )
     for update in view.history.updates:
-        if update.service == service and view.within(update.t) and _is_own(update):
+        if update.service == service and view.within(update.t) and _is_automatic(update):
             past = [t for t in moments if t <= update.t]
             add(f"{update.state} after the last change", "timer", update.t, *past)
     for key, values in samples.items():
         yield key, median(values)
 
 
-def _openings(view: _View, task: TaskHistory) -> Iterator[float]:
+def _node_available_times(view: _View, task: TaskHistory) -> Iterator[float]:
     """Return when the node of a global service's task became available again."""
     for change in view.history.nodes:
         if change.node == task.node and change.status == "ready" and view.within(change.t):
@@ -273,7 +273,7 @@ def _openings(view: _View, task: TaskHistory) -> Iterator[float]:
             yield step.effect
 
 
-def _is_own(update: UpdateChange) -> bool:
+def _is_automatic(update: UpdateChange) -> bool:
     """Return True if the managers caused this state without an operator."""
     return update.state != "updating" and not update.message.startswith("manually")
 
@@ -314,26 +314,26 @@ def _orders(
                 seen.setdefault(pair, set()).add(f"{one} before {other}")
             elif since - u > view.blur:
                 seen.setdefault(pair, set()).add(f"{other} before {one}")
-    for pair, said in seen.items():
-        yield (pair, "order"), JOINED.join(sorted(said))
+    for pair, texts in seen.items():
+        yield (pair, "order"), JOINED.join(sorted(texts))
 
 
 def _nodes(view: _View) -> Iterator[tuple[tuple[str, Kind], Value]]:
     """Add the states of nodes, the leaders, and the time until managers noticed a change."""
     paths: dict[str, list[str]] = {}
-    for change in _lasting(view.history.nodes):
+    for change in _without_brief_states(view.history.nodes):
         if view.within(change.t) and change.t > view.start:
             paths.setdefault(change.node, []).append(change.status)
             if change.node in view.touched:
-                yield from _noticed(view, change.node, change.status, change.t)
-    told = Counter(
+                yield from _detection_time(view, change.node, change.status, change.t)
+    counts = Counter(
         (
             f"the node of '{view.touched[node][-1]}'" if node in view.touched else "another node",
             path,
         )
         for node, path in ((node, " > ".join(path)) for node, path in paths.items())
     )
-    for (who, path), count in sorted(told.items()):
+    for (who, path), count in sorted(counts.items()):
         yield (f"{who} becomes {path}", "count"), count
     changes = [t for t, _ in view.history.leaders if view.start < t <= view.end]
     yield ("leaders elected", "count"), len(changes)
@@ -341,7 +341,7 @@ def _nodes(view: _View) -> Iterator[tuple[tuple[str, Kind], Value]]:
         yield ("until there was a new leader", "timer"), changes[-1] - view.start
 
 
-def _lasting(changes: Iterable[NodeChange]) -> list[NodeChange]:
+def _without_brief_states(changes: Iterable[NodeChange]) -> list[NodeChange]:
     """Leave out a state that a node had only for a moment, at first or between two times of another
     state. A recording may miss it, for example when a node joins or finds a new leader at once."""
     kept: dict[str, list[NodeChange]] = {}
@@ -354,7 +354,7 @@ def _lasting(changes: Iterable[NodeChange]) -> list[NodeChange]:
     return sorted((change for own in kept.values() for change in own), key=lambda one: one.t)
 
 
-def _noticed(
+def _detection_time(
     view: _View, node: str, status: str, t: float
 ) -> Iterator[tuple[tuple[str, Kind], Value]]:
     """Return the time from a step that concerned a node until its state changed."""

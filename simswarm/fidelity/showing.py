@@ -18,7 +18,7 @@ def lines(comparison: Comparison, *, everything: bool) -> Iterator[str]:
         yield f"  DIFFERS  {text}"
     for phase, found in groupby(comparison.rows, key=lambda row: row.phase):
         rows = list(found)
-        shown = [row for row in rows if everything or is_telling(row)]
+        shown = [row for row in rows if everything or is_notable(row)]
         yield f"  {shortened(phase)}"
         width = max((len(named(row)) for row in shown), default=0)
         for row in shown:
@@ -36,11 +36,11 @@ def summary(comparison: Comparison) -> str:
         "shown": "depend on the machine",
         "different": "different",
     }
-    told = ", ".join(f"{counts[verdict]} {text}" for verdict, text in words.items())
-    return f"{len(comparison.rows)} facts: {told}"
+    listed = ", ".join(f"{counts[verdict]} {text}" for verdict, text in words.items())
+    return f"{len(comparison.rows)} facts: {listed}"
 
 
-def is_telling(row: Row) -> bool:
+def is_notable(row: Row) -> bool:
     """Return True if a row deserves a line of its own."""
     is_measure = row.name.kind in ("timer", "work") or row.name.what == FAILED_REQUESTS
     return is_measure or row.verdict == "different"
@@ -48,9 +48,9 @@ def is_telling(row: Row) -> bool:
 
 def rest(rows: list[Row]) -> str:
     """Describe the equal facts in one phrase."""
-    same = Counter(KINDS[row.name.kind] for row in rows if not is_telling(row))
-    told = ", ".join(f"{count} {kind}" for kind, count in sorted(same.items()))
-    return f"{told} the same" if told else ""
+    same = Counter(KINDS[row.name.kind] for row in rows if not is_notable(row))
+    listed = ", ".join(f"{count} {kind}" for kind, count in sorted(same.items()))
+    return f"{listed} the same" if listed else ""
 
 
 def shortened(phase: str) -> str:
@@ -72,5 +72,5 @@ def recorded(row: Row) -> str:
 
 def _line(row: Row, width: int) -> str:
     mark = "DIFFERS  " if row.verdict == "different" else ""
-    said = f"recorded {recorded(row)}   simulated {row.simulated}   {mark or row.verdict}"
-    return f"    {named(row):<{width}}  {said}" + (f"  ({row.why})" if row.why else "")
+    values = f"recorded {recorded(row)}   simulated {row.simulated}   {mark or row.verdict}"
+    return f"    {named(row):<{width}}  {values}" + (f"  ({row.why})" if row.why else "")

@@ -3,7 +3,7 @@ scenario with many seeds."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass
 from pathlib import Path
@@ -92,29 +92,17 @@ def of_bundle(bundle: Bundle) -> History:
         ) from None
 
 
-def sample(
-    lock: str,
-    seeds: Sequence[int],
-    pool: Executor,
-    on_progress: Callable[[int], None] | None = None,
-) -> list[History]:
+def sample(lock: str, seeds: Sequence[int], pool: Executor) -> list[History]:
     """Run a scenario once per seed, and return the histories in the order of the seeds.
 
     Args:
         lock: the scenario with all defaults filled in.
         seeds: the seeds.
         pool: runs the jobs.
-        on_progress: called with the number of finished runs.
     """
     chunks = [seeds[at : at + SEEDS_PER_JOB] for at in range(0, len(seeds), SEEDS_PER_JOB)]
     jobs = [pool.submit(play_some, lock, chunk) for chunk in chunks]
-    found: list[History] = []
-    for job in jobs:
-        played: list[History] = result_of(job)
-        found += played
-        if on_progress is not None:
-            on_progress(len(found))
-    return found
+    return [history for job in jobs for history in result_of(job)]
 
 
 def play_some(lock: str, seeds: Sequence[int]) -> list[History]:

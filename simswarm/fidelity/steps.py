@@ -20,11 +20,11 @@ FAULTS = {
     "sigcont": "resume",
     "swarm join": "join",
 }
-"""Verb → beginnings of a fault's description in recordings."""
+"""The start of a fault's description in recordings → its verb."""
 NODE_VERBS = {"promote": "promote", "demote": "demote", "rm": "remove node"}
 SERVICE_VERBS = {"update": "update", "rollback": "roll back", "rm": "remove"}
 END_CONTAINER = "end a container"
-"""The verb for a container that is ended behind the back of the swarm."""
+"""The verb for a container that is ended from outside the swarm."""
 ANSWER = 0.25
 """Maximum time in seconds from a command's effect to its answer: 0.21 s in 102 recorded
 commands."""
@@ -73,9 +73,11 @@ def of_command(t: float, line: str, host: str = "", took: float = 0.0) -> list[S
     text = " ".join(words)
     match kind:
         case "service":
-            return [Step(t, said, name, text, False, took) for said, name in _service(verb, rest)]
+            return [
+                Step(t, action, name, text, False, took) for action, name in _service(verb, rest)
+            ]
         case "node":
-            return [Step(t, said, name, text, True, took) for said, name in _node(verb, rest)]
+            return [Step(t, action, name, text, True, took) for action, name in _node(verb, rest)]
         case "swarm" if verb in ("leave", "join", "init"):
             return [Step(t, verb, host, text, True, took)]
         case "swarm" if verb in ("update", "ca"):

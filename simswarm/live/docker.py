@@ -6,8 +6,8 @@ observes and changes containers with its own swarm and node labels. Images are n
 task's networks (`live/bridges.py`).
 
 Invariants:
-    I1. Blocking calls run in a pool of `POOL` threads; waiting for a container's health needs no
-        thread. A cancelled command returns only when its call has ended.
+    I1. Blocking calls run in a pool of `MAX_CALLS` threads; waiting for a container's health needs
+        no thread. A cancelled command returns only when its call has ended.
     I2. The event stream is resumed where it broke, so that no exit is missed while the engine
         restarts.
 
@@ -61,7 +61,7 @@ from simswarm.live.logs import lines_of, read_log
 from simswarm.live.memoryfiles import MemoryFiles, forget
 from simswarm.sim.machine.containers import EngineSink
 
-POOL = 8
+MAX_CALLS = 8
 """Maximum number of concurrent calls of one node to the engine."""
 CALL_TIMEOUT_SECONDS = 100
 """Timeout of one call; a stop gets its grace period in addition. Shorter than a command's
@@ -98,9 +98,9 @@ def _probe(url: str) -> None:
     """
     scheme, _, path = url.partition("://")
     if scheme in ("unix", "http+unix"):
-        with socket.socket(socket.AF_UNIX) as knock:
+        with socket.socket(socket.AF_UNIX) as probe:
             try:
-                knock.connect(path)
+                probe.connect(path)
             except OSError as error:
                 raise OSError(f"{path}: {error.strerror}") from None
 
@@ -136,7 +136,7 @@ class DockerEngine(QueuedEngine):
         self._node = node
         self._images: dict[str, str] = {}
         self._files = MemoryFiles(swarm, node)
-        self._pool = ThreadPoolExecutor(POOL, thread_name_prefix="docker")
+        self._pool = ThreadPoolExecutor(MAX_CALLS, thread_name_prefix="docker")
         self._stream: _EventStream | None = None
         self._starting: dict[str, asyncio.Future[Outcome]] = {}
         self._cpus: int = 0
@@ -187,13 +187,13 @@ class DockerEngine(QueuedEngine):
                 case ListContainers():
                     return await self._list()
                 case ReadLog():
-                    return await read_log(command, self._look, self.occurred)
+                    return await read_log(command, self._fetch_log, self.occurred)
                 case CallVolumePlugin() | CallSecretDriver():
                     return Failed(NO_PLUGINS_TEXT)
         except errors.NotFound as error:
-            return Failed(_text(error), missing=True)
+            return Failed(_error_message(error), missing=True)
         except errors.APIError as error:
-            return Failed(_text(error))
+            return Failed(_error_message(error))
         except (requests.RequestException, errors.DockerException) as error:
             return Failed(f"the engine can't be reached: {error}", temporary=True)
 
@@ -208,21 +208,21 @@ class DockerEngine(QueuedEngine):
 
     async def _create(self, config: ContainerConfig) -> Outcome:
         try:
-            lent = [
+            mounts = [
                 types.Mount(target, source, type="bind", read_only=True)
                 for source, target in self._files.write(config.task, config.files)
             ]
         except (Unavailable, OSError) as error:
             return Failed(f"can't provide the secrets: {error}")
         host = self._client.create_host_config(
-            mounts=lent or None,
+            mounts=mounts or None,
             **_limits(config.options),
             network_mode="none",
             mem_limit=config.memory_bytes or None,
             nano_cpus=min(config.nano_cpus, self._cpus * 1_000_000_000) or None,
         )
         try:
-            made = await self._call(
+            created = await self._call(
                 self._client.create_container,
                 image=real_image(config.image, self._images),
                 name=config.name,
@@ -243,7 +243,7 @@ class DockerEngine(QueuedEngine):
             if error.status_code != 409:
                 raise
             return await self._adopt(config, error)
-        return Done(container=made["Id"])
+        return Done(container=created["Id"])
 
     async def _adopt(self, config: ContainerConfig, error: errors.APIError) -> Outcome:
         """Return the existing container if it belongs to this task; otherwise fail.
@@ -255,7 +255,7 @@ class DockerEngine(QueuedEngine):
         mine = labels.get(SWARM) == self._swarm and labels.get(NODE) == self._node
         if mine and labels.get(TASK) == config.task:
             return Done(container=found["Id"])
-        return Failed(_text(error))
+        return Failed(_error_message(error))
 
     async def _start(self, container: str, task: str) -> Outcome:
         before = await self._state(container)
@@ -265,8 +265,8 @@ class DockerEngine(QueuedEngine):
         networks = self._networks_of(task)
         if networks and self._bridges is not None and before["Status"] == "created":
             await self._call(self._bridges.connect, container, networks)
-        judged: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
-        self._starting[container] = judged
+        health_result: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
+        self._starting[container] = health_result
         try:
             try:
                 await self._call(self._client.start, container)
@@ -275,7 +275,7 @@ class DockerEngine(QueuedEngine):
             state = await self._state(container)
             health = state.get("Health", {}).get("Status", "none")
             if health not in ("none", "healthy"):
-                outcome = await judged
+                outcome = await health_result
                 if isinstance(outcome, Failed):
                     return outcome
             return Done(container=container, pid=state["Pid"])
@@ -289,7 +289,7 @@ class DockerEngine(QueuedEngine):
 
     async def _not_started(self, container: str, error: errors.APIError) -> Outcome:
         state = await self._state(container)
-        return Failed(_text(error), exit_code=state["ExitCode"])
+        return Failed(_error_message(error), exit_code=state["ExitCode"])
 
     async def _stop(self, container: str, grace: Duration) -> Outcome:
         seconds = -(-grace // SECOND)
@@ -315,10 +315,10 @@ class DockerEngine(QueuedEngine):
                 infos.append(_info(found))
         return Done(containers=tuple(sorted(infos, key=lambda info: info.container)))
 
-    async def _look(self, order: ReadLog) -> tuple[list[LogLine], bool]:
+    async def _fetch_log(self, command: ReadLog) -> tuple[list[LogLine], bool]:
         """Return a container's log lines, and whether it had exited before."""
-        state = await self._state(order.container)
-        lines: list[LogLine] = await self._call(lines_of, self._client, order)
+        state = await self._state(command.container)
+        lines: list[LogLine] = await self._call(lines_of, self._client, command)
         return lines, state["Status"] in ("exited", "dead")
 
     # ── events ───────────────────────────────────────────────────────────────────────────────
@@ -333,31 +333,31 @@ class DockerEngine(QueuedEngine):
             self.sink.engine_acted(_ACTIONS[action], config, code)
             if code is not None:
                 error = f"task: non-zero exit ({code})"
-                self._judge(container, Failed(error, exit_code=code))
+                self._finish_start(container, Failed(error, exit_code=code))
                 self.occurred(ContainerDied(container, config.task, code))
         elif action == "kill" and labels.get("signal") == "9":
             self.sink.engine_acted("kill", config, None)
         elif action == "health_status: healthy":
             self.sink.engine_health(config, healthy=True)
-            self._judge(container, Done(container=container))
+            self._finish_start(container, Done(container=container))
         elif action == "health_status: unhealthy":
             self.sink.engine_health(config, healthy=False)
             if container in self._starting:
-                self._judge(container, Failed("unhealthy container"))
+                self._finish_start(container, Failed("unhealthy container"))
             else:
                 self.occurred(ContainerUnhealthy(container, config.task))
 
-    def _judge(self, container: str, outcome: Outcome) -> None:
-        judged = self._starting.get(container)
-        if judged is not None and not judged.done():
-            judged.set_result(outcome)
+    def _finish_start(self, container: str, outcome: Outcome) -> None:
+        health_result = self._starting.get(container)
+        if health_result is not None and not health_result.done():
+            health_result.set_result(outcome)
 
     # ── helpers ──────────────────────────────────────────────────────────────────────────────
 
-    async def _call(self, call: Callable[..., Any], *args: Any, **words: Any) -> Any:
+    async def _call(self, call: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         """Run a blocking call in the pool; if cancelled, still wait for its end (I1)."""
         loop = asyncio.get_running_loop()
-        running = loop.run_in_executor(self._pool, lambda: call(*args, **words))
+        running = loop.run_in_executor(self._pool, lambda: call(*args, **kwargs))
         try:
             return await asyncio.shield(running)
         except asyncio.CancelledError:
@@ -482,9 +482,9 @@ class SwarmContainers:
         return sum(self._try(self._client.kill, entry["Id"]) for entry in found)
 
     @staticmethod
-    def _try(call: Callable[..., Any], *args: Any, **words: Any) -> bool:
+    def _try(call: Callable[..., Any], *args: Any, **kwargs: Any) -> bool:
         try:
-            call(*args, **words)
+            call(*args, **kwargs)
         except errors.APIError:  # It has exited or was removed in the meantime.
             return False
         return True
@@ -552,5 +552,5 @@ def _info(found: dict[str, Any]) -> ContainerInfo:
     )
 
 
-def _text(error: errors.APIError) -> str:
+def _error_message(error: errors.APIError) -> str:
     return str(error.explanation or error)

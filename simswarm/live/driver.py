@@ -70,7 +70,7 @@ from simswarm.sim.machine.write_barrier import WriteBarrier
 from simswarm.sim.network.tap import describe_frame
 
 SLOW_STEP: Duration = 50 * MILLISECOND
-INPUTS_A_TURN = 64
+INPUTS_PER_TURN = 64
 """Number of steps before sockets and timers are served again."""
 
 
@@ -121,8 +121,8 @@ class Driver:
         """Engine commands under way, each with its owner."""
         self.dead = False
         self.disk = LiveDisk(world.folder, self._on_written, waited=self.waited)
-        chance = world.entropy.fork("transport")
-        self.transport = Transport(config.address, self, chance, world.key)
+        entropy = world.entropy.fork("transport")
+        self.transport = Transport(config.address, self, entropy, world.key)
         self._https_client = HTTPSClient(self.transport.tls, self._feed)
 
     # ── life ─────────────────────────────────────────────────────────────────────────────────
@@ -177,7 +177,7 @@ class Driver:
 
     def arrived(self, source: Address, channel: Channel, frame: bytes, chain: bytes) -> None:
         """Deliver a frame with the identity that the certificates prove."""
-        self._note("net.delivered", source, self.config.address, frame, "")
+        self._trace_message("net.delivered", source, self.config.address, frame, "")
         identity = identify(source, chain, self.transport.tls.trust, self._world.clock.now().wall)
         self._feed(Deliver(source, identity, frame))
 
@@ -186,9 +186,11 @@ class Driver:
 
     def dropped(self, target: Address, frame: bytes, why: str) -> None:
         """Record that a frame was lost."""
-        self._note("net.dropped", self.config.address, target, frame, why)
+        self._trace_message("net.dropped", self.config.address, target, frame, why)
 
-    def _note(self, kind: str, source: Address, target: Address, frame: bytes, why: str) -> None:
+    def _trace_message(
+        self, kind: str, source: Address, target: Address, frame: bytes, why: str
+    ) -> None:
         if self._world.every_message:
             message, summary = describe_frame(frame)
             route = {"source": source, "target": target, "message": message}
@@ -242,7 +244,7 @@ class Driver:
             asyncio.get_running_loop().call_soon(self._pump)
 
     def _pump(self) -> None:
-        for _ in range(INPUTS_A_TURN):
+        for _ in range(INPUTS_PER_TURN):
             if not self._inbox or self.node is None:
                 break
             input = self._inbox.popleft()
@@ -313,7 +315,7 @@ class Driver:
         if isinstance(effect, Reply):
             self._sink.replied(effect.call, effect.frame, effect.last)
             return
-        self._note("net.sent", self.config.address, effect.target, effect.frame, "")
+        self._trace_message("net.sent", self.config.address, effect.target, effect.frame, "")
         if effect.channel is Channel.DATAGRAM:
             self.transport.send_datagram(effect.target, effect.frame)
         else:

@@ -157,7 +157,7 @@ class QueuedEngine:
                     self._health[config.task] = config.health
                 return DEADLINE
             case StartContainer(task=task):
-                return DEADLINE + _until_judged(self._health.get(task))
+                return DEADLINE + _health_check_limit(self._health.get(task))
             case StopContainer(grace=grace):
                 return DEADLINE + grace
             case RemoveContainer(task=task):
@@ -176,7 +176,7 @@ class QueuedEngine:
         await asyncio.gather(*self._workers.values(), return_exceptions=True)
 
 
-def _until_judged(health: HealthCheck | None) -> Duration:
+def _health_check_limit(health: HealthCheck | None) -> Duration:
     """Return the longest time until a health check can report a container as unhealthy.
 
     Uses Docker's defaults for values that are not set: interval and timeout 30 s, 3 retries.
@@ -203,10 +203,10 @@ def _task_of(command: EngineCommand) -> str:
             return command.task
 
 
-def real_image(image: str, stand_ins: Mapping[str, str]) -> str:
+def real_image(image: str, replacements: Mapping[str, str]) -> str:
     """Return the real image to run in place of one, whatever its tag or digest."""
     plain = image.partition("@")[0]
     for name in (image, plain, f"{plain}:latest", plain.removesuffix(":latest")):
-        if name in stand_ins:
-            return stand_ins[name]
+        if name in replacements:
+            return replacements[name]
     return image

@@ -23,28 +23,28 @@ LinkTable = tuple[tuple[Address, LinkFault], ...]
 HEALTHY = LinkFault()
 
 
-def stream_delay(fault: LinkFault, size: int, chance: Entropy) -> Duration:
+def stream_delay(fault: LinkFault, size: int, entropy: Entropy) -> Duration:
     """Return the additional delay of a frame on a stream."""
-    delay = datagram_delay(fault, size, chance)
+    delay = datagram_delay(fault, size, entropy)
     resend = RTO
-    while chance.integer(1, MILLION) <= fault.loss:
+    while entropy.integer(1, MILLION) <= fault.loss:
         delay += resend
         resend = min(2 * resend, RTO_MAX)
     return delay
 
 
-def datagram_delay(fault: LinkFault, size: int, chance: Entropy) -> Duration:
+def datagram_delay(fault: LinkFault, size: int, entropy: Entropy) -> Duration:
     """Return the delay from latency, jitter (uniform, ±) and bandwidth."""
     delay = fault.latency
     if fault.jitter:
-        delay += chance.integer(-fault.jitter, fault.jitter)
+        delay += entropy.integer(-fault.jitter, fault.jitter)
     if fault.bandwidth:
         delay += size * SECOND // fault.bandwidth
     return max(delay, 0)
 
 
-def datagram_copies(fault: LinkFault, chance: Entropy) -> int:
+def datagram_copies(fault: LinkFault, entropy: Entropy) -> int:
     """Return how many copies of a datagram arrive: none, one or two."""
-    if chance.integer(1, MILLION) <= fault.loss:
+    if entropy.integer(1, MILLION) <= fault.loss:
         return 0
-    return 2 if chance.integer(1, MILLION) <= fault.duplicate else 1
+    return 2 if entropy.integer(1, MILLION) <= fault.duplicate else 1

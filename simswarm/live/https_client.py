@@ -45,7 +45,7 @@ class HTTPSClient:
 
     async def _ask(self, post: Post) -> None:
         try:
-            async with asyncio.timeout(post.within / SECOND):
+            async with asyncio.timeout(post.timeout / SECOND):
                 posted = await self._exchange(post)
         except TimeoutError:
             posted = Posted(post.id, error="the request timed out")
@@ -87,7 +87,7 @@ async def _answer(reader: asyncio.StreamReader, post: Post) -> Posted:
     protocol, status, *_ = [*head.split(b"\r\n")[0].split(), b"", b""]
     if not protocol.startswith(b"HTTP/1.") or not status.isdigit():
         raise ValueError("malformed HTTP response")
-    parts, left = [], post.most
+    parts, left = [], post.max_response_bytes
     while left and (part := await reader.read(left)):
         parts.append(part)
         left -= len(part)

@@ -33,7 +33,7 @@ from simswarm.sim.network.streams import STREAM_TIMEOUT, retransmission
 class LinkOwner(Protocol):
     """Callbacks of a link to its node's transport."""
 
-    chance: Entropy
+    entropy: Entropy
 
     def fault(self, target: Address) -> LinkFault:
         """Return the fault of the link to a peer."""
@@ -93,7 +93,7 @@ class Link:
     def push(self, frame: bytes) -> None:
         """Send a frame behind all others."""
         if self.channel is Channel.GOSSIP and not datagram_copies(
-            self._owner.fault(self.target), self._owner.chance
+            self._owner.fault(self.target), self._owner.entropy
         ):
             # Gossip's datagrams use a stream, whose certificate proves that a member sent them.
             self._owner.dropped(self.target, frame, "lost")
@@ -103,18 +103,18 @@ class Link:
             self.broke()
             return
         now = asyncio.get_running_loop().time()
-        self._queue.append(_Waiting(frame, self._when(frame), now))
+        self._queue.append(_Waiting(frame, self._arrival_time(frame), now))
         if self._worker is None:
             self._worker = spawn(self._work())
 
-    def _when(self, frame: bytes) -> float:
+    def _arrival_time(self, frame: bytes) -> float:
         """Return when a frame may arrive: delayed by the link, never before the previous frame."""
         fault = self._owner.fault(self.target)
         now = asyncio.get_running_loop().time()
         if fault == HEALTHY or fault.loss >= MILLION:
             return self._due if self._due > now else 0.0
         delay_of = datagram_delay if self.channel is Channel.GOSSIP else stream_delay
-        delay = delay_of(fault, len(frame), self._owner.chance) / SECOND
+        delay = delay_of(fault, len(frame), self._owner.entropy) / SECOND
         self._due = max(self._due, now + delay)
         return self._due
 
@@ -140,7 +140,7 @@ class Link:
         try:
             while self._queue:
                 item = self._queue[0]
-                await self._until_free(item)
+                await self._wait_until_sendable(item)
                 if not self._queue or self._queue[0] is not item:
                     continue  # The stream broke in the meantime.
                 try:
@@ -154,7 +154,7 @@ class Link:
         finally:
             self._worker = None
 
-    async def _until_free(self, item: _Waiting) -> None:
+    async def _wait_until_sendable(self, item: _Waiting) -> None:
         """Wait while the first frame is blocked or not due, up to the link's timeout."""
         due = item.due
         loop = asyncio.get_running_loop()
@@ -178,7 +178,7 @@ class Link:
                 limit = due - now
             else:
                 return
-            await self._change(limit)
+            await self._wait_for_change(limit)
 
     def _give_up(self, item: _Waiting) -> None:
         """Break a stream that was blocked for too long; only drop a call or a datagram."""
@@ -188,7 +188,7 @@ class Link:
         else:
             self.broke()
 
-    async def _change(self, limit: float) -> None:
+    async def _wait_for_change(self, limit: float) -> None:
         try:
             async with asyncio.timeout(limit):
                 await self._changed.wait()

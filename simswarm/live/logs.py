@@ -31,45 +31,45 @@ Fetch = Callable[[ReadLog], Awaitable[tuple[list[LogLine], bool]]]
 
 
 async def read_log(
-    order: ReadLog, fetch: Fetch, tell: Callable[[ContainerPrinted], None]
+    command: ReadLog, fetch: Fetch, report: Callable[[ContainerPrinted], None]
 ) -> Outcome:
     """Read a log and report its lines, as the command demands."""
-    asked = order
+    remaining = command
     while True:
-        lines, is_all = await fetch(asked)
+        lines, has_ended = await fetch(remaining)
         for first in range(0, len(lines), CHUNK):
             chunk = tuple(lines[first : first + CHUNK])
-            tell(ContainerPrinted(order.container, order.task, order.reader, chunk))
-        if is_all or not order.follow:
-            return Done(container=order.container)
+            report(ContainerPrinted(command.container, command.task, command.reader, chunk))
+        if has_ended or not command.follow:
+            return Done(container=command.container)
         if lines:
-            asked = replace(asked, since=lines[-1].at + 1)
-        asked = replace(asked, tail=None)
+            remaining = replace(remaining, since=lines[-1].at + 1)
+        remaining = replace(remaining, tail=None)
         await asyncio.sleep(POLL_SECONDS)
 
 
-def lines_of(client: Any, order: ReadLog) -> list[LogLine]:
+def lines_of(client: Any, command: ReadLog) -> list[LogLine]:
     """Return Docker's log lines for a command, ordered by time.
 
     The engine stamps each line, but returns stdout and stderr mixed in no fixed order.
     """
-    seconds = order.since // SECOND
+    seconds = command.since // SECOND
     streams = [
         [
             _line(text, is_error=is_error)
             for text in client.logs(
-                order.container,
+                command.container,
                 stdout=not is_error,
                 stderr=is_error,
                 timestamps=True,
-                tail="all" if order.tail is None else order.tail,
+                tail="all" if command.tail is None else command.tail,
                 since=seconds or None,
             ).splitlines()
         ]
         for is_error in (False, True)
     ]
-    found = [line for line in merge(*streams, key=lambda line: line.at) if line.at >= order.since]
-    return found if order.tail is None else found[max(0, len(found) - order.tail) :]
+    found = [line for line in merge(*streams, key=lambda line: line.at) if line.at >= command.since]
+    return found if command.tail is None else found[max(0, len(found) - command.tail) :]
 
 
 def _line(printed: bytes, *, is_error: bool) -> LogLine:

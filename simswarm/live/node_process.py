@@ -30,7 +30,7 @@ from typing import Any, NoReturn
 
 from simswarm.base.effects import Effect, Field, Identity
 from simswarm.base.entropy import Entropy
-from simswarm.base.errors import RemoteProtocolError, SimswarmError
+from simswarm.base.errors import RemoteProtocolError, SimswarmError, describe_os_error
 from simswarm.base.extras import needed_by
 from simswarm.base.time import Instant, Now
 from simswarm.live.background import spawn
@@ -153,7 +153,7 @@ class NodeProcess:
         try:
             self._trace.close()
         except OSError as error:
-            self._abort(UNTRACED, f"can't write its trace: {_error_text(error)}")
+            self._abort(UNTRACED, f"can't write its trace: {describe_os_error(error)}")
 
     def _stop(self) -> None:
         """Stop gracefully, or by force after `STOP_SECONDS`."""
@@ -216,7 +216,7 @@ class NodeProcess:
         try:
             self._trace.flush()
         except OSError as error:
-            self._abort(UNTRACED, f"can't write its trace: {_error_text(error)}")
+            self._abort(UNTRACED, f"can't write its trace: {describe_os_error(error)}")
 
     def replied(self, call: int, frame: bytes, last: bool) -> None:
         """Send an answer to the client."""
@@ -298,7 +298,7 @@ class NodeProcess:
         try:
             self._driver.boot(SystemEntropy())
         except OSError as error:
-            self._abort(REFUSED, f"can't read its disk: {_error_text(error)}")
+            self._abort(REFUSED, f"can't read its disk: {describe_os_error(error)}")
 
     def _boot_node(
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
@@ -343,12 +343,6 @@ def _log(text: str, error: BaseException | None = None) -> None:
         sys.stderr.flush()
 
 
-def _error_text(error: OSError) -> str:
-    """Format an error with its file: `/path/trace.ndjson: No space left on device`."""
-    where = "" if error.filename is None else f"{error.filename}: "
-    return f"{where}{error.strerror or error}"
-
-
 def _engine(config: ProcessConfig) -> Engine:
     if config.engine == "none":
         return SimulatedEngine()
@@ -364,7 +358,7 @@ async def _serve(config: ProcessConfig) -> int:
     except SimswarmError as error:
         _log(f"can't start: {error}")
     except OSError as error:
-        _log(f"can't start: {_error_text(error)}")
+        _log(f"can't start: {describe_os_error(error)}")
     return REFUSED
 
 

@@ -1,7 +1,6 @@
 """TLS 1.3 between nodes, with certificates on both sides.
 
-    node ── its certificate ──> the node's port        OpenSSL rejects peers without our root's
-    certificate
+    node ── its certificate ──> the node's port        OpenSSL rejects peers of other roots
     joiner ── no certificate ─> the next port          only for requesting a certificate
 
 OpenSSL only accepts or rejects the handshake. Identities come from `pki.verify` alone, which checks
@@ -102,7 +101,7 @@ def _load(chain: bytes, key: bytes, *contexts: ssl.SSLContext) -> None:
         Path(name).unlink()
 
 
-def shown(transport: Any) -> bytes | None:
+def peer_certificate(transport: Any) -> bytes | None:
     """Return the certificate with which the peer has authenticated, or None."""
     connection = transport.get_extra_info("ssl_object")
     found: bytes | None = connection.getpeercert(binary_form=True)
@@ -135,8 +134,10 @@ class Accepted(asyncio.Protocol):
     @property
     def subject(self) -> tuple[str, str]:
         """The node id and role in this certificate; empty if there is none."""
-        shown: Any = self._tls.getpeercert() or {}
-        names = {kind: value for part in shown.get("subject", ()) for kind, value in part}
+        peer_certificate: Any = self._tls.getpeercert() or {}
+        names = {
+            kind: value for part in peer_certificate.get("subject", ()) for kind, value in part
+        }
         return names.get("commonName", ""), names.get("organizationalUnitName", "")
 
     def write(self, data: bytes) -> None:

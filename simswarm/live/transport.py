@@ -64,7 +64,7 @@ from simswarm.live.framing import (
 )
 from simswarm.live.link import Carrier, Link
 from simswarm.live.sharedkey import Endpoint, connection_proof
-from simswarm.live.tls import JOINERS_PORT, Accepted, TLSContexts, shown
+from simswarm.live.tls import JOINERS_PORT, Accepted, TLSContexts, peer_certificate
 from simswarm.pki.certificates import MANAGER, ROLE_UNITS, begins_with
 from simswarm.sim.distributions import MILLION
 from simswarm.sim.network.faults import LinkFault
@@ -102,12 +102,12 @@ class Transport:
         self,
         name: Address,
         receiver: Receiver,
-        chance: Entropy,
+        entropy: Entropy,
         key: bytes = b"",
     ) -> None:
         """`key` is the secret that the processes of this swarm share."""
         self.name = name
-        self.chance = chance
+        self.entropy = entropy
         self._receiver = receiver
         self.endpoints: dict[Address, Endpoint] = {}
         self.tls = TLSContexts()
@@ -206,12 +206,12 @@ class Transport:
             return
         fault = self.fault(target)
         loop = asyncio.get_running_loop()
-        copies = datagram_copies(fault, self.chance)
+        copies = datagram_copies(fault, self.entropy)
         if not copies:
             self.dropped(target, frame, "lost")
         for _ in range(copies):
-            delay = datagram_delay(fault, len(frame), self.chance) / SECOND
-            if self.chance.integer(1, MILLION) <= fault.reorder:
+            delay = datagram_delay(fault, len(frame), self.entropy) / SECOND
+            if self.entropy.integer(1, MILLION) <= fault.reorder:
                 delay += REORDER_SECONDS
             loop.call_later(delay, self._emit, datagram(self.name, frame, self._key), endpoint)
 
@@ -343,7 +343,7 @@ class Transport:
         try:
             await connection.serve(pending.connection)
             greeting = read_hello(await read_frame(connection.reader, MAX_UNPROVEN_BYTES))
-            address = f"{greeting.name}{JOINER_MARK}{self.chance.bytes(4).hex()}"
+            address = f"{greeting.name}{JOINER_MARK}{self.entropy.bytes(4).hex()}"
             self._joiners[address] = connection
             connection.write(framed(hello(self.name, greeting.channel, self.tls.chain)))
             while True:
@@ -407,7 +407,7 @@ class _Connection:
         """Wait for the end of a connection; for a joiner, also receive the answers on it."""
         with contextlib.suppress(OSError, asyncio.IncompleteReadError, RemoteProtocolError):
             greeting = read_hello(await read_frame(reader, MAX_UNPROVEN_BYTES))
-            chain = greeting.chain if begins_with(greeting.chain, shown(writer)) else b""
+            chain = greeting.chain if begins_with(greeting.chain, peer_certificate(writer)) else b""
             while True:
                 frame = await read_frame(reader, MAX_ANSWER_BYTES)
                 self._transport.answered(self._target, self._channel, frame, chain)

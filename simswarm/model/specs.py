@@ -12,12 +12,13 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Literal
 
-from simswarm.base.engine import NO_OPTIONS, ContainerOptions, HealthCheck
+from simswarm.base.engine import NO_OPTIONS, ContainerOptions, HealthCheck, Windows
 from simswarm.base.time import Duration
-from simswarm.base.values import Labels, Value
+from simswarm.base.values import Labels, Value, labels, replace
 from simswarm.model.defaults import ADDRESS_POOL, SUBNET_SIZE
 from simswarm.model.networks import NetworkReference
 from simswarm.model.secrets_configs import Reference
+from simswarm.model.versions import Rules
 
 
 class NodeRole(IntEnum):
@@ -328,3 +329,53 @@ class ResourceSpec(Value, frozen=True):
     """The name of the extension."""
     payload: bytes = b""
     labels: Labels = ()
+
+
+def stored_spec(spec: ServiceSpec, rules: Rules) -> ServiceSpec:
+    """Convert a spec as a client sends it to the form that an engine with these rules stores.
+
+    The engine ignores the case of some words, replaces unknown ones by the default, and drops
+    fields that swarmkit doesn't have. A change in what it drops restarts no task.
+
+    Source: moby daemon/cluster/convert (service.go, container.go).
+    """
+    container, endpoint = spec.task.container, spec.endpoint
+    health = container.health
+    if health is not None and not rules.start_interval:
+        health = replace(health, start_interval=0)
+    container = replace(
+        container,
+        health=health,
+        mounts=tuple(_stored_mount(mount, rules) for mount in container.mounts),
+        options=replace(
+            container.options, isolation=_stored_isolation(container.options.isolation)
+        ),
+    )
+    if endpoint is not None:
+        endpoint = replace(endpoint, ports=tuple(map(_stored_port, endpoint.ports)))
+    return replace(spec, task=replace(spec.task, container=container), endpoint=endpoint)
+
+
+def _known_word(text: str, default: str, *others: str) -> str:
+    return text.lower() if text.lower() in others else default
+
+
+def _stored_isolation(isolation: str | Windows) -> str | Windows:
+    if isinstance(isolation, Windows):
+        return replace(isolation, isolation=_stored_isolation(isolation.isolation))
+    return _known_word(isolation, "", "hyperv", "process")
+
+
+def _stored_port(port: Port) -> Port:
+    protocol = _known_word(port.protocol, "tcp", "udp", "sctp")
+    return replace(port, protocol=protocol, mode=_known_word(port.mode, "ingress", "host"))
+
+
+def _stored_mount(mount: Mount, rules: Rules) -> Mount:
+    options = dict(mount.options)
+    options.pop("consistency", None)
+    if not rules.volume_subpaths:
+        options.pop("volume.subpath", None)
+    if "bind.propagation" in options:
+        options["bind.propagation"] = options["bind.propagation"].lower()
+    return replace(mount, options=labels(options))

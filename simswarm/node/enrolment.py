@@ -155,7 +155,7 @@ class Enrolment:
             self.unlock = unlock
             self._save(self._newest)
 
-    def drop_founding(self) -> None:
+    def drop_new_swarm(self) -> None:
         """Delete the new swarm's root CA here: the cluster object contains it now."""
         if self._newest is not None and self._newest.new_swarm is not None:
             self._save(replace(self._newest, new_swarm=None))

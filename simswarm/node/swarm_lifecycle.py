@@ -280,7 +280,7 @@ class SwarmLifecycle:
 
     def on_cluster(self, cluster: Cluster) -> None:
         if cluster.root_ca is not None:
-            self.enrolment.drop_founding()
+            self.enrolment.drop_new_swarm()
         if cluster.unlock_version:
             if cluster.unlock_key and not self.enrolment.unlock:
                 self.enrolment.renew()  # the present key was on the disk in clear

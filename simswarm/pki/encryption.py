@@ -85,7 +85,7 @@ def decrypt_record(record: MaybeEncryptedRecord, context: bytes, keys: tuple[byt
         StorageCorrupt: encrypted with another key or for another context, or damaged.
     """
     if record.algorithm is not _CHACHA or len(record.nonce) != NONCE_BYTES:
-        raise StorageCorrupt("a record that is not encrypted stands among encrypted ones")
+        raise StorageCorrupt("a record that is not encrypted is among encrypted ones")
     for key in reversed(keys):
         try:
             return _cipher(key).decrypt(record.nonce, record.data, context)

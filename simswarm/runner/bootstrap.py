@@ -141,20 +141,20 @@ def build_world(
 
 
 class SwarmBootstrap:
-    """Brings one swarm up."""
+    """Forms one swarm: boots its machines, joins them and labels them."""
 
     def __init__(
         self,
         world: World,
         cluster: Cluster,
-        facts: CommittedState,
+        committed: CommittedState,
         on_wait: Callable[[], None] | None = None,
     ) -> None:
         """`on_wait` is called regularly while the swarm forms."""
         self._on_wait = on_wait
         self._world = world
         self._end = world.now + TIMEOUT
-        self._committed = facts
+        self._committed = committed
         self._formed = cluster.formed
         self._managers = cluster.manager_names
         self.first = self._managers[0]
@@ -205,7 +205,7 @@ class SwarmBootstrap:
         self._call_all((self.first,), "swarm init", InitSwarm())
         (found,) = self._call_all((self.first,), "swarm join-token", GetCluster())
         root_ca = found.cluster.root_ca if isinstance(found, ClusterResult) else None
-        assert root_ca is not None, "who founds a swarm makes its root"
+        assert root_ca is not None, "swarm init creates the root CA"
         for name in self._managers[1:]:  # one by one: Raft takes one at a time anyway
             self._call_all(
                 (name,), "swarm join", JoinSwarm((self.first,), root_ca.token(NodeRole.MANAGER))
@@ -214,7 +214,7 @@ class SwarmBootstrap:
         self._call_all(
             workers, "swarm join", JoinSwarm(self._managers, root_ca.token(NodeRole.WORKER))
         )
-        # a machine that comes up with an empty disk later joins by itself, as a new one
+        # a machine that later boots with an empty disk joins by itself, as a new node
         for name in self._world.hosts:
             role = NodeRole.MANAGER if name in self._managers else NodeRole.WORKER
             self._world.configure_rejoin(name, self._managers, root_ca.token(role))
@@ -256,19 +256,19 @@ class SwarmBootstrap:
             for facts in self._committed.nodes.values()
         )
 
-    # ── the operator, who gives the nodes their labels ───────────────────────────────────────
+    # ── labels of nodes ──────────────────────────────────────────────────────────────────────
 
     def _start_labelling(self) -> None:
         self._world.call(self.first, ListNodes(), self._on_nodes, 20 * SECOND)
 
     def _on_nodes(self, result: Result | None) -> None:
-        """Change the nodes that lack labels."""
+        """Update the nodes that lack labels."""
         if not isinstance(result, NodeList):
             self._start_labelling()
             return
-        lacking = [node for node in result.nodes if node.spec.labels != self._labels[node.name]]
-        self._pending = {node.id: None for node in lacking}
-        for node in lacking:
+        unlabelled = [node for node in result.nodes if node.spec.labels != self._labels[node.name]]
+        self._pending = {node.id: None for node in unlabelled}
+        for node in unlabelled:
             spec = replace(node.spec, labels=self._labels[node.name])
             request = UpdateNode(node.id, node.meta.version, spec)
             self._world.call(self.first, request, self._on_updated, 20 * SECOND)

@@ -1,4 +1,4 @@
-"""Run docker commands against some manager, while the timeline goes on.
+"""Run docker commands against a manager, while the scenario's events continue.
 
     ask(request) ──> attempt: message ─> reply ─> message … ─> Done ──> one `call` record
                         ^                                       │ failed, and it may be tried again
@@ -37,11 +37,11 @@ from simswarm.sim.world import World
 from simswarm.wire.control import Result
 
 RESPONSE_TIMEOUT: Duration = 60 * SECOND
-"""The client's timeout for one answer; managers give up before (`CALL_TIMEOUT`)."""
+"""The client's timeout for one answer; that of managers (`CALL_TIMEOUT`) is shorter."""
 OUT_OF_SEQUENCE = "update out of sequence"
-SEQUENCE_TRIES = 20
+MAX_CONFLICT_ATTEMPTS = 20
 FOREVER: Duration = 1_000_000 * HOUR
-MISSING = "no such file or directory"
+NO_SUCH_FILE = "no such file or directory"
 
 
 @dataclass(slots=True, eq=False)
@@ -49,7 +49,7 @@ class ClientRequest:
     """A command to run, and what to do with its result."""
 
     method: str
-    """The command in words."""
+    """The command line without `docker`, for the trace."""
     make: Callable[[], Conversation]
     """Starts the command again for every attempt. A conversation yields requests to a manager, and
     finally a `Done` with the command's output and error."""
@@ -69,9 +69,9 @@ class ClientRequest:
     took_effect: Callable[[str], bool] | None = None
     """Tells whether an error shows that an earlier, undecided attempt took effect."""
     following: ClientRequest | None = None
-    """Starts when the first attempt has ended, successful or not."""
+    """The next command; it starts when this one's first attempt has ended, successful or not."""
     undecided: bool = False
-    """An attempt had no answer, or one that leaves open whether it took effect."""
+    """An attempt may have taken effect: it got no answer, or an error such as a timeout."""
 
 
 class _Attempt(NamedTuple):
@@ -81,9 +81,9 @@ class _Attempt(NamedTuple):
     number: int
     conversation: Conversation
     target: str
-    begun: Instant
+    started_at: Instant
     was_down: bool
-    """The target's process was dead when it was asked."""
+    """The target was down when the attempt began, so the command had no effect."""
 
 
 class Clients:
@@ -93,7 +93,7 @@ class Clients:
         self._world = world
         self._view = view
         self.open = 0
-        """Commands that have not ended, waiting for another try included."""
+        """The number of unfinished commands, including those that wait for a retry."""
 
     def ask(self, request: ClientRequest) -> None:
         """Start a command."""
@@ -104,8 +104,8 @@ class Clients:
         """Return a live manager, one with a quorum if possible."""
         members = self._view.members
         live = [name for name in members if self._view.truth.is_up(name)]
-        useful = [name for name in live if self._view.in_touch(name)]
-        return next(iter(useful or live or members))
+        with_quorum = [name for name in live if self._view.reaches_quorum(name)]
+        return next(iter(with_quorum or live or members))
 
     def _begin(self, request: ClientRequest, number: int = 1) -> None:
         conversation = request.make()
@@ -113,13 +113,13 @@ class Clients:
         was_down = target in self._view.truth.down
         attempt = _Attempt(request, number, conversation, target, self._world.t, was_down)
         if target in self._view.nodes:
-            self._go_on(attempt, conversation.start())
+            self._continue(attempt, conversation.start())
         else:
             self._end(attempt, Done("", f"error during connect: no such host: {target}"))
 
     def _on_reply(self, attempt: _Attempt, result: Result | None) -> None:
         if result is not None:
-            self._go_on(attempt, attempt.conversation.on_result(result))
+            self._continue(attempt, attempt.conversation.on_result(result))
             return
         attempt.request.undecided |= not attempt.was_down
         if self._view.truth.is_up(attempt.target):
@@ -129,7 +129,7 @@ class Clients:
             error = f"Cannot connect to {where}. Is the docker daemon running?"
         self._end(attempt, Done("", error))
 
-    def _go_on(self, attempt: _Attempt, step: Value | None) -> None:
+    def _continue(self, attempt: _Attempt, step: Value | None) -> None:
         if isinstance(step, Done):
             self._end(attempt, step)
         elif step is not None:
@@ -137,7 +137,7 @@ class Clients:
             self._world.call(attempt.target, step, on_reply, RESPONSE_TIMEOUT)
 
     def _end(self, attempt: _Attempt, done: Done) -> None:
-        """Record an attempt that has ended, and try again if that makes sense."""
+        """Record an attempt that has ended; retry if the request allows it for this error."""
         request = attempt.request
         self._world.observe(
             attempt.target,
@@ -148,7 +148,7 @@ class Clients:
             target=attempt.target,
             result=without_secrets(done.output),
             error=without_secrets(done.error) or None,
-            duration=(self._world.t - attempt.begun) / 1e9,
+            duration=(self._world.t - attempt.started_at) / 1e9,
         )
         request.undecided |= is_undecided(done.error)
         if (
@@ -165,12 +165,12 @@ class Clients:
         if request.following is not None:
             following, request.following = request.following, None
             self.ask(following)
-        hopeless = any(word in done.error for word in request.fatal)
-        if done.error and request.retry is not None and not hopeless:
+        is_fatal = any(word in done.error for word in request.fatal)
+        if done.error and request.retry is not None and not is_fatal:
             self._world.env.call_in(request.retry, self._begin, request)
             return
-        lost_race = request.retry_on_conflict and OUT_OF_SEQUENCE in done.error
-        if lost_race and attempt.number < SEQUENCE_TRIES:
+        had_conflict = request.retry_on_conflict and OUT_OF_SEQUENCE in done.error
+        if had_conflict and attempt.number < MAX_CONFLICT_ATTEMPTS:
             self._begin(request, attempt.number + 1)
             return
         self.open -= 1
@@ -234,7 +234,7 @@ class ScenarioContext:
         """
         stack = self._action.stack
         if stack is None:
-            raise UsageError(f"open {paths[0]}: {MISSING}", paths[0])
+            raise UsageError(f"open {paths[0]}: {NO_SUCH_FILE}", paths[0])
         return stack.config
 
 
@@ -244,7 +244,7 @@ def docker_request(
     """Return the request of a docker command line. `variables`: the environment of the client.
 
     Raises:
-        UsageError: docker would refuse it without asking anybody.
+        UsageError: docker's client refuses the command line.
     """
     line = parse(action.command)
     return ClientRequest(
@@ -276,7 +276,7 @@ def current_token(view: ClusterView, role: str) -> str:
     return "" if root_ca is None else root_ca.token(NodeRole[role.upper()])
 
 
-class Following:
+class StreamingCommand:
     """A running command, with the lines that it has printed so far."""
 
     def __init__(self, world: World, node: str, command: Followable) -> None:
@@ -287,7 +287,7 @@ class Following:
         self.error: str | None = None
         """The error with which it ended by itself, in docker's words."""
         self._call: int | None = None
-        self._go_on(self._conversation.start())
+        self._continue(self._conversation.start())
 
     @property
     def lines(self) -> Sequence[str]:
@@ -295,16 +295,16 @@ class Following:
         return tuple(self._lines)
 
     def stop(self) -> None:
-        """Ctrl-C."""
+        """Stop the command, as Ctrl-C does."""
         if self._call is not None:
             self._world.cancel_call(self._call)
             self._call = None
 
     def _on_reply(self, result: Result | None) -> None:
-        silence = Done("", f"error during connect: {self._node} does not answer")
-        self._go_on(silence if result is None else self._conversation.on_result(result))
+        no_answer = Done("", f"error during connect: {self._node} does not answer")
+        self._continue(no_answer if result is None else self._conversation.on_result(result))
 
-    def _go_on(self, step: Value | None) -> None:
+    def _continue(self, step: Value | None) -> None:
         if isinstance(step, Done):
             self._call, self.error = None, step.error
         elif step is not None:

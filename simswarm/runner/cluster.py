@@ -1,12 +1,12 @@
-"""A swarm to steer by hand: in tests, notebooks and at a prompt.
+"""A simulated swarm that is controlled from Python: in tests, notebooks and at a prompt.
 
     swarm = Cluster(managers=3, workers=2, seed=1)
     swarm.docker("service create --name web --replicas 3 nginx")
     swarm.advance(until="converged")
     swarm.crash("leader")
 
-Time stands still until it is told to go on: `advance` lets it pass, `docker` as long as the
-command takes. Everything goes the way of a scenario's events, and is in the trace like them.
+Simulated time passes only in `advance`, and in `docker` for as long as the command takes. Actions
+are executed and traced in the same way as a scenario's events.
 
 Invariants:
     I1. The same calls with the same seed give the same digest.
@@ -29,7 +29,7 @@ from simswarm.dockercli.commands.service import has_start_interval
 from simswarm.model.objects import Task
 from simswarm.model.versions import rules_of
 from simswarm.report.figure import Drawing
-from simswarm.runner.client import Following, docker_request
+from simswarm.runner.client import StreamingCommand, docker_request
 from simswarm.runner.results.result import (
     Json,
     invariant_json,
@@ -49,7 +49,7 @@ from simswarm.viewer import Page, Recording, swarm_page
 from simswarm.viewer.tables import swarm_table
 
 STEP: Duration = 10 * MILLISECOND
-"""The step in which time passes while a command is waited for."""
+"""Time advances in steps of this length while a command runs."""
 COMMAND_LIMIT: Duration = 120 * SECOND
 Lose = Literal["nothing", "unsynced", "disk"]
 
@@ -65,7 +65,7 @@ class CommandFailed(SimswarmError):
 
 
 class NotConverged(SimswarmError):
-    """The swarm did not come to rest in time."""
+    """The swarm did not converge in time."""
 
     code = "deadline exceeded"
 
@@ -84,22 +84,22 @@ class Cluster:
         images: Mapping[str, Any] | None = None,
         **cluster: Any,
     ) -> None:
-        """Bring a swarm up.
+        """Start a swarm.
 
         Args:
             managers: `m1`, `m2`, …
             workers: `w1`, `w2`, …
-            seed: Where all chance comes from.
+            seed: The seed of all random choices.
             network: `perfect`, `lan`, `wan` or `flaky`.
             stack: A stack file or its content, deployed at once.
             images: How images behave, as in a scenario.
             cluster: More of a scenario's `cluster`: `zones`, `nodes`, `raft`, …
 
         Raises:
-            ScenarioError: settings that a scenario would not be allowed either.
+            ScenarioError: the settings are invalid.
         """
-        shape = {"managers": managers, "workers": workers, "network": network, **cluster}
-        settings: dict[str, Any] = {"cluster": shape}
+        cluster_settings = {"managers": managers, "workers": workers, "network": network, **cluster}
+        settings: dict[str, Any] = {"cluster": cluster_settings}
         if stack is not None:
             settings["stack"] = stack
         if images is not None:
@@ -107,7 +107,7 @@ class Cluster:
         scenario = load_scenario("simswarm: 1\nname: cluster\n", settings, runnable=True)
         self._runner = ScenarioRunner(scenario, seed=seed)
         self._runner.form()
-        self._acts = 0
+        self._action_count = 0
 
     def __repr__(self) -> str:
         return f"<{self._summary()}>"
@@ -145,40 +145,40 @@ class Cluster:
                 `span` is the longest to wait (default 10 minutes).
 
         Returns:
-            The time it is then, in seconds.
+            The new time, in seconds.
 
         Raises:
             NotConverged: it did not converge in time.
         """
         if until == "converged":
-            self._converge(span_of("10m" if span is None else span))
+            self._wait_until_converged(span_of("10m" if span is None else span))
         else:
             if (span is None) == (until is None):
                 raise ValueError("advance takes a span, or until=")
             if isinstance(until, str) and until.isalpha():
                 raise ValueError(f"until={until!r}: expected 'converged' or a time such as '30s'")
             target = self._runner.end + span_of(span) if span is not None else span_of(until or 0)
-            self._go(target)
+            self._advance_to(target)
         return self.now
 
-    def _go(self, to: Instant) -> None:
+    def _advance_to(self, to: Instant) -> None:
         if to > self._runner.end:
             self._runner.advance(to)
 
-    def _converge(self, limit: Duration) -> None:
+    def _wait_until_converged(self, limit: Duration) -> None:
         convergence, end = self._runner.simulation.convergence, self._runner.end + limit
-        self._go(self._runner.end + STEP)  # what was done just now has to show first
+        self._advance_to(self._runner.end + STEP)  # let the last action take effect first
         while not convergence.is_stable(self._runner.end):
             if self._runner.end >= end:
                 raise NotConverged(f"not converged: {convergence.what_lacks()}")
             since, now = convergence.since, self._runner.end
-            wish = SECOND if since is None else since + convergence.monitor - now
-            self._go(min(end, self._runner.end + max(STEP, min(wish, SECOND))))
+            remaining = SECOND if since is None else since + convergence.monitor - now
+            self._advance_to(min(end, self._runner.end + max(STEP, min(remaining, SECOND))))
 
-    # ── what operators do ────────────────────────────────────────────────────────────────────
+    # ── docker commands ──────────────────────────────────────────────────────────────────────
 
     def docker(self, line: str, stdin: str | bytes = b"") -> str:
-        """Carry out a docker command line and return what it prints.
+        """Run a docker command line and return its output.
 
         Args:
             line: With or without the word `docker`; `--host NODE` names the node to ask. Files that
@@ -190,26 +190,26 @@ class Cluster:
             Unsupported: it can't be run, or never ends (`follow` is for that).
             ScenarioErrors: a stack file that it names is wrong.
         """
-        return self._carry_out(command_of(line, stdin, self._runner.scenario))
+        return self._run_docker(command_of(line, stdin, self._runner.scenario))
 
-    def follow(self, line: str) -> Following:
-        """Carry out `service logs --follow …` or `events`, which don't end: their `lines` grow as
+    def follow(self, line: str) -> StreamingCommand:
+        """Start `service logs --follow …` or `events`, which don't end: their `lines` grow as
         time passes, until `stop()`.
 
         Raises:
             InvalidSpec: another command.
-            UsageError: docker would refuse it without asking anybody.
+            UsageError: docker's client refuses the command line.
         """
-        read = parse(line)
-        if not isinstance(read.command, Followable):
+        parsed = parse(line)
+        if not isinstance(parsed.command, Followable):
             raise InvalidSpec(f"only service logs and events can be followed, not: {line}")
-        node = read.host or self._runner.simulation.clients.some_manager()
-        return Following(self._runner.world, node, read.command)
+        node = parsed.host or self._runner.simulation.clients.some_manager()
+        return StreamingCommand(self._runner.world, node, parsed.command)
 
-    def _carry_out(self, action: actions.Docker) -> str:
-        read = parse(action.command)
+    def _run_docker(self, action: actions.Docker) -> str:
+        parsed = parse(action.command)
         engine = self._runner.scenario.cluster.engine
-        if has_start_interval(read.command) and not rules_of(engine).start_interval:
+        if has_start_interval(parsed.command) and not rules_of(engine).start_interval:
             raise UsageError(f"--health-start-interval needs Docker Engine 25, this is {engine}")
         ended: list[Done] = []
         simulation = self._runner.simulation
@@ -221,13 +221,13 @@ class Cluster:
         while not ended:
             if self._runner.end >= limit:
                 raise CommandFailed(f"{request.method}: no answer")
-            self._go(self._runner.end + STEP)
+            self._advance_to(self._runner.end + STEP)
         if ended[0].error:
             raise CommandFailed(ended[0].error, ended[0].output)
         return ended[0].output
 
     def drain(self, target: str | Sequence[str]) -> None:
-        """Take nodes out of service.
+        """Set the availability of nodes to `drain`.
 
         Raises:
             CommandFailed: it was refused.
@@ -235,7 +235,7 @@ class Cluster:
         self._operate(drain=target)
 
     def activate(self, target: str | Sequence[str]) -> None:
-        """Put nodes back into service.
+        """Set the availability of nodes to `active`.
 
         Raises:
             CommandFailed: it was refused.
@@ -243,11 +243,11 @@ class Cluster:
         self._operate(activate=target)
 
     def _operate(self, **action: Any) -> None:
-        """Do what an operator does, and wait for the answer."""
+        """Execute an action that sends a docker command, and wait for the answer."""
         seen, limit = len(self._runner.world.trace), self._runner.end + COMMAND_LIMIT
         self.act(**action)
         while self._runner.simulation.clients.open and self._runner.end < limit:
-            self._go(self._runner.end + STEP)
+            self._advance_to(self._runner.end + STEP)
         calls = [one for one in self._runner.world.trace[seen:] if one.kind == "call"]
         if calls and calls[-1].get("error"):
             raise CommandFailed(calls[-1].get("error"))
@@ -257,7 +257,7 @@ class Cluster:
     def crash(
         self, target: str | Sequence[str], lose: Lose | None = None, containers: Fate = "die"
     ) -> None:
-        """Nodes lose power, or only their dockerd dies; see a scenario's `crash`."""
+        """Cut the power of nodes, or kill only their dockerd; see a scenario's `crash`."""
         how: dict[str, str] = {} if lose is None else {"lose": lose}
         if containers != "die":
             how["containers"] = containers
@@ -268,15 +268,15 @@ class Cluster:
         self.act(restart=target)
 
     def pause(self, target: str | Sequence[str]) -> None:
-        """Stop nodes' processes for a while."""
+        """Suspend the processes of nodes until `resume`."""
         self.act(pause=target)
 
     def resume(self, target: str | Sequence[str]) -> None:
-        """Let paused nodes go on."""
+        """Resume paused nodes."""
         self.act(resume=target)
 
     def partition(self, *groups: str | Sequence[str]) -> None:
-        """Cut the network into groups; nodes in none form one more."""
+        """Partition the network into groups; all other nodes form one more group."""
         self.act(partition=[[group] if isinstance(group, str) else list(group) for group in groups])
 
     def heal(self, target: str | Sequence[str] = "all") -> None:
@@ -284,7 +284,7 @@ class Cluster:
         self.act(heal=target)
 
     def act(self, **action: Any) -> None:
-        """Do what an event of a scenario does, now: `act(link={"from": "m1", "loss": "5%"})`.
+        """Execute a scenario's event now: `act(link={"from": "m1", "loss": "5%"})`.
 
         Raises:
             InvalidSpec: no such action, or wrong settings for it.
@@ -295,8 +295,8 @@ class Cluster:
         except ValidationError as error:
             raise InvalidSpec(error.errors(include_url=False)[0]["msg"]) from None
         self._check_names(event)
-        self._acts += 1
-        self._runner.simulation.actions.perform(self._acts, event)
+        self._action_count += 1
+        self._runner.simulation.actions.perform(self._action_count, event)
 
     def _check_names(self, event: Event) -> None:
         nodes = self._view.nodes
@@ -307,10 +307,10 @@ class Cluster:
             known = ", ".join(nodes if len(nodes) <= 12 else (*nodes[:10], "…", nodes[-1]))
             raise NotFound(f"there is no node '{name}'; did you mean '{nearest}'? Nodes: {known}")
 
-    # ── what is to be seen ───────────────────────────────────────────────────────────────────
+    # ── state ────────────────────────────────────────────────────────────────────────────────
 
     def view(self, *, at: Span | None = None, predict: bool = False) -> Page:
-        """Return the swarm's life so far as a page that opens at `at` or now; see `Run.view`."""
+        """Return the run so far as a page that opens at `at` or now; see `Run.view`."""
         scenario = self._runner.scenario
         result = {
             "simulated_seconds": self.now,
@@ -322,12 +322,12 @@ class Cluster:
         return swarm_page(Recording(scenario, result, self.trace), at=moment, predict=predict)
 
     def plot(self, kind: str = "tasks") -> Drawing:
-        """Return a figure of the swarm's life so far; see `Run.plot`."""
+        """Return a figure of the run so far; see `Run.plot`."""
         return self.trace.plot(kind, self.now, self._runner.scenario.cluster)
 
     @property
     def leader(self) -> str | None:
-        """The manager that leads, if one does."""
+        """The name of the leader, or None."""
         return self._view.truth.leader or None
 
     @property

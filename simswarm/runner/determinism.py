@@ -1,8 +1,8 @@
-"""Running again in another process, with other hashes: the proof that a run is deterministic.
+"""Check that a run is deterministic: repeat it in a second process with another hash seed.
 
     this process                         python -m simswarm.runner.determinism
     Run ──digest, checkpoints──> compare <── digest, checkpoints ── Run   (other PYTHONHASHSEED)
-                                    └─ different: both again with the steps in words ─> the first
+                                    └─ different: repeat both, compare step by step
 
 Not here: the digest and its checkpoints (`sim/digest.py`).
 """
@@ -40,31 +40,29 @@ class Difference(Value, frozen=True):
     other: str
 
 
-def check_again(run: Run, lock: str, expected: str | None = None) -> Difference | None:
+def check_again(run: Run, lock: str) -> Difference | None:
     """Run a locked scenario in a second process and compare.
 
     Args:
         run: The run in this process.
         lock: Its locked scenario.
-        expected: A digest from elsewhere that both must have.
 
     Returns:
         None if both are the same.
     """
     other = elsewhere({"lock": lock})
-    same = other["digest"] == run.digest and other["trace_digest"] == run.result["trace_digest"]
-    if same and expected in (None, run.digest):
+    if other["digest"] == run.digest and other["trace_digest"] == run.result["trace_digest"]:
         return None
     if other["digest"] == run.digest:
-        words = "the trace differs although the execution is the same"
-        return Difference(0, words, words)
-    return _first(
+        text = "the trace differs although the execution is the same"
+        return Difference(0, text, text)
+    return _first_different_step(
         run, lock, [(number, bytes.fromhex(text)) for number, text in other["checkpoints"]]
     )
 
 
-def _first(run: Run, lock: str, checkpoints: Sequence[Checkpoint]) -> Difference:
-    """Find the first step that differs."""
+def _first_different_step(run: Run, lock: str, checkpoints: Sequence[Checkpoint]) -> Difference:
+    """Repeat both runs, recording the steps after their last equal checkpoint."""
     window = differing_interval(run.checkpoints, checkpoints)
     if window is None:
         last = min(len(run.checkpoints), len(checkpoints)) * INTERVAL
@@ -75,12 +73,12 @@ def _first(run: Run, lock: str, checkpoints: Sequence[Checkpoint]) -> Difference
     )
     number = first_difference(mine, other)
     if number is None:
-        words = "the difference did not come again when both were run once more"
-        return Difference(window[0], words, words)
-    return Difference(number, _words(mine, number), _words(other, number))
+        text = "the difference disappeared when both runs were repeated"
+        return Difference(window[0], text, text)
+    return Difference(number, _describe_step(mine, number), _describe_step(other, number))
 
 
-def _words(records: Sequence[StepRecord], number: int) -> str:
+def _describe_step(records: Sequence[StepRecord], number: int) -> str:
     for record in records:
         if record.number == number:
             return f"t={record.t} {record.node} {record.given} -> {'; '.join(record.effects)}"
@@ -90,7 +88,8 @@ def _words(records: Sequence[StepRecord], number: int) -> str:
 def elsewhere(
     request: Json, module: str = "simswarm.runner.determinism", hash_seed: int | None = None
 ) -> Json:
-    """Ask a module that runs as a second process, by default with another PYTHONHASHSEED.
+    """Send a JSON request to a module that runs as a second process, by default with another
+    PYTHONHASHSEED.
 
     Raises:
         SimswarmError: the second process failed.
@@ -112,7 +111,7 @@ def elsewhere(
 
 
 def answer(request: Json) -> Json:
-    """Run a locked scenario and tell its digest, checkpoints and, if asked for, steps."""
+    """Run a locked scenario and return its digest, checkpoints and the steps in `window`."""
     window = request.get("window")
     scenario = load_locked(request["lock"])
     runner = ScenarioRunner(scenario, record_steps=tuple(window) if window else None)

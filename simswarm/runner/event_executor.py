@@ -1,10 +1,10 @@
-"""Carry out the actions of events, and end them after `for`.
+"""Execute the actions of a scenario's events, and undo them after `for`.
 
-Operators' actions become orders of a client; everything else acts on the world at once.
+Actions such as `scale` or `drain` become docker commands; faults change the world at once.
 
 Invariants:
     I1. Every event is recorded when it fires, with the nodes its targets meant at that moment.
-    I2. An action that finds nothing to do says so, and `action_results` records it.
+    I2. An action without effect gives a warning, and `action_results` records it.
 
 Not here: when events fire (`timeline.py`), what conversations ask for (`dockercli/`).
 """
@@ -24,7 +24,7 @@ from simswarm.model.specs import Availability
 from simswarm.pki.tokens import without_secrets
 from simswarm.runner.bootstrap import joining_config
 from simswarm.runner.client import ClientRequest, Clients, current_token, docker_request
-from simswarm.runner.node_faults import MachineFault, Machines
+from simswarm.runner.node_faults import MachineFault, MachineFaults
 from simswarm.runner.operator import OperatorAction, operator_request, set_availability
 from simswarm.runner.recorded_calls import RecordedCalls
 from simswarm.runner.sim_settings import link_fault, simulated_image
@@ -67,19 +67,19 @@ class EventExecutor:
         self._clients = clients
         self.calls = RecordedCalls(world)
         self._entropy = entropy
-        self._drawn = scenario.drawn_events
+        self._random_faults = scenario.drawn_events
         self._images: dict[str, ImageBehaviour] = dict(scenario.images)
-        self._changes: dict[int, actions.ChangeImages] = {}
+        self._image_changes: dict[int, actions.ChangeImages] = {}
         """Changes of images that have not been undone, in the order they were made."""
         self._number = 0
-        """The event that is being carried out, counted from the beginning of the file."""
-        self._fired: dict[int, int] = {}
+        """The index of the current event in the file."""
+        self._firings: dict[int, int] = {}
         """The number of firings of each event."""
         self._faults: dict[int, Event] = {}
         """Network faults that have not been undone, and the events that caused them."""
         self._cluster = scenario.cluster
         self._variables = scenario.variables
-        self._machines = Machines(world, scenario.cluster.machines)
+        self._machine_faults = MachineFaults(world, scenario.cluster.machines)
         self.resolved: dict[int, dict[str, tuple[str, ...]]] = {}
         """The nodes of random targets: event number → field → nodes; for the locked scenario."""
         self.warnings: list[str] = []
@@ -89,14 +89,14 @@ class EventExecutor:
         if key := event.raft_only_key:
             raise InvalidSpec(f"'{key}' works only in a hunt of managers alone")
         self._number = number
-        self._fired[number] = self._fired.get(number, 0) + 1
-        carry_out = HANDLERS.get(type(event.action), EventExecutor._operate)
-        done = carry_out(self, event, event.action)
+        self._firings[number] = self._firings.get(number, 0) + 1
+        execute = HANDLERS.get(type(event.action), EventExecutor._run_command)
+        done = execute(self, event, event.action)
         self._world.observe_routes()
         return done
 
     def undo(self, event: Event, done: Undo) -> None:
-        """Take back what `perform` did."""
+        """Undo an event's action."""
         id, verb = event.id, event.verb
         self._observe(id=id, action=verb, targets=done.nodes, text=f"{verb} ends", undone=True)
         if done.end is not None:
@@ -104,9 +104,9 @@ class EventExecutor:
         self._world.observe_routes()
 
     def nemesis(self, *, begins: bool) -> None:
-        """Record that the window of the nemesis begins or ends."""
-        kinds = dict.fromkeys(event.verb for event in self._drawn)
-        count = len(self._drawn)
+        """Record that the period of random faults (`nemesis`) begins or ends."""
+        kinds = dict.fromkeys(event.verb for event in self._random_faults)
+        count = len(self._random_faults)
         what = f"{count} fault{'' if count == 1 else 's'}: {', '.join(kinds)}"
         text = f"the nemesis begins: {what}" if begins else "the nemesis is over"
         if begins and not count:
@@ -116,24 +116,26 @@ class EventExecutor:
 
     # ── targets and records ──────────────────────────────────────────────────────────────────
 
-    def _aim(
+    def _resolve_targets(
         self, event: Event, targets: Sequence[Target], field: str = "target"
     ) -> tuple[tuple[str, ...], list[str]]:
         """Return the nodes that targets refer to now, with remarks on missing ones."""
         nodes = self._nodes(targets, field)
-        return nodes, self._missing(event, nodes, targets)
+        return nodes, self._missing_nodes(event, nodes, targets)
 
-    def _missing(self, event: Event, nodes: Sequence[str], targets: Sequence[Target]) -> list[str]:
+    def _missing_nodes(
+        self, event: Event, nodes: Sequence[str], targets: Sequence[Target]
+    ) -> list[str]:
         unknown = absent(self._view, targets)
         if unknown:
             return [f"there is no node {' or '.join(unknown)}"]
         return [] if nodes else [f"{event.verb}: there is no such node now"]
 
     def _nodes(self, targets: Sequence[Target], field: str) -> tuple[str, ...]:
-        number, count = self._number, self._fired[self._number]
+        number, count = self._number, self._firings[self._number]
         # every firing of an event draws its own random targets
-        turn = f"/{count}" if count > 1 else ""
-        stream = self._entropy.fork(f"targets/{number}/{field}{turn}")
+        suffix = f"/{count}" if count > 1 else ""
+        stream = self._entropy.fork(f"targets/{number}/{field}{suffix}")
         nodes = Resolver(self._view, stream).nodes(targets)
         if is_random(targets):
             self.resolved.setdefault(number, {})[field] = nodes
@@ -166,7 +168,7 @@ class EventExecutor:
         self.warnings.append(f"{where}: {text}")
 
     def _note(self, event: Event, action: actions.Note) -> Undo:
-        """Record a note. One that follows an event which did nothing marks no moment either."""
+        """Record a note. After an event without effect, the note counts as without effect too."""
         idle = self._view.action_results.idle
         match event.trigger:
             case AfterEvent(id) if id in idle:
@@ -177,21 +179,23 @@ class EventExecutor:
 
     # ── operators ────────────────────────────────────────────────────────────────────────────
 
-    def _operate(self, event: Event, action: OperatorAction) -> Undo:
+    def _run_command(self, event: Event, action: OperatorAction) -> Undo:
         field = "node" if isinstance(action, actions.Remove) else "target"
         targets = getattr(action, field, None)
-        nodes, found = ((), []) if targets is None else self._aim(event, targets, field)
+        nodes, remarks = (
+            ((), []) if targets is None else self._resolve_targets(event, targets, field)
+        )
         request = operator_request(action, nodes)
         idle = targets is not None and not nodes
-        self._record(event, nodes, request.method, found, idle=idle)
+        self._record(event, nodes, request.method, remarks, idle=idle)
         if idle:
             return Undo()
-        self._ask(event, request)
+        self._send(event, request)
         end = set_availability(nodes, Availability.ACTIVE)
         end.retry, end.fatal = SECOND, ("not found",)
-        return Undo(nodes, partial(self._ask, event, end))
+        return Undo(nodes, partial(self._send, event, end))
 
-    def _ask(self, event: Event, request: ClientRequest) -> None:
+    def _send(self, event: Event, request: ClientRequest) -> None:
         request.event = event.id
         self._clients.ask(request)
 
@@ -208,23 +212,23 @@ class EventExecutor:
         words = f"swarm join --token {action.role} {' '.join(managers[:1])}"
         self._record(event, (name,), f"{name}: {words}")
         make = partial(operations.join, managers, current_token(view, action.role))
-        self._ask(event, ClientRequest(words, make, host=name))
+        self._send(event, ClientRequest(words, make, host=name))
         return Undo((name,))
 
     def _leave(self, event: Event, action: actions.Leave) -> Undo:
-        """Machines are told to leave; a manager refuses."""
-        nodes, found = self._aim(event, action.target)
-        self._record(event, nodes, "", found, idle=not nodes)
+        """Run `docker swarm leave` on nodes; managers refuse it."""
+        nodes, remarks = self._resolve_targets(event, action.target)
+        self._record(event, nodes, "", remarks, idle=not nodes)
         for name in nodes:
             make = partial(operations.leave, force=False)
-            self._ask(event, ClientRequest("swarm leave", make, host=name))
+            self._send(event, ClientRequest("swarm leave", make, host=name))
         return Undo(nodes)
 
     def _docker(self, event: Event, action: actions.Docker) -> Undo:
         request = docker_request(self._world, self._view, action, self._variables)
         nodes = () if request.host is None else (request.host,)
         self._record(event, nodes, f"docker {without_secrets(request.method)}")
-        self._ask(event, request)
+        self._send(event, request)
         return Undo()
 
     def _call(self, event: Event, action: actions.Call) -> Undo:
@@ -237,9 +241,9 @@ class EventExecutor:
 
     # ── processes ────────────────────────────────────────────────────────────────────────────
 
-    def _process(self, event: Event, action: Any) -> Undo:
+    def _process_fault(self, event: Event, action: Any) -> Undo:
         truth, world = self._view.truth, self._world
-        ways: dict[str, tuple[Callable[[str], bool], str, Callable[[str], object]]] = {
+        by_verb: dict[str, tuple[Callable[[str], bool], str, Callable[[str], object]]] = {
             "crash": (
                 lambda name: name not in truth.down,
                 "down already",
@@ -253,24 +257,24 @@ class EventExecutor:
             "pause": (truth.is_up, "not running", world.pause),
             "resume": (lambda name: name in truth.paused, "not paused", world.resume),
         }
-        applies, otherwise, carry_out = ways[event.verb]
+        applies, current_state, execute = by_verb[event.verb]
         nodes = self._nodes(action.target, "target")
         switches = self._switches(action)
-        found = self._missing(event, nodes + switches, action.target)
-        touched = tuple(name for name in nodes if applies(name))
-        idle = [name for name in nodes if name not in touched]
+        remarks = self._missing_nodes(event, nodes + switches, action.target)
+        affected = tuple(name for name in nodes if applies(name))
+        idle = [name for name in nodes if name not in affected]
         wiped = [name for name in idle if self._is_wiped(name)]
         if wiped and event.verb == "restart":
-            found.append(CANT_COME_BACK.format(" and ".join(wiped)))
+            remarks.append(CANT_COME_BACK.format(" and ".join(wiped)))
         elif idle:
-            state = f"{'are' if len(idle) > 1 else 'is'} {otherwise}"
-            found.append(f"{' and '.join(idle)} {state}: {event.verb} does nothing")
-        self._record(event, nodes or switches, "", found, idle=not touched and not switches)
+            state = f"{'are' if len(idle) > 1 else 'is'} {current_state}"
+            remarks.append(f"{' and '.join(idle)} {state}: {event.verb} does nothing")
+        self._record(event, nodes or switches, "", remarks, idle=not affected and not switches)
         for switch in switches:
             world.set_power(switch, is_on=event.verb == "restart")
-        for name in touched:
-            carry_out(name)
-        return Undo(touched, partial(self._end_process, event, touched, switches))
+        for name in affected:
+            execute(name)
+        return Undo(affected, partial(self._end_process, event, affected, switches))
 
     def _switches(self, action: actions.OnNodes) -> tuple[str, ...]:
         """Return the switches and racks whose power an action changes."""
@@ -313,8 +317,8 @@ class EventExecutor:
         """Boot a machine. With an empty disk it joins by itself, with the present token: tokens may
         have changed since the swarm was formed."""
         cluster = self._cluster
-        founders = (*cluster.manager_names, *cluster.worker_names)
-        if name in self._view.truth.lost_disks and cluster.formed and name in founders:
+        initial_nodes = (*cluster.manager_names, *cluster.worker_names)
+        if name in self._view.truth.lost_disks and cluster.formed and name in initial_nodes:
             role = "manager" if name in cluster.manager_names else "worker"
             token = current_token(self._view, role)
             self._world.configure_rejoin(name, cluster.manager_names, token)
@@ -329,45 +333,49 @@ class EventExecutor:
 
     # ── machines ─────────────────────────────────────────────────────────────────────────────
 
-    def _machine(self, event: Event, action: MachineFault) -> Undo:
-        nodes, found = self._aim(event, action.target)
+    def _machine_fault(self, event: Event, action: MachineFault) -> Undo:
+        nodes, remarks = self._resolve_targets(event, action.target)
         idle, share = not nodes, getattr(action, "corrupt", None)
-        with_log = [name for name in nodes if name in self._view.members]
-        if share is not None and len(with_log) < len(nodes):
-            names = " and ".join(name for name in nodes if name not in with_log)
-            found.append(f"{names} keeps no log: nothing is corrupted there")
-            idle = not with_log and action.model_fields_set == {"target", "corrupt"}
-        self._record(event, nodes, "", found, idle=idle)
-        fault = self._machines.begin(nodes, action)
-        for name in with_log:
+        managers = [name for name in nodes if name in self._view.members]
+        if share is not None and len(managers) < len(nodes):
+            names = " and ".join(name for name in nodes if name not in managers)
+            remarks.append(f"{names} keeps no log: nothing is corrupted there")
+            idle = not managers and action.model_fields_set == {"target", "corrupt"}
+        self._record(event, nodes, "", remarks, idle=idle)
+        fault = self._machine_faults.begin(nodes, action)
+        for name in managers:
             if share is not None and not self._world.damage_disk(name, share, LOG_FOLDERS):
                 self._warn(event, f"the log of {name} holds too little to be corrupted")
         return Undo(nodes, partial(self._end_fault, event, fault))
 
     def _end_fault(self, event: Event, fault: int) -> None:
         """End a fault. A node that had stopped because of its disk boots again."""
-        nodes = self._machines.end(fault)
+        nodes = self._machine_faults.end(fault)
         for name in nodes if isinstance(event.action, actions.DiskFault) else ():
-            if name in self._view.truth.halted and self._machines.is_sound(name):
+            if name in self._view.truth.halted and self._machine_faults.has_healthy_disk(name):
                 self._boot(event, name)
 
     # ── network ──────────────────────────────────────────────────────────────────────────────
 
     def _partition(self, event: Event, action: actions.Partition) -> Undo:
-        sides = self._sides(action.groups)
+        sides = self._partition_groups(action.groups)
         named = tuple(name for side in sides for name in side)
-        found = self._missing(event, named, [one for group in action.groups for one in group])
+        remarks = self._missing_nodes(
+            event, named, [one for group in action.groups for one in group]
+        )
         world, only = self._world, action.only or LINK_KINDS
         links = self._links_out_of(action.groups)
         idle = len(sides) < 2 and not links
         if idle:
-            found.append("all nodes are on one side: nothing is cut")
-        text = _words([switch for switch, _ in links] if links and len(sides) < 2 else sides)
-        self._record(event, named, f"partition {text}", found, idle=idle)
+            remarks.append("all nodes are on one side: nothing is cut")
+        text = _format_groups(
+            [switch for switch, _ in links] if links and len(sides) < 2 else sides
+        )
+        self._record(event, named, f"partition {text}", remarks, idle=idle)
         faults = [world.set_link(*ends, LinkFault(loss=MILLION), only=only) for ends in links]
         if len(sides) > 1 or not links:
             faults.append(world.partition(sides, only))
-        return self._injected(event, faults)
+        return self._track_faults(event, faults)
 
     def _links_out_of(self, groups: Sequence[Sequence[Target]]) -> list[Links]:
         """Return the physical links that a partition cuts."""
@@ -378,21 +386,21 @@ class EventExecutor:
         links = links_between(self._world.topology, action.source, action.target)
         if links is None:
             sources, targets = self._nodes(action.source, "from"), self._nodes(action.target, "to")
-            found = self._missing(event, sources and targets, action.source + action.target)
+            remarks = self._missing_nodes(event, sources and targets, action.source + action.target)
             links = [(sources, targets)] if sources and targets else []
         else:
             sources, targets = (
                 tuple(map(write_target, end)) for end in (action.source, action.target)
             )
-            found = (
+            remarks = (
                 [] if links else [f"no link leads from {' '.join(sources)} to {' '.join(targets)}"]
             )
         text = f"link {' '.join(sources)} to {' '.join(targets)}"
-        self._record(event, sources, text, found, idle=not links)
+        self._record(event, sources, text, remarks, idle=not links)
         inject = partial(self._world.set_link, oneway=action.oneway, only=action.only or LINK_KINDS)
-        return self._injected(event, [inject(*ends, link_fault(action)) for ends in links])
+        return self._track_faults(event, [inject(*ends, link_fault(action)) for ends in links])
 
-    def _sides(self, groups: Sequence[Sequence[Target]]) -> list[tuple[str, ...]]:
+    def _partition_groups(self, groups: Sequence[Sequence[Target]]) -> list[tuple[str, ...]]:
         """Return the groups of a partition, plus one with all nodes in none; each node is in one
         group."""
         sides: list[tuple[str, ...]] = []
@@ -411,15 +419,15 @@ class EventExecutor:
                 [id for id, cause in self._faults.items() if cause.id == action.event]
             )
         elif action.groups is not None:
-            sides = self._sides(action.groups)
-            self._record(event, (), f"heal {_words(sides)}")
+            sides = self._partition_groups(action.groups)
+            self._record(event, (), f"heal {_format_groups(sides)}")
             for ends in (sides, *self._links_out_of(action.groups)):
                 self._world.heal_groups(ends)
         elif action.target is not None:
             switches = named_switches(self._world.topology, action.target)
             nodes = self._nodes(action.target, "target") + switches
-            found = self._missing(event, nodes, action.target)
-            self._record(event, nodes, "", found, idle=not nodes)
+            remarks = self._missing_nodes(event, nodes, action.target)
+            self._record(event, nodes, "", remarks, idle=not nodes)
             if set(nodes) >= set(self._view.nodes):
                 self._faults.clear()
                 self._world.heal()
@@ -427,7 +435,7 @@ class EventExecutor:
                 self._world.heal_nodes(nodes)
         return Undo()
 
-    def _injected(self, event: Event, faults: Sequence[int]) -> Undo:
+    def _track_faults(self, event: Event, faults: Sequence[int]) -> Undo:
         self._faults.update(dict.fromkeys(faults, event))
         return Undo(end=partial(self._heal_faults, faults))
 
@@ -436,31 +444,31 @@ class EventExecutor:
             if self._faults.pop(fault, None) is not None:
                 self._world.heal(fault)
 
-    def left_in_force(self) -> list[str]:
-        """Describe what was done to the world and not undone."""
+    def active_faults(self) -> list[str]:
+        """Describe the faults that are still active."""
         truth = self._view.truth
-        found = [f"{name} is still down at the end" for name in truth.down]
-        found += [f"{name} is still off at the end" for name in self._world.switched_off]
-        found += [f"{name} is still paused at the end" for name in truth.paused]
+        active = [f"{name} is still down at the end" for name in truth.down]
+        active += [f"{name} is still off at the end" for name in self._world.switched_off]
+        active += [f"{name} is still paused at the end" for name in truth.paused]
         for event in self._faults.values():
             whose = f"event '{event.id}'" if event.id else f"the {event.verb} event"
-            found.append(f"network faults of {whose} are still in force at the end")
-        return list(dict.fromkeys([*found, *self._machines.left_in_force()]))
+            active.append(f"network faults of {whose} are still in force at the end")
+        return list(dict.fromkeys([*active, *self._machine_faults.active_faults()]))
 
     # ── images and containers ────────────────────────────────────────────────────────────────
 
     def _change_images(self, event: Event, action: actions.ChangeImages) -> Undo:
         self._record(event, (), f"image {' '.join(action.images)}")
-        change = max(self._changes, default=0) + 1
-        self._changes[change] = action
+        change = max(self._image_changes, default=0) + 1
+        self._image_changes[change] = action
         self._set_images(action)
-        return Undo(end=lambda: self._set_images(self._changes.pop(change)))
+        return Undo(end=lambda: self._set_images(self._image_changes.pop(change)))
 
-    def _set_images(self, touched: actions.ChangeImages) -> None:
-        """Let images be as the scenario has them, with all changes in force on top."""
-        for name in touched.images:
+    def _set_images(self, change: actions.ChangeImages) -> None:
+        """Set the behaviour of a change's images: the scenario's, plus all active changes."""
+        for name in change.images:
             behaviour = self._images.get(name, ImageBehaviour())
-            for action in self._changes.values():
+            for action in self._image_changes.values():
                 if name in action.images:
                     behaviour = behaviour.changed(action.images[name])
             self._world.set_image(name, simulated_image(behaviour))
@@ -470,8 +478,8 @@ class EventExecutor:
         place = wanted.slot if wanted.node is None else wanted.node
         text = f"container {wanted.service}.{place} exits with {action.exit}"
         for (node, task), container in self._view.truth.containers.items():
-            found = container.slot if wanted.node is None else node
-            if container.service == wanted.service and place in (found, task):
+            remarks = container.slot if wanted.node is None else node
+            if container.service == wanted.service and place in (remarks, task):
                 self._record(event, (node,), text)
                 self._world.exit_container(node, task, action.exit)
                 return Undo()
@@ -483,9 +491,9 @@ class EventExecutor:
 HANDLERS: dict[type, Callable[[EventExecutor, Event, Any], Undo]] = {
     actions.Call: EventExecutor._call,
     actions.ChangeImages: EventExecutor._change_images,
-    actions.ClockFault: EventExecutor._machine,
-    actions.Crash: EventExecutor._process,
-    actions.DiskFault: EventExecutor._machine,
+    actions.ClockFault: EventExecutor._machine_fault,
+    actions.Crash: EventExecutor._process_fault,
+    actions.DiskFault: EventExecutor._machine_fault,
     actions.Docker: EventExecutor._docker,
     actions.ExitContainer: EventExecutor._exit_container,
     actions.Heal: EventExecutor._heal,
@@ -494,13 +502,13 @@ HANDLERS: dict[type, Callable[[EventExecutor, Event, Any], Undo]] = {
     actions.LinkFault: EventExecutor._link,
     actions.Note: EventExecutor._note,
     actions.Partition: EventExecutor._partition,
-    actions.Pause: EventExecutor._process,
-    actions.Restart: EventExecutor._process,
-    actions.Resume: EventExecutor._process,
-    actions.Slow: EventExecutor._machine,
+    actions.Pause: EventExecutor._process_fault,
+    actions.Restart: EventExecutor._process_fault,
+    actions.Resume: EventExecutor._process_fault,
+    actions.Slow: EventExecutor._machine_fault,
 }
-"""By kind of action; operators do all others."""
+"""By type of action; all other actions are docker commands."""
 
 
-def _words(sides: Sequence[Sequence[str]]) -> str:
+def _format_groups(sides: Sequence[Sequence[str]]) -> str:
     return " | ".join(" ".join(side) for side in sides)

@@ -55,21 +55,20 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
         ScenarioError: there is no such task then.
     """
     runner = _replay_until(scenario, at)
-    seen = _changes(runner.world.trace, name, at)
-    last = seen[-1]
-    placed = next((one for one in seen if one.get("to") == "assigned"), None)
+    changes = _state_changes(runner.world.trace, name, at)
+    last = changes[-1]
+    placed = next((one for one in changes if one.get("to") == "assigned"), None)
     decided = at if placed is None else placed.t - 1
     decision = None
     if placed is not None or last.get("to") == "pending":
-        there = runner if placed is None else _replay_until(scenario, decided)
-        decision = _decide(there, str(last.get("task")))
-    came = next(one for one in seen if one.get("to") == last.get("to"))
-    texts = [one for one in runner.world.trace if one.get("task") == last.get("task")]
-    awaits = [text.get("volumes") for text in texts if text.kind == "task.awaits" and text.t <= at]
+        at_decision = runner if placed is None else _replay_until(scenario, decided)
+        decision = _decide(at_decision, str(last.get("task")))
+    entered = next(one for one in changes if one.get("to") == last.get("to"))
+    records = [one for one in runner.world.trace if one.get("task") == last.get("task")]
+    records = [record for record in records if record.t <= at]
+    awaits = [record.get("volumes") for record in records if record.kind == "task.awaits"]
     waits = last.get("to") == "preparing" and awaits and awaits[-1]
-    told = [text for text in texts if text.kind in ("task.state", "task.message") and text.t <= at][
-        -1
-    ]
+    latest = [record for record in records if record.kind in ("task.state", "task.message")][-1]
     return Explanation(
         name=name,
         id=str(last.get("task")),
@@ -77,16 +76,16 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
         state=str(last.get("to")),
         desired=str(last.get("desired")),
         node=str(last.get("assigned") or ""),
-        message=str(told.get("message")),
-        error=f"waits for volume {awaits[-1]}" if waits else str(told.get("error")),
-        since=came.t,
+        message=str(latest.get("message")),
+        error=f"waits for volume {awaits[-1]}" if waits else str(latest.get("error")),
+        since=entered.t,
         decided=at if placed is None else placed.t,
         decision=decision,
     )
 
 
 def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[str, Any]]:
-    """Play a run again until a request has ended; return the trace with a record of the request."""
+    """Repeat a run until a request has ended; return the trace with a record of the request."""
     runner = ScenarioRunner(scenario, digest=False)
     traffic = runner.simulation.traffic
     traffic.traced = number
@@ -102,17 +101,17 @@ def _replay_until(scenario: Scenario, at: Instant) -> ScenarioRunner:
     return runner
 
 
-def _changes(trace: Sequence[TraceRecord], name: str, at: Instant) -> list[TraceRecord]:
+def _state_changes(trace: Sequence[TraceRecord], name: str, at: Instant) -> list[TraceRecord]:
     """Return all state changes so far of the newest task with this name."""
     changes = [one for one in trace if one.kind == "task.state" and one.t <= at]
-    fitting = [change for change in changes if _is_named(change, name)]
-    if not fitting:
+    matching = [change for change in changes if _is_named(change, name)]
+    if not matching:
         known = dict.fromkeys(_name(change) for change in changes)
         raise ScenarioError(
             f"there is no task '{name}' at {at / 1e9:g} s: {', '.join(known) or 'none'}"
         )
-    newest = next(one for one in reversed(fitting) if one.get("from") is None).get("task")
-    return [one for one in fitting if one.get("task") == newest]
+    newest = next(one for one in reversed(matching) if one.get("from") is None).get("task")
+    return [one for one in matching if one.get("task") == newest]
 
 
 def _name(record: TraceRecord) -> str:

@@ -31,7 +31,7 @@ def forked(
     default from the scenario's own, so that the new events don't change them.
 
     Raises:
-        ScenarioError: an event that makes no sense.
+        ScenarioError: an event is invalid.
     """
     if not events:
         return scenario

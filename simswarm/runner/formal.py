@@ -1,4 +1,4 @@
-"""Plays a locked scenario again and watches Raft for the formal check."""
+"""Repeats a run and records its Raft events, to be checked against the TLA+ specification."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ LIMIT: Duration = 1 * SECOND
 
 
 class Traced(Value, frozen=True):
-    """A run as the specification sees it."""
+    """The Raft members and events of a run."""
 
     digest: str
     members: Sequence[str]
@@ -25,10 +25,10 @@ class Traced(Value, frozen=True):
 
 
 def traced(scenario: Scenario, until: Duration | None = None) -> Traced:
-    """Play a scenario and tell Raft's events.
+    """Run a scenario and return its Raft events.
 
     Raises:
-        Unsupported: the run has something that the specification doesn't have.
+        Unsupported: the run uses a feature that the specification lacks.
     """
     runner = ScenarioRunner(scenario, until=until)
     world = runner.world

@@ -4,7 +4,7 @@
                                        │ └──applied, Raft────────> CommittedStream, RaftSafety
                                        <──crash, partition, call── timeline, clients
 
-`LivePlaying` is a `ScenarioRunner` on another world. The steps of a node happen in another process,
+`LiveRunner` is a `ScenarioRunner` on another world. The steps of a node happen in another process,
 so invariants that need every frame or the memory of a manager aren't watched. All others are.
 
 Invariants:
@@ -14,7 +14,7 @@ Invariants:
     I2. An expectation that fails after a fault of this machine, and before the swarm has settled
         again, is undecided (`expectations/checker.py`). Invariants hold whatever a machine does.
     I3. A run in which such a fault kept a command of the scenario from being carried out is
-        undecided: it was another scenario.
+        undecided, because it didn't follow the scenario.
 
 Not here: what a live swarm can't do (`live_support.py`), starting and stopping one (`live/`).
 """
@@ -56,7 +56,7 @@ TAKE_OVER_SECONDS = 30.0
 
 
 class LiveRunner(ScenarioRunner):
-    """A run on a live swarm under way."""
+    """Runs a scenario on a live swarm."""
 
     def __init__(
         self, scenario: Scenario, world: LiveWorld, *, until: Duration | None = None
@@ -69,11 +69,11 @@ class LiveRunner(ScenarioRunner):
         self._logs: dict[str, FollowedLog] = {}
         self._leader: str = ""
         """The manager that was elected last, while it leads."""
-        self.unjudged = ""
+        self.undecided_reason = ""
         """The reason why there is no verdict; empty if there is one."""
         self._host_faults: list[str] = []
         self._disturbed_until: Instant = 0
-        self._failed: dict[str, str] = {}
+        self._failed_commands: dict[str, str] = {}
         """Commands whose last try failed during a fault of this machine, with the error."""
         self._closed_ports: dict[str, None] = {}
         """Messages about published ports that couldn't be opened."""
@@ -105,7 +105,7 @@ class LiveRunner(ScenarioRunner):
             FormationFailed, Unavailable: it does not come up.
             FailedPrecondition: it has services already, or somebody stopped a node of it.
         """
-        with trouble_named(self._live):
+        with naming_host_faults(self._live):
             if self._live.record.origin:  # it was up before
                 self._take_over()
                 SwarmBootstrap(
@@ -131,27 +131,27 @@ class LiveRunner(ScenarioRunner):
         live.wait_booted()
 
     def play(self, progress: Progress | None = None) -> None:
-        """Play to the end, or until something can't be observed any more."""
+        """Run to the end, or until something can't be observed any more."""
         try:
             super().play(progress)
         except Unobserved as error:
             self.end = max(self.end, self._live.t)
-            self.unjudged = error.message
+            self.undecided_reason = error.message
         else:
-            self.unjudged = self.unjudged or self._left_undone()
-        if self.unjudged:
-            self.interrupt(self.unjudged)
+            self.undecided_reason = self.undecided_reason or self._unfinished_work()
+        if self.undecided_reason:
+            self.interrupt(self.undecided_reason)
 
-    def _left_undone(self) -> str:
+    def _unfinished_work(self) -> str:
         """Describe what a fault of this machine kept from happening; empty if nothing."""
         if not self._host_faults:
             return ""
         missing = self._live.missing()
         if missing:
             left = f"{', '.join(missing)} was down when the run ended"
-        elif self._failed:
+        elif self._failed_commands:
             left = "; ".join(
-                f"'{method}' failed: {error}" for method, error in self._failed.items()
+                f"'{method}' failed: {error}" for method, error in self._failed_commands.items()
             )
         elif self.simulation.clients.open:
             left = "a command was still under way when the run ended"
@@ -167,13 +167,13 @@ class LiveRunner(ScenarioRunner):
             if address == LOOPBACK:
                 self._closed_ports[text] = None
             elif self.scenario.traffic:  # Its requests fail, or reach another program.
-                self.unjudged = text
+                self.undecided_reason = text
         elif record.kind == "call":
             method, error = str(record.get("method")), record.get("error")
             if error is None:
-                self._failed.pop(method, None)
+                self._failed_commands.pop(method, None)
             elif self.simulation.view.host_fault:
-                self._failed[method] = str(error)
+                self._failed_commands[method] = str(error)
 
     def _on_host_fault(self, at: Instant, text: str) -> None:
         """Record a disturbance by this machine, which lasted until `at`."""
@@ -187,7 +187,7 @@ class LiveRunner(ScenarioRunner):
         view.host_fault = view.past_host_fault = self._host_faults[-1]
 
     def _end_disturbance(self, _: None) -> None:
-        """Failures count again when the swarm has settled."""
+        """Let failures count again if the swarm has settled; else check again later."""
         since = self.simulation.convergence.since
         is_cluster_ready = since is not None and not self._live.missing()
         if is_cluster_ready and self._live.t - max(since or 0, self._disturbed_until) >= SETTLED:
@@ -195,11 +195,11 @@ class LiveRunner(ScenarioRunner):
         else:
             self._live.env.call_in(SETTLING_PERIOD, self._end_disturbance, None)
 
-    def _age(self) -> None:
-        """Real timers are wherever they are."""
+    def _desynchronise_timers(self) -> None:
+        """Do nothing: real timers never start at the same time."""
 
     def advance(self, to: Instant) -> None:
-        """Play up to an instant, and judge what should have been done by then."""
+        """Run up to a time, and check the deadlines that have passed."""
         super().advance(to)
         host = self._live.hosts.get(self._leader)
         if host is not None and host.up and not host.paused:
@@ -235,9 +235,9 @@ class LiveRunner(ScenarioRunner):
     def _result(self) -> Json:
         result = super()._result()
         result["live"] = {"swarm": self._live.record.label, "engine": self._live.record.engine}
-        if self.unjudged:
+        if self.undecided_reason:
             result["verdict"] = "undecided"
-            result["live"]["undecided"] = self.unjudged
+            result["live"]["undecided"] = self.undecided_reason
         result["warnings"] += [f"fault of this machine: {text}" for text in self._host_faults]
         result["warnings"] += self._closed_ports
         unwatched = [invariant.name for invariant in self.simulation.monitor.inside]
@@ -248,7 +248,7 @@ class LiveRunner(ScenarioRunner):
 def start_swarm(
     state: StateFolder, cluster: Cluster, engine: str, *, level: str = "normal"
 ) -> LiveWorld:
-    """Claim a folder for a new live swarm; its nodes are added, not booted.
+    """Create the folder of a new live swarm; its nodes are added, not booted.
 
     Raises:
         FailedPrecondition: a swarm of this name is there.
@@ -282,7 +282,7 @@ def take_over(state: StateFolder, cluster: Cluster) -> LiveWorld:
     return world
 
 
-_GIVEN = ("join_token", "managers")
+_SET_WHEN_JOINING = ("join_token", "managers")
 """Settings that nodes get only when they join."""
 
 
@@ -295,28 +295,28 @@ def _difference(found: list[NodeConfig], wanted: list[NodeConfig]) -> str:
             return f"it has {has} {word}, the scenario needs {needs}"
     for one, other in zip(found, wanted, strict=True):
         for field in one.__struct_fields__:
-            if field not in _GIVEN and getattr(one, field) != getattr(other, field):
+            if field not in _SET_WHEN_JOINING and getattr(one, field) != getattr(other, field):
                 return f"{one.name} has other settings for '{field}'"
     return ""
 
 
 def form_swarm(world: LiveWorld, cluster: Cluster) -> float:
-    """Boot a new swarm and wait until all is ready; how many seconds it took.
+    """Boot a new swarm and wait until it is ready; return the seconds that took.
 
     Raises:
         FormationFailed, Unavailable: it does not come up.
     """
     begun = time.monotonic()
     runner = LiveRunner(Scenario(simswarm=1, name="up", cluster=cluster), world)
-    with trouble_named(world):
+    with naming_host_faults(world):
         SwarmBootstrap(runner.world, cluster, runner.simulation.view.committed).run()
     world.mark_origin()
     return time.monotonic() - begun
 
 
 @contextmanager
-def trouble_named(world: LiveWorld) -> Iterator[None]:
-    """Say of a swarm that does not come up what its machine did meanwhile."""
+def naming_host_faults(world: LiveWorld) -> Iterator[None]:
+    """Add the last fault of this machine to the error of a swarm that fails to form."""
     try:
         yield
     except FormationFailed as error:

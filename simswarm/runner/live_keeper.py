@@ -10,7 +10,7 @@ Invariants:
     I1. It touches nothing while a run supervises the swarm: the run restarts nodes by itself.
     I2. A node that somebody stopped stays down (`StateFolder.is_stopped`).
 
-Not here: after how long a node is started (`live/supervisor/restarts.py`), ending the
+Not here: the delay before a restart (`live/supervisor/restarts.py`), ending the
 keeper (`live/supervisor/takedown.py`).
 """
 
@@ -38,7 +38,7 @@ from simswarm.live.supervisor.world import LiveWorld
 from simswarm.live.traces import Observed, TraceWriter
 
 LOG_FILE = "keeper.log"
-TURN_SECONDS = 0.25
+POLL_SECONDS = 0.25
 
 
 def start_keeper(state: StateFolder) -> None:
@@ -73,7 +73,7 @@ class Keeper:
         while self._state.exists:
             with contextlib.suppress(NotFound, OSError):  # taken down, or out of descriptors
                 self.poll()
-            time.sleep(TURN_SECONDS)
+            time.sleep(POLL_SECONDS)
 
     def poll(self) -> None:
         """Find dead nodes, and restart those whose delay is over."""
@@ -84,7 +84,7 @@ class Keeper:
         with contextlib.suppress(FailedPrecondition), self._state.supervised():
             for name in dead:
                 if not self._restarts.waits(name):
-                    self._plan(name, "its process has ended")
+                    self._schedule_restart(name, "its process has ended")
             due = [name for name in self._restarts.take_due(time.monotonic_ns()) if name in dead]
             if due:
                 self._start(due)
@@ -96,9 +96,9 @@ class Keeper:
             self._pids = {name: pid for pid, name in self._state.processes().items()}
         return [name for name in names if name not in self._pids]
 
-    def _plan(self, name: str, why: str) -> None:
+    def _schedule_restart(self, name: str, why: str) -> None:
         delay = self._restarts.plan(name, time.monotonic_ns())
-        _say(f"{name}: {why}; it is started again in {delay / SECOND:g} s")
+        _log(f"{name}: {why}; it is started again in {delay / SECOND:g} s")
         self._record(name, "process.crash", lose="nothing", reason=why)
         record = self._state.load()
         if record.engine == "docker":
@@ -116,9 +116,9 @@ class Keeper:
             world.wait_booted()
         except (SimswarmError, OSError) as error:
             for name in names:
-                self._plan(name, str(error))
+                self._schedule_restart(name, str(error))
         else:
-            _say(f"{', '.join(names)}: up again")
+            _log(f"{', '.join(names)}: up again")
         finally:
             world.close()
 
@@ -126,12 +126,12 @@ class Keeper:
         """Write to the trace of a node that can't do so itself, if that can be done."""
         with contextlib.suppress(OSError):
             trace = TraceWriter(self._state.trace_file(name))
-            words = (("targets", (name,)), *fields.items())
-            trace.add(Observed(time.monotonic_ns(), kind, words))
+            pairs = (("targets", (name,)), *fields.items())
+            trace.add(Observed(time.monotonic_ns(), kind, pairs))
             trace.close()
 
 
-def _say(text: str) -> None:
+def _log(text: str) -> None:
     with contextlib.suppress(OSError):
         print(time.strftime("%Y-%m-%d %H:%M:%S"), text, flush=True)
 

@@ -103,7 +103,7 @@ def _settings(scenario: Scenario) -> Iterator[_Finding]:
         message = "a live swarm's network is this machine's loopback"
         yield "E402", ("cluster", "network"), message, "use a link event"
     if not cluster.lifeguard or asks_about_gossip(scenario):
-        yield "E402", ("cluster",), "live nodes don't gossip", "simulate this scenario"
+        yield "E402", ("cluster",), "gossip can't be tuned or observed live", "simulate it"
     for name, message in UNSUPPORTED_SETTINGS.items():
         if getattr(cluster, name):
             yield "E402", ("cluster", name), message, ""

@@ -1,8 +1,8 @@
-"""Disks, clocks and speeds of nodes: what is wrong with each, what that makes together, its end.
+"""Apply, combine and end the faults of nodes' disks, clocks and speeds.
 
-    disk       faults of one node add up: slower by all, full by any, failing by independent chances
-    clock      skews and jumps are added and taken back; the newest drift and lateness rule
-    slow       the newest rules
+    disk       faults of one node add up: delays are summed, errors are independent
+    clock      skews and jumps are added; for drift and late timers the newest fault applies
+    slow       the newest fault applies
 
 Invariants:
     I1. When the last fault of a node is over, its machine is as the scenario set it up, but for
@@ -28,41 +28,40 @@ from simswarm.sim.world import World
 MachineFault: TypeAlias = actions.DiskFault | actions.ClockFault | actions.Slow
 
 
-class Machines:
+class MachineFaults:
     """The faults of disks, clocks and speeds in one run."""
 
     def __init__(self, world: World, machines: Sequence[Machine]) -> None:
         self._world = world
-        self._set_up = {machine.name: machine for machine in machines}
-        self._last = 0
+        self._machines = {machine.name: machine for machine in machines}
+        self._last_id = 0
         self._faults: dict[int, tuple[tuple[str, ...], MachineFault]] = {}
-        """Faults in force with their nodes, in order."""
+        """Active faults with their nodes, the oldest first."""
 
     def begin(self, nodes: tuple[str, ...], fault: MachineFault) -> int:
-        """Begin a fault, and return the id by which it is ended. Damage to disks isn't one: it
-        has no end."""
-        self._last += 1
-        if not isinstance(fault, actions.DiskFault) or _lasts(fault):
-            self._faults[self._last] = nodes, fault
-            self._change(nodes, fault, 1)
-        return self._last
+        """Begin a fault, and return the id that `end` takes. Corruption of a disk never ends."""
+        self._last_id += 1
+        if not isinstance(fault, actions.DiskFault) or _is_lasting(fault):
+            self._faults[self._last_id] = nodes, fault
+            self._apply(nodes, fault, 1)
+        return self._last_id
 
     def end(self, id: int) -> tuple[str, ...]:
         """End a fault, and return its nodes."""
         if id not in self._faults:
             return ()
         nodes, fault = self._faults.pop(id)
-        self._change(nodes, fault, -1)
+        self._apply(nodes, fault, -1)
         return nodes
 
-    def is_sound(self, name: str) -> bool:
-        """True if no fault of this node's disk is in force."""
+    def has_healthy_disk(self, name: str) -> bool:
+        """True if this node's disk has no active fault."""
         return not self._disk_faults(name)
 
-    def left_in_force(self) -> list[str]:
+    def active_faults(self) -> list[str]:
         """Name the disks that are still faulty at the end."""
         names = dict.fromkeys(name for nodes, _ in self._faults.values() for name in nodes)
-        faulty = [name for name in names if not self.is_sound(name)]
+        faulty = [name for name in names if not self.has_healthy_disk(name)]
         return [f"the disk of {name} is still faulty at the end" for name in faulty]
 
     def _disk_faults(self, name: str) -> list[actions.DiskFault]:
@@ -72,30 +71,29 @@ class Machines:
             if name in nodes and isinstance(fault, actions.DiskFault)
         ]
 
-    def _newest(self, name: str, field: str, own: Any) -> Any:
-        """Return a property of a machine: that of the newest fault which has it, else its own."""
+    def _newest(self, name: str, field: str, default: Any) -> Any:
+        """Return a property of a machine: that of the newest fault that sets it, or the default."""
         for nodes, fault in self._faults.values():
             if name in nodes and getattr(fault, field, None) is not None:
-                own = getattr(fault, field)
-        return own
+                default = getattr(fault, field)
+        return default
 
-    def _change(self, nodes: Sequence[str], fault: MachineFault, sign: int) -> None:
-        """Give machines the properties that follow from all faults, after one began or (`sign` -1)
-        ended."""
+    def _apply(self, nodes: Sequence[str], fault: MachineFault, sign: int) -> None:
+        """Update machines after a fault has begun (`sign` 1) or ended (`sign` -1)."""
         world = self._world
         for name in nodes:
-            machine = self._set_up.get(name)
+            machine = self._machines.get(name)
             match fault:
                 case actions.Slow():
-                    own = machine.service_time if machine else 0
-                    world.set_service_time(name, self._newest(name, "service_time", own))
+                    default = machine.service_time if machine else 0
+                    world.set_service_time(name, self._newest(name, "service_time", default))
                 case actions.DiskFault():
-                    world.fault_disk(name, _together(self._disk_faults(name)))
+                    world.fault_disk(name, _combined(self._disk_faults(name)))
                 case actions.ClockFault(late=late):
                     drift = None
                     if fault.drift is not None:
-                        own = machine.drift_ppm if machine else 0
-                        drift = self._newest(name, "drift", own) * PPB_PER_PPM
+                        default = machine.drift_ppm if machine else 0
+                        drift = self._newest(name, "drift", default) * PPB_PER_PPM
                     skew, jump = sign * (fault.skew or 0), sign * (fault.jump or 0)
                     if drift is not None or skew or jump or (late is None and sign > 0):
                         world.fault_clock(name, skew=skew, drift=drift, jump=jump)
@@ -103,11 +101,11 @@ class Machines:
                         world.set_timer_lateness(name, self._newest(name, "late", None))
 
 
-def _lasts(fault: actions.DiskFault) -> bool:
+def _is_lasting(fault: actions.DiskFault) -> bool:
     return fault.slow is not None or fault.full or bool(fault.error)
 
 
-def _together(faults: Sequence[actions.DiskFault]) -> DiskFault:
+def _combined(faults: Sequence[actions.DiskFault]) -> DiskFault:
     """Combine several faults of one disk."""
     slow, slower, failing, error = 0, None, 0, False
     for fault in faults:

@@ -1,8 +1,8 @@
-"""Operators' actions as conversations with a manager, and as the docker command they stand for.
+"""Translate actions such as `scale` or `drain` into docker commands.
 
-    scale: {web: 12}   ──>   "service scale web=12"  +  the conversation that carries it out
+    scale: {web: 12}   ──>   "service scale web=12"  +  its requests to a manager
 
-Not here: the conversations (`dockercli/`), carrying them out (`client.py`).
+Not here: the requests (`dockercli/`), sending them (`client.py`).
 """
 
 from __future__ import annotations
@@ -45,14 +45,14 @@ OperatorAction = (
 
 
 def operator_request(action: OperatorAction, nodes: Sequence[str]) -> ClientRequest:
-    """Return the command that an action stands for; `nodes`: those that its targets mean."""
+    """Return the command that an action stands for; `nodes`: its resolved targets."""
     names = " ".join(nodes)
     match action:
         case actions.Deploy(name=name, stack=stack):
             make = partial(deploy, stack.config, name, prune=action.prune)
             deploys = stack_deployment(name, stack.config)
-            words = f"stack deploy {name or stack.name or '(unnamed)'}"
-            return ClientRequest(words, make, retry_on_conflict=True, deploys=deploys)
+            line = f"stack deploy {name or stack.name or '(unnamed)'}"
+            return ClientRequest(line, make, retry_on_conflict=True, deploys=deploys)
         case actions.Update(service=service):
             change = service_change(action)
             return _request(
@@ -60,16 +60,16 @@ def operator_request(action: OperatorAction, nodes: Sequence[str]) -> ClientRequ
             )
         case actions.Scale(services=services):
             counts = tuple(services.items())
-            words = " ".join(f"{name}={count}" for name, count in counts)
-            return _request(f"service scale {words}", operations.scale, counts)
+            line = " ".join(f"{name}={count}" for name, count in counts)
+            return _request(f"service scale {line}", operations.scale, counts)
         case actions.Rollback(service=services):
             return _request(f"service rollback {' '.join(services)}", operations.rollback, services)
         case actions.Remove(service=services) if services is not None:
-            words = f"service rm {' '.join(services)}"
-            return _request(words, operations.remove, "service", services)
+            line = f"service rm {' '.join(services)}"
+            return _request(line, operations.remove, "service", services)
         case actions.Remove(force=force):
-            words = f"node rm {'--force ' * force}{names}"
-            return _request(words, partial(operations.remove, force=force), "node", nodes)
+            line = f"node rm {'--force ' * force}{names}"
+            return _request(line, partial(operations.remove, force=force), "node", nodes)
         case actions.Promote():
             return _request(
                 f"node promote {names}", operations.change_role, nodes, NodeRole.MANAGER
@@ -86,18 +86,18 @@ def operator_request(action: OperatorAction, nodes: Sequence[str]) -> ClientRequ
             flags = [f"--label-add {key}={value}" for key, value in added.items()]
             flags += [f"--label-rm {key}" for key in removed or ()]
             labels = ListChange(tuple(added.items()), removed or ())
-            words = f"node update {' '.join(flags)} {names}"
-            return _request(words, operations.change_nodes, nodes, NodeChange(labels))
+            line = f"node update {' '.join(flags)} {names}"
+            return _request(line, operations.change_nodes, nodes, NodeChange(labels))
 
 
-def _request(words: str, operation: Callable[..., Conversation], *given: Any) -> ClientRequest:
-    return ClientRequest(words, partial(operation, *given), retry_on_conflict=True)
+def _request(line: str, operation: Callable[..., Conversation], *args: Any) -> ClientRequest:
+    return ClientRequest(line, partial(operation, *args), retry_on_conflict=True)
 
 
 def set_availability(nodes: Sequence[str], state: Availability) -> ClientRequest:
     """Drain, pause or activate nodes."""
-    words = f"node update --availability {state.name.lower()} {' '.join(nodes)}"
-    return _request(words, operations.change_nodes, nodes, NodeChange(availability=state))
+    line = f"node update --availability {state.name.lower()} {' '.join(nodes)}"
+    return _request(line, operations.change_nodes, nodes, NodeChange(availability=state))
 
 
 def _flags(action: actions.Update) -> str:
@@ -129,7 +129,7 @@ def service_change(action: actions.Update) -> ServiceChange:
     restart = action.restart_policy
     if restart is not None:
         settings |= {
-            "task.restart.condition": _member(RestartCondition, restart.condition),
+            "task.restart.condition": _enum_member(RestartCondition, restart.condition),
             "task.restart.delay": restart.delay,
             "task.restart.max_attempts": restart.max_attempts,
             "task.restart.window": restart.window,
@@ -154,13 +154,13 @@ def _policy(path: str, config: service_actions.UpdateConfig | None) -> dict[str,
     return {
         f"{path}.parallelism": config.parallelism,
         f"{path}.delay": config.delay,
-        f"{path}.failure_action": _member(FailureAction, config.failure_action),
+        f"{path}.failure_action": _enum_member(FailureAction, config.failure_action),
         f"{path}.monitor": config.monitor,
         f"{path}.max_failure_ratio": config.max_failure_ratio,
-        f"{path}.order": _member(UpdateOrder, config.order),
+        f"{path}.order": _enum_member(UpdateOrder, config.order),
     }
 
 
-def _member(kind: type[MemberT], word: str | None) -> MemberT | None:
+def _enum_member(kind: type[MemberT], word: str | None) -> MemberT | None:
     """Return the enumeration member that Compose writes as this word."""
     return None if word is None else kind[word.upper().replace("-", "_")]

@@ -2,13 +2,12 @@
 
     formation ──> t = 0: the stacks are deployed, the timeline begins ──> … ──> the end ──> verdict
 
-How long: to `until` if that is given; else to the last event and expectation window, and then
-until the swarm has converged, or for 60 s.
+A run ends at `until` if that is given. Otherwise it covers all events and expectations, and then
+continues until the swarm has converged, for 60 s at most.
 
 Invariants:
-    I1. The same scenario, seed and engine number give the same digest, whoever watches.
-    I2. Where the run ends depends on the scenario and on what happened alone, never on the
-        machine.
+    I1. The same scenario, seed and engine number give the same digest, with any observers.
+    I2. The end of a run depends only on the scenario and its events, never on the machine.
 
 Not here: reading files (`load.py`), saving runs (`results/`), showing them (`cli/`).
 """
@@ -66,16 +65,16 @@ SHORT_SLICE: Duration = SLICE // 50
 VIEW_PERIOD: Duration = 10 * SECOND
 VIEWS_KEPT = 64
 REFUSALS = ("code = InvalidArgument", "code = Unimplemented")
-"""Answers to the scenario's own stack that no second try changes."""
-MISSING = ("not found", "could not be found")
-"""Answers about something that a stack needs; faults of managers have others."""
+"""Errors of a deploy that a retry can't change."""
+NOT_FOUND = ("not found", "could not be found")
+"""Errors of a deploy that lacks an external network, secret or config."""
 
 Progress = Callable[[Instant, Instant], None]
-"""Told of the simulated time so far, and of the end as far as it is known."""
+"""Called with the simulated time so far and the expected end."""
 
 
 class ScenarioRunner:
-    """A run under way."""
+    """Runs one scenario: `form`, then `play` or `advance`, then `finish`."""
 
     def __init__(
         self,
@@ -88,9 +87,14 @@ class ScenarioRunner:
         world: World | None = None,
         digest: bool = True,
     ) -> None:
-        """`views`: keep summaries of state for seeking; `record_steps`: steps to keep in words;
-        `world`: play on this one instead of a simulated one of its own; `digest`: whether the
-        result has digests."""
+        """Prepare a run.
+
+        Args:
+            views: Keep summaries of the state, for seeking in a bundle.
+            record_steps: The first and last step to describe, for finding a difference.
+            world: Use this world instead of a new simulated one.
+            digest: False saves the time for computing digests.
+        """
         self.seed = scenario.seed if seed is None else seed
         scenario = expand(scenario, self.seed)
         if (scenario.traffic or asks_about_gossip(scenario)) and not scenario.cluster.gossip:
@@ -102,7 +106,7 @@ class ScenarioRunner:
         self._digest = digest
         self.simulation = Simulation(self.world, scenario, self.seed)
         if world is None:
-            self.world.external_cas.fallback = outside_signers(self.simulation.view.committed)
+            self.world.external_cas.fallback = external_ca_lookup(self.simulation.view.committed)
         self.end: Instant = 0
         """The simulated time so far."""
         self.expectations: list[ExpectationResult] = []
@@ -113,7 +117,7 @@ class ScenarioRunner:
         self._begun = time.perf_counter()
 
     def form(self, progress: Progress | None = None) -> None:
-        """Bring the swarm up, and begin: t = 0.
+        """Form the swarm, set t = 0, and start the deploys and the timeline.
 
         Raises:
             FormationFailed: it does not come up.
@@ -125,7 +129,7 @@ class ScenarioRunner:
         bootstrap.run()
         bootstrap.create(scenario.cluster.existing)
         if scenario.cluster.formed:
-            self._age()
+            self._desynchronise_timers()
         world.use_profile(network_profile(scenario.cluster))
         world.use_topology(scenario.cluster.physical_network)
         for name, image in scenario.images.items():
@@ -141,7 +145,7 @@ class ScenarioRunner:
         if first is not None:
             self.simulation.clients.ask(first)
         self.simulation.begin()
-        self._keep_view()
+        self._save_summary()
 
     def _stack_requests(self) -> ClientRequest | None:
         """Request one deploy for each stack: return the first, which the others follow."""
@@ -161,13 +165,13 @@ class ScenarioRunner:
                 retry=SECOND,
                 fatal=REFUSALS,
                 # beside other stacks, a refused one is a failed expectation, not a wrong scenario
-                on_done=None if name else self._deployed,
+                on_done=None if name else self._on_deployed,
                 deploys=unprefixed_deployment(name, stack.config),
                 following=request,
             )
         return request
 
-    def _age(self) -> None:
+    def _desynchronise_timers(self) -> None:
         """Wait for a random time of up to an election timeout, so that timers don't all start at t
         = 0."""
         raft, world = self.scenario.cluster.raft, self.world
@@ -175,7 +179,7 @@ class ScenarioRunner:
         world.run(world.now + Entropy(world.seed, "/age").integer(0, limit))
 
     def advance(self, to: Instant) -> None:
-        """Play up to and including an instant.
+        """Run up to and including a time.
 
         Raises:
             ScenarioError: the swarm refused the scenario's own stack.
@@ -185,10 +189,10 @@ class ScenarioRunner:
         if self._refused:
             raise ScenarioError(f"the stack was refused: {self._refused}")
         if self._next_view is not None and to >= self._next_view:
-            self._keep_view()
+            self._save_summary()
 
     def play(self, progress: Progress | None = None) -> None:
-        """Play to the end."""
+        """Run to the end."""
         while not self._is_over(known := self.known_end):
             length = SHORT_SLICE if progress is not None and self._is_large else SLICE
             next_slice = (self.end // length + 1) * length
@@ -203,14 +207,14 @@ class ScenarioRunner:
         return len(self.world.hosts) >= 100 or len(self.simulation.view.committed.times) >= 1000
 
     def run(self, progress: Progress | None = None) -> Run:
-        """Play from the beginning to the end."""
+        """Form the swarm, run to the end, and return the result."""
         self.form()
         self.play(progress)
         return self.finish()
 
     def settle(self, limit: Instant, progress: Progress | None = None) -> str:
-        """Play until the swarm has converged, in whole seconds, or to this limit; return what keeps
-        it from converging, or an empty text."""
+        """Run in whole seconds until the swarm has converged, or up to `limit`. Return the reason
+        why it hasn't converged, or an empty text."""
         convergence = self.simulation.convergence
         self.advance(self.end + SECOND)
         while self.end < limit and not self._is_settled():
@@ -235,29 +239,28 @@ class ScenarioRunner:
         parts = self.simulation.timeline, self.simulation.expectations
         return max(part.required_until() for part in parts)
 
-    def _is_over(self, known: Instant) -> bool:
-        """True if to stop here, if this is the end as far as it is known. Without a given end only
-        whole slices are asked, so that where a run ends doesn't depend on where it was stopped in
-        between."""
+    def _is_over(self, known_end: Instant) -> bool:
+        """True if the run should end now. Without `until` it ends only after a whole slice, so that
+        the end doesn't depend on earlier calls of `advance`."""
         if self.until is not None:
             return self.end >= self.until
-        if self.end < known or self.end % SLICE:
+        if self.end < known_end or self.end % SLICE:
             return False
-        if self.end >= known + GRACE:
+        if self.end >= known_end + GRACE:
             return True
-        # what happened last must have had the time to show
-        lasted = self.end - known >= self.simulation.convergence.monitor
+        # the last event needs time to take effect
+        lasted = self.end - known_end >= self.simulation.convergence.monitor
         return lasted and self._is_settled()
 
     def interrupt(self, why: str = "the run was interrupted") -> None:
-        """End here, between two slices: what is not decided yet stays open."""
+        """End the run now; expectations without a verdict become undecided."""
         self.until = self.end
         for checker in self.simulation.expectations.checkers:
             if checker.verdict is None:
                 checker.decide("undecided", None, why)
 
     def finish(self) -> Run:
-        """Judge what is still open, and put the result together."""
+        """Decide the remaining expectations, and return the finished run."""
         self.simulation.view.now = self.end
         self.expectations = self.simulation.expectations.finish(self.end)
         refused = "; ".join(self._refused_stacks())
@@ -265,7 +268,7 @@ class ScenarioRunner:
             self.expectations.append(
                 ExpectationResult("deployed", "deployed", "fail", self.end, None, None, refused, 0)
             )
-        self._keep_view()
+        self._save_summary()
         return Run(
             self.scenario,
             self.seed,
@@ -320,7 +323,7 @@ class ScenarioRunner:
             if deployment.is_stack
             and deployment.services in own
             and not self._exist(deployment.services)
-            if any(words in error for words in (*REFUSALS, *MISSING))
+            if any(words in error for words in (*REFUSALS, *NOT_FOUND))
         ]
 
     def _exist(self, services: Sequence[str]) -> bool:
@@ -331,14 +334,14 @@ class ScenarioRunner:
         for event in self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             found.append(f"line {event.line}: {name} never fired")
-        return found + self.simulation.actions.left_in_force()
+        return found + self.simulation.actions.active_faults()
 
-    def _deployed(self, done: Done) -> None:
+    def _on_deployed(self, done: Done) -> None:
         self._refused = done.error
 
     # ── views ────────────────────────────────────────────────────────────────────────────────
 
-    def _keep_view(self) -> None:
+    def _save_summary(self) -> None:
         """Keep a summary of the present state. If there are too many, drop every other one."""
         if self._next_view is None:
             return
@@ -356,7 +359,6 @@ def play(
     seed: int | None = None,
     until: Duration | None = None,
     views: bool = False,
-    progress: Progress | None = None,
     digest: bool = True,
 ) -> Run:
     """Run a scenario from beginning to end.
@@ -366,11 +368,9 @@ def play(
         seed: Instead of the scenario's own.
         until: Where to end, instead of the scenario's own end.
         views: Keep summaries of state, for a bundle.
-        progress: Told how far the run has come.
-        digest: Whether the result has digests: those who compare none save the work.
+        digest: False saves the time for computing digests.
     """
-    runner = ScenarioRunner(scenario, seed=seed, until=until, views=views, digest=digest)
-    return runner.run(progress)
+    return ScenarioRunner(scenario, seed=seed, until=until, views=views, digest=digest).run()
 
 
 def run(
@@ -390,7 +390,7 @@ def run(
         until: Where to end, instead of the scenario's own end.
 
     Raises:
-        ScenarioError: the scenario is wrong; with every error there is.
+        ScenarioError: the scenario is invalid; the exception lists all errors.
     """
     if isinstance(source, Scenario):
         scenario = source
@@ -402,7 +402,7 @@ def run(
     return play(scenario, seed=seed, until=end, views=True)
 
 
-def outside_signers(committed: CommittedState) -> Callable[[str], SimulatedCA | None]:
+def external_ca_lookup(committed: CommittedState) -> Callable[[str], SimulatedCA | None]:
     """Return a function that finds the certificate authority of any host outside the swarm.
 
     A scenario only names them (`docker: swarm update --external-ca protocol=cfssl,url=https://…`).

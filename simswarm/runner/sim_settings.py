@@ -43,14 +43,14 @@ def simulated_image(image: FileImage) -> ImageBehaviour:
 def network_profile(cluster: Cluster) -> Profile:
     """Return the network and disks of a cluster: its profile with the settings of the file."""
     profile = PROFILES[cluster.network.profile]()
-    link = _shaped(profile.link, cluster.network)
+    link = _with_settings(profile.link, cluster.network)
     between = profile.between_zones
     if cluster.between_zones is not None:
-        between = _shaped(between or link, cluster.between_zones)
+        between = _with_settings(between or link, cluster.between_zones)
     return replace(profile, link=link, between_zones=between)
 
 
-def _shaped(profile: LinkProfile, link: Link) -> LinkProfile:
+def _with_settings(profile: LinkProfile, link: Link) -> LinkProfile:
     """Return a link's profile with the settings of the file."""
     given: dict[str, Any] = {
         name: value
@@ -60,7 +60,7 @@ def _shaped(profile: LinkProfile, link: Link) -> LinkProfile:
     if link.latency is not None:
         given["latency"] = jittered(link.latency, link.jitter or 0)
     if link.bandwidth is not None:
-        given["bandwidth"] = _bytes(link.bandwidth)
+        given["bandwidth"] = _bytes_per_second(link.bandwidth)
     return replace(profile, **given)
 
 
@@ -98,7 +98,7 @@ def link_fault(link: FileLinkFault) -> LinkFault:
         loss=link.loss or 0,
         duplicate=link.duplicate or 0,
         reorder=link.reorder or 0,
-        bandwidth=0 if link.bandwidth is None else _bytes(link.bandwidth),
+        bandwidth=0 if link.bandwidth is None else _bytes_per_second(link.bandwidth),
         burst=link.burst or 0,
         hold=link.hold,
         mtu=link.mtu or 0,
@@ -106,6 +106,6 @@ def link_fault(link: FileLinkFault) -> LinkFault:
     )
 
 
-def _bytes(bits: int) -> int:
+def _bytes_per_second(bits: int) -> int:
     """Convert bits per second to bytes per second; 0 would mean no limit."""
     return max(1, bits // BITS_PER_BYTE)

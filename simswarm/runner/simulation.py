@@ -1,15 +1,14 @@
 """Runs a scenario's timeline in a world, and evaluates conditions and expectations whenever the
 state has changed.
 
-    World ─steps, records─> Monitor (invariants)          timeline ──> Actions ──> World
-        └─changes, records─> ClusterView ──mark──> settle ──> conditions, checkers
-                                                └──> next wake: an event, a checker's wakeup
+    World ──steps, records──> Monitor (invariants)      Timeline ──> EventExecutor ──> World
+      └──changes, records──> ClusterView ──> conditions of events, expectations
 
-Every change marks the view; once per instant everything that depends on it is evaluated, after
-all that was due at that instant already. Nothing is polled.
+A change of state schedules one evaluation at the same instant, after everything else that is due
+then. Events and deadlines schedule wake-ups. Nothing is polled.
 
 Invariants:
-    I1. Watching changes nothing: only the timeline's actions and clients' calls touch the world.
+    I1. Observers change nothing: only the timeline's actions and clients' calls touch the world.
     I2. Checkers and conditions see the cluster between steps, never within one.
 
 Not here: how long the run goes on (`runner.py`).
@@ -46,7 +45,7 @@ CONDITION_PERIOD: Duration = SECOND
 """The period in which conditions that name `time` are evaluated, even if nothing changed."""
 
 
-_FOLLOWED = ("network.", "switch.", "request.", "connection.")
+_RELEVANT_KINDS = ("network.", "switch.", "request.", "connection.")
 """Kinds of records that change what expectations see, beside changes of state."""
 
 
@@ -57,9 +56,9 @@ class Simulation:
         """Attach to a world that has not booted yet."""
         self._world = world
         self._origin: Instant | None = None
-        self._marked = False
+        self._is_scheduled = False
         self._uses_time = uses_time(scenario)
-        self._wake: Instant | None = None
+        self._next_wakeup: Instant | None = None
         self._injections = 0
         self.monitor = Monitor(self._clock, self._on_violation)
         view = self.view = ClusterView(world, scenario.cluster.manager_names, self.monitor)
@@ -94,19 +93,19 @@ class Simulation:
         self._world.observe("", "swarm.up", leader=leader, term=self.view.truth.term)
         self.traffic.begin()
         self.timeline.begin(snapshot(self.view))
-        self._mark()
-        self._plan()
+        self._schedule_evaluation()
+        self._schedule_wakeup()
 
     def inject(self, number: int, event: Event) -> None:
         """Add an event to the running timeline.
 
         The run equals that of a file with this event, provided that an injected event is due now
-        and nothing else is. That run can't have planned a wake beyond now, so ours become void.
+        and nothing else is. That run can't have scheduled a later wake-up, so ours are dropped.
         """
         self.timeline.add(number, event)
         self._injections += 1
-        self._wake = None
-        self._plan()
+        self._next_wakeup = None
+        self._schedule_wakeup()
 
     def _world_time(self) -> Instant:
         return self._world.now
@@ -115,12 +114,12 @@ class Simulation:
         """Nanoseconds since the swarm was up; 0 before."""
         return 0 if self._origin is None else self._world.now - self._origin
 
-    # ── what the world tells ─────────────────────────────────────────────────────────────────
+    # ── callbacks of the world ───────────────────────────────────────────────────────────────
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        """An entry is committed."""
+        """Apply a committed entry to the view."""
         self.view.committed.commit(changes, self._clock())
-        self._mark()
+        self._schedule_evaluation()
 
     def _forget_swarm(self) -> None:
         committed = self.view.committed
@@ -130,18 +129,18 @@ class Simulation:
         self.view.truth.group.clear()
 
     def on_record(self, record: TraceRecord) -> None:
-        """A record was added to the trace."""
+        """Apply a new trace record to the view."""
         truth = self.view.truth
         before = truth.revision
         truth.on_record(record)
-        if truth.revision != before or record.kind.startswith(_FOLLOWED):
-            self._mark()
+        if truth.revision != before or record.kind.startswith(_RELEVANT_KINDS):
+            self._schedule_evaluation()
 
     def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """The monitor attaches to what booted."""
+        """Do nothing: only the monitor needs it."""
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Changes and records tell what steps did."""
+        """Do nothing: committed entries and trace records report the results."""
 
     def on_crash(self, host: Host) -> None:
         """Do nothing: a trace record reports the crash."""
@@ -154,49 +153,49 @@ class Simulation:
         name, verdict, message = outcome.name, outcome.verdict, outcome.message
         self._world.observe("", "expect", name=name, verdict=verdict, message=message)
 
-    # ── asking again ─────────────────────────────────────────────────────────────────────────
+    # ── evaluation ───────────────────────────────────────────────────────────────────────────
 
-    def _mark(self) -> None:
+    def _schedule_evaluation(self) -> None:
         """Schedule an evaluation of the expectations at this instant, after all other events that
         are due now."""
-        if not self._marked and self._origin is not None:
-            self._marked = True
-            self._world.env.call_in(0, self._settle, None)
+        if not self._is_scheduled and self._origin is not None:
+            self._is_scheduled = True
+            self._world.env.call_in(0, self._on_scheduled, None)
 
-    def _settle(self, _: None) -> None:
-        self._marked = False
-        self._look()
+    def _on_scheduled(self, _: None) -> None:
+        self._is_scheduled = False
+        self._evaluate()
 
-    def _look(self) -> None:
+    def _evaluate(self) -> None:
         now = self.view.now = self._clock()
         self.timeline.check_conditions(snapshot(self.view), now)
         self.convergence.observe(now)
         self.expectations.observe(now)
-        self._plan()
+        self._schedule_wakeup()
 
-    def _plan(self) -> None:
-        """See to it that the next thing due, or wished for, is not missed."""
+    def _schedule_wakeup(self) -> None:
+        """Schedule a wake-up for the next event or deadline, unless an earlier one exists."""
         now = self._clock()
-        due, wish = self.timeline.next_due, self.expectations.next_wakeup(now)
+        due, requested = self.timeline.next_due, self.expectations.next_wakeup(now)
         if self._uses_time:
-            beat = (now // CONDITION_PERIOD + 1) * CONDITION_PERIOD
-            wish = beat if wish is None else min(wish, beat)
-        known = [instant for instant in (due, wish) if instant is not None]
+            next_period = (now // CONDITION_PERIOD + 1) * CONDITION_PERIOD
+            requested = next_period if requested is None else min(requested, next_period)
+        known = [instant for instant in (due, requested) if instant is not None]
         if not known:
             return
         at = max(now, min(known))
-        if self._wake is None or at < self._wake:
-            self._wake = at
+        if self._next_wakeup is None or at < self._next_wakeup:
+            self._next_wakeup = at
             assert self._origin is not None
-            self._world.env.call_at(self._origin + at, self._on_wake, (at, self._injections))
+            self._world.env.call_at(self._origin + at, self._on_wakeup, (at, self._injections))
 
-    def _on_wake(self, wake: tuple[Instant, int]) -> None:
-        if wake != (self._wake, self._injections):
-            return  # an earlier wake has been planned since
-        self._wake = None
+    def _on_wakeup(self, wakeup: tuple[Instant, int]) -> None:
+        if wakeup != (self._next_wakeup, self._injections):
+            return  # replaced by an earlier wake-up
+        self._next_wakeup = None
         self.view.now = self._clock()
         self.timeline.run_due(self.view.now)
-        self._look()
+        self._evaluate()
 
 
 def uses_time(scenario: Scenario) -> bool:

@@ -1,16 +1,17 @@
 """Fires a scenario's events when their triggers are due, and undoes them after their `for`.
 
-    at, every ──> agenda ──due──> fire ──> perform the action
-    when ──edge──> agenda           │
-    after: ID <─────────────────────┘──> for ──> agenda ──due──> undo
+    at, every ──> queue ──due──> fire ──> perform the action
+    when ──true──> queue          │
+    after: ID <───────────────────┘──> for ──> queue ──due──> undo
     nemesis' window ──> opens, closes: after everything else that is due at that instant
 
-The agenda is a heap apart from the simulation's, so that events due at one instant run in file
+The queue is separate from the simulator's, so that events due at one instant run in file
 order. The timeline has no clock: the caller calls `run_due` at `next_due`.
 
 Invariants:
     I1. At one instant events run in file order; an event is undone before it fires again.
-    I2. A `when` fires once, on the edge from false to true: true at the start is no edge.
+    I2. A `when` fires once, when it changes from false to true; being true at the start doesn't
+        count.
     I3. `after` follows the first firing of its event; of a nemesis, the end of its window, when all
         that it did is undone.
 
@@ -35,8 +36,8 @@ from simswarm.scenario.model.event import Event, Every
 from simswarm.sim.distributions import Draws, sampler
 
 UNDO, FIRE = 0, 1
-WINDOW = 2**63
-"""Stands for the nemesis' window in the agenda: a number after those of all events."""
+NEMESIS_NUMBER = 2**63
+"""The event number of the start and end of random faults; it sorts after all others."""
 
 
 @dataclass(slots=True, eq=False)
@@ -47,7 +48,7 @@ class _Planned:
     event: Event
     fired: int = 0
     undos: list[Undo] = field(default_factory=list)
-    holds: bool = True
+    condition_value: bool = True
     """The value of a `when` condition when it was last evaluated."""
 
 
@@ -69,8 +70,8 @@ class Timeline:
         self._event_times = event_times
         self._executor = executor
         self._entropy = entropy
-        self._agenda: list[tuple[Instant, int, int]] = []
-        """(When, file order, undo before fire)."""
+        self._queue: list[tuple[Instant, int, int]] = []
+        """A heap of (time, number of the event, UNDO or FIRE)."""
         self._by_trigger: dict[str, list[_Planned]] = {}
         self._waiting: list[_Planned] = []
         self._last: Instant = 0
@@ -87,11 +88,11 @@ class Timeline:
                 case AfterEvent(id, _):
                     self._by_trigger.setdefault(id, []).append(planned)
                 case Condition() as condition:
-                    planned.holds = condition.evaluate(variables)
+                    planned.condition_value = condition.evaluate(variables)
                     self._waiting.append(planned)
         if self._window is not None:
-            heappush(self._agenda, (self._window.start, WINDOW, FIRE))
-            heappush(self._agenda, (self._window.end, WINDOW, FIRE))
+            heappush(self._queue, (self._window.start, NEMESIS_NUMBER, FIRE))
+            heappush(self._queue, (self._window.end, NEMESIS_NUMBER, FIRE))
 
     def add(self, number: int, event: Event) -> None:
         """Schedule one more event; it has a fixed time, and the next number in file order."""
@@ -105,27 +106,27 @@ class Timeline:
 
     def check_conditions(self, variables: Mapping[str, Any], now: Instant) -> None:
         """Evaluate the conditions; schedule the events whose condition has become true."""
-        edges = []
+        triggered = []
         for planned in self._waiting:
             trigger = planned.event.trigger
             assert isinstance(trigger, Condition)
-            held, planned.holds = planned.holds, trigger.evaluate(variables)
-            if planned.holds and not held:
-                edges.append(planned)
-        for planned in edges:
+            was_true, planned.condition_value = planned.condition_value, trigger.evaluate(variables)
+            if planned.condition_value and not was_true:
+                triggered.append(planned)
+        for planned in triggered:
             self._waiting.remove(planned)
             self._schedule(now, planned, FIRE)
 
     @property
     def next_due(self) -> Instant | None:
         """The time at which the next action is due, if there is one."""
-        return self._agenda[0][0] if self._agenda else None
+        return self._queue[0][0] if self._queue else None
 
     def run_due(self, now: Instant) -> None:
         """Fire and undo the events that are due."""
-        while self._agenda and self._agenda[0][0] <= now:
-            _, number, kind = heappop(self._agenda)
-            if number == WINDOW:
+        while self._queue and self._queue[0][0] <= now:
+            _, number, kind = heappop(self._queue)
+            if number == NEMESIS_NUMBER:
                 self._open_or_close_window(now)
                 continue
             planned = self._plan[number]
@@ -163,18 +164,18 @@ class Timeline:
 
         Endless events and those that wait for a condition don't prolong a run.
         """
-        agenda: dict[int, list[tuple[Instant, int]]] = {}
-        for at, number, kind in self._agenda:
-            agenda.setdefault(number, []).append((at, kind))
+        queue: dict[int, list[tuple[Instant, int]]] = {}
+        for at, number, kind in self._queue:
+            queue.setdefault(number, []).append((at, kind))
         ends = [self._last, 0 if self._window is None else self._window.end]
         for planned in self._plan.values():
             trigger, undo = planned.event.trigger, planned.event.undo_after or 0
-            pending = [at for at, _ in agenda.get(planned.number, ())]
+            pending = [at for at, _ in queue.get(planned.number, ())]
             if pending and not _is_endless(planned.event):
                 is_over = planned.fired and not isinstance(trigger, Every)
                 ends.append(max(pending) + (0 if is_over else undo))
             elif isinstance(trigger, AfterEvent) and not planned.fired:
-                before = self._firing_time(trigger.id, agenda)
+                before = self._firing_time(trigger.id, queue)
                 ends.append(0 if before is None else before + trigger.delay + undo)
         return max(ends)
 
@@ -205,14 +206,14 @@ class Timeline:
             self._schedule(at, planned, FIRE)
 
     def _schedule(self, at: Instant, planned: _Planned, kind: int) -> None:
-        heappush(self._agenda, (at, planned.number, kind))
+        heappush(self._queue, (at, planned.number, kind))
 
     def _draw(self, period: Distribution, planned: _Planned) -> int:
         stream = self._entropy.fork(f"{planned.number}/{planned.fired}")
         return Draws(stream).duration(sampler(period))
 
     def _firing_time(
-        self, id: str, agenda: Mapping[int, Sequence[tuple[Instant, int]]]
+        self, id: str, queue: Mapping[int, Sequence[tuple[Instant, int]]]
     ) -> Instant | None:
         """Return the time at which the event of this id fires, if it is known."""
         delay, seen = 0, set[str]()
@@ -225,7 +226,7 @@ class Timeline:
             planned = self._by_id.get(id)
             if planned is None:
                 return None
-            pending = [at for at, kind in agenda.get(planned.number, ()) if kind == FIRE]
+            pending = [at for at, kind in queue.get(planned.number, ()) if kind == FIRE]
             if pending:
                 return min(pending) + delay
             trigger = planned.event.trigger

@@ -207,7 +207,7 @@ class BaseWorld(Generic[AnyMachine]):
             NotFound: no such node.
             InvalidSpec: a node is in two groups.
         """
-        names = self._known(*groups)
+        names = self._existing_names(*groups)
         fault = self._faults.partition(groups, only)
         written = tuple(",".join(group) for group in groups)
         fields: dict[str, Field] = {"targets": names, "groups": written, "fault": fault}
@@ -232,7 +232,7 @@ class BaseWorld(Generic[AnyMachine]):
             InvalidSpec: a negative delay, or a probability outside 0 to a million.
         """
         from_, to = _names(sources), _names(targets)
-        self._known(from_, to)
+        self._existing_names(from_, to)
         _check_link(link)
         fault = self._faults.shape(from_, to, link, oneway=oneway, only=only)
         self.observe(
@@ -248,7 +248,7 @@ class BaseWorld(Generic[AnyMachine]):
             duplicate=link.duplicate,
             reorder=link.reorder,
             bandwidth=link.bandwidth,
-            **_rarer(link),
+            **_optional_fields(link),
             **_only(only),
         )
         return fault
@@ -266,13 +266,13 @@ class BaseWorld(Generic[AnyMachine]):
 
     def heal_nodes(self, names: Sequence[str]) -> None:
         """End every network fault for the links of these nodes."""
-        targets = self._known(names)
+        targets = self._existing_names(names)
         self._faults.heal_nodes(names)
         self.observe("", "network.heal", targets=targets, fault=None)
 
     def heal_groups(self, groups: Sequence[Sequence[str]]) -> None:
         """End every network fault between nodes of different groups."""
-        targets = self._known(*groups)
+        targets = self._existing_names(*groups)
         self._faults.heal_groups(groups)
         written = tuple(",".join(group) for group in groups)
         self.observe("", "network.heal", targets=targets, fault=None, groups=written)
@@ -281,7 +281,7 @@ class BaseWorld(Generic[AnyMachine]):
         """True if no message can get from one node to another."""
         return self._faults.condition(source, target).cut
 
-    def _known(self, *groups: Sequence[str]) -> tuple[str, ...]:
+    def _existing_names(self, *groups: Sequence[str]) -> tuple[str, ...]:
         """Return the names in all groups.
 
         Raises:
@@ -302,15 +302,15 @@ def _only(kinds: tuple[str, ...]) -> dict[str, Field]:
     return {} if kinds == LINK_KINDS else {"only": kinds}
 
 
-def _rarer(link: LinkFault) -> dict[str, Field]:
+def _optional_fields(link: LinkFault) -> dict[str, Field]:
     """Return the fields that few link faults use, for the trace."""
-    rarer: dict[str, Field] = {
+    optional: dict[str, Field] = {
         "burst": link.burst,
         "hold": link.hold,
         "mtu": link.mtu,
         "drop": link.drop,
     }
-    return {name: value for name, value in rarer.items() if value}
+    return {name: value for name, value in optional.items() if value}
 
 
 def _check_link(link: LinkFault) -> None:

@@ -6,7 +6,7 @@ Invariants:
     I2. A call that has timed out or was cancelled is cancelled at the node, too.
 
 Source: a client keeps a connection to its node's socket, which breaks when the node dies. Not here:
-the requests (`wire/control.py`), retries (`scenario/`).
+the requests (`wire/control.py`), retries (`runner/client.py`).
 """
 
 from __future__ import annotations

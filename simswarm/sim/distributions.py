@@ -78,7 +78,7 @@ class Quantiles(Value, frozen=True, tag="quantiles"):
 
 
 class Exponential(Value, frozen=True, tag="exponential"):
-    """`least` plus an exponentially distributed duration with this mean."""
+    """`minimum` plus an exponentially distributed duration with this mean."""
 
     mean: Duration
     minimum: Duration = 0
@@ -106,7 +106,7 @@ class Sampler(Protocol):
     minimum: Duration
     """The shortest possible duration."""
     constant: bool
-    """True if it always returns `least`, so that no draw is needed."""
+    """True if it always returns `minimum`, so that no draw is needed."""
 
     def at(self, u: int) -> Duration:
         """Return the duration for a uniform integer in [0, U32)."""
@@ -178,7 +178,7 @@ def _log_normal(p50: Duration, p99: Duration) -> tuple[Duration, ...]:
 
 
 def _exponential(mean: Duration, minimum: Duration) -> tuple[Duration, ...]:
-    """x(q) = least − mean · ln(1 − q)."""
+    """x(q) = minimum − mean · ln(1 − q)."""
     points = []
     for cell in range(_CELLS + 1):
         # The last point is the 99.95 % quantile, as for the normal distribution.

@@ -220,7 +220,7 @@ class Host:
         entropy = shared.entropy.fork(f"node/{self.name}/boot{self.boot_number}")
         now = self.clock.now(shared.env.now)
         self.node, effects = shared.boot(self.config, image, entropy, now)
-        self._count("boot", effects)
+        self._add_to_digest("boot", effects)
         for observer in shared.observers:
             observer.on_boot(self, image, effects)
         self._perform(effects)
@@ -258,9 +258,9 @@ class Host:
     def resume(self) -> None:
         """Continue with the effects that were about to be performed, then the waiting inputs."""
         self.paused = False
-        self._shared.env.call_in(0, self._go_on, self.port.incarnation)
+        self._shared.env.call_in(0, self._continue, self.port.incarnation)
 
-    def _go_on(self, incarnation: int) -> None:
+    def _continue(self, incarnation: int) -> None:
         """Perform the effects held back by a pause, then read the inbox."""
         if incarnation != self.port.incarnation or self.paused or self._serving:
             return
@@ -337,7 +337,7 @@ class Host:
     def _take(self, item: _Item) -> None:
         """Give the node an input that has waited."""
         if type(item) is Written:
-            self._settle(item)
+            self._release_held_effects(item)
             self._step(item)
         elif isinstance(item, _UnreadFrame):
             self.deliver(item.flow, item.frame)
@@ -352,7 +352,7 @@ class Host:
         else:
             self._step(item)
 
-    def _settle(self, written: Written) -> None:
+    def _release_held_effects(self, written: Written) -> None:
         """Send the effects that were held back by this write."""
         for effect in self._barrier.release(written.token, failed=written.error is not None):
             if type(effect) is Send:
@@ -371,7 +371,7 @@ class Host:
         except Exception as error:
             error.add_note(f"in {self.name}, step {shared.digest.steps + 1}: {given!r:.500}")
             raise
-        self._count(given, effects)
+        self._add_to_digest(given, effects)
         for observer in shared.observers:
             observer.on_step(self, given, effects)
         if self.service_time:
@@ -394,7 +394,7 @@ class Host:
         if self.node is not None and not self.paused:
             self._read_inbox()
 
-    def _count(self, given: Input | str, effects: list[Effect]) -> None:
+    def _add_to_digest(self, given: Input | str, effects: list[Effect]) -> None:
         """Add a step to the digest."""
         shared = self._shared
         digest = shared.digest

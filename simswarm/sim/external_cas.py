@@ -59,7 +59,7 @@ Find = Callable[[str], SimulatedCA | None]
 """Returns the CA with this host name, or None."""
 
 
-class _Answered(NamedTuple):
+class _Response(NamedTuple):
     host: Host
     boot: int
     posted: Posted
@@ -89,16 +89,16 @@ class SimulatedCAs:
             self._answer(host, DELAY, Posted(post.id, error=f"lookup {name}: no such host"))
         elif ca.down:
             self._answer(host, DELAY, Posted(post.id, error="connection refused"))
-        elif ca.delay > post.within:
-            self._answer(host, post.within, Posted(post.id, error="context deadline exceeded"))
+        elif ca.delay > post.timeout:
+            self._answer(host, post.timeout, Posted(post.id, error="context deadline exceeded"))
         else:
             self._answer(host, ca.delay, self._posted(host, ca, post))
 
     def _answer(self, host: Host, delay: Duration, posted: Posted) -> None:
-        self._env.call_in(delay, self._give, _Answered(host, host.boot_number, posted))
+        self._env.call_in(delay, self._give, _Response(host, host.boot_number, posted))
 
-    def _give(self, answered: _Answered) -> None:
-        host, boot, posted = answered
+    def _give(self, response: _Response) -> None:
+        host, boot, posted = response
         if host.boot_number == boot:  # Otherwise the node has rebooted since its request.
             host.posted(posted)
 
@@ -112,19 +112,19 @@ class SimulatedCAs:
         if not post.body:
             return Posted(post.id)
         answer = sign(post.body, ca.authority, now, self._entropy)
-        return Posted(post.id, (b" " * ca.padding + answer)[: post.most], HTTP_OK)
+        return Posted(post.id, (b" " * ca.padding + answer)[: post.max_response_bytes], HTTP_OK)
 
 
 def sign(body: bytes, authority: Authority, now: Instant, entropy: Entropy) -> bytes:
     """Sign whatever is requested, as CFSSL does, and return its answer."""
     try:
-        asked = _read(body)
-        request = asked.certificate_request.encode()
-        if asked.profile == CROSS_SIGN:
+        signing_request = _read(body)
+        request = signing_request.certificate_request.encode()
+        if signing_request.profile == CROSS_SIGN:
             certificate = cross_sign_requested(authority, request, now, entropy)
         else:
-            (part,) = asked.subject.names
-            subject = Subject(asked.subject.common, _ROLES[part.unit], part.organization)
+            (part,) = signing_request.subject.names
+            subject = Subject(signing_request.subject.common, _ROLES[part.unit], part.organization)
             certificate = issue(authority, request, subject, now, entropy)
     except (msgspec.DecodeError, InvalidSpec, ValueError, KeyError) as error:
         return _encode(Answer(errors=(CAError(1000, str(error)),)))

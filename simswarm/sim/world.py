@@ -258,7 +258,7 @@ class World(BaseWorld[Host]):
         Both ends notice it at once. With `half_open` only `other` loses the connections that `one`
         had opened, and `one` notices it when it sends.
         """
-        self._known((one, other))
+        self._existing_names((one, other))
         count = self._shared.network.reset(one, other, half_open=half_open)
         targets = (one, other)
         self.observe("", "network.reset", targets=targets, half_open=half_open, count=count)

@@ -16,6 +16,7 @@ from __future__ import annotations
 from simswarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.model import defaults
 from simswarm.model.specs import ReplicatedJob, ServiceSpec, UpdateConfig, task_count
+from simswarm.runner.stack_plan import deployed_later
 from simswarm.scenario.grammar.durations import Distribution
 from simswarm.scenario.model import ImageBehaviour, Scenario, actions
 from simswarm.sim.distributions import U32, sampler
@@ -39,21 +40,13 @@ def settling_bound(scenario: Scenario) -> Duration:
     grace = defaults.GRACE_MULTIPLIER * (
         scenario.cluster.dispatcher_heartbeat + defaults.HEARTBEAT_EPSILON
     )
-    services = _services(scenario)
-    up = _slowest_start(scenario)
-    replaced = max((_restart_delay(service) for service in services), default=0) + up + BATCHES
-    updated = max((_update(scenario, service, up) for service in services), default=0)
+    services = [*scenario.services, *deployed_later(scenario)]
+    start_time = _slowest_start(scenario)
+    replaced = (
+        max((_restart_delay(service) for service in services), default=0) + start_time + BATCHES
+    )
+    updated = max((_update(scenario, service, start_time) for service in services), default=0)
     return election + session + grace + replaced + updated
-
-
-def _services(scenario: Scenario) -> list[ServiceSpec]:
-    later = [
-        service
-        for event in scenario.events
-        if isinstance(event.action, actions.Deploy)
-        for service in event.action.stack.services
-    ]
-    return [*scenario.services, *later]
 
 
 def _restart_delay(service: ServiceSpec) -> Duration:
@@ -61,20 +54,20 @@ def _restart_delay(service: ServiceSpec) -> Duration:
     return defaults.RESTART_DELAY if policy is None or policy.delay is None else policy.delay
 
 
-def _update(scenario: Scenario, service: ServiceSpec, up: Duration) -> Duration:
+def _update(scenario: Scenario, service: ServiceSpec, start_time: Duration) -> Duration:
     """Return the time for a whole update (or run of a job) of one service."""
     slots = _slots(scenario, service)
     mode = service.mode
     if isinstance(mode, ReplicatedJob):
         rounds = -(-slots // max(1, min(mode.max_concurrent, slots)))
         exits = [_longest(image.exit.after) for image in _images(scenario) if image.exit]
-        return rounds * (up + max(exits, default=0) + BATCHES)
+        return rounds * (start_time + max(exits, default=0) + BATCHES)
     config = service.update or UpdateConfig(parallelism=1)
     at_once = config.parallelism or max(1, slots)
     grace = service.task.container.stop_grace
     slowest_stop = max(_longest(image.stop) for image in _images(scenario))
     stop = min(defaults.STOP_GRACE if grace is None else grace, slowest_stop)
-    slot = stop + up + 2 * BATCHES + config.delay
+    slot = stop + start_time + 2 * BATCHES + config.delay
     monitor = defaults.UPDATE_MONITOR if config.monitor is None else config.monitor
     return -(-slots // at_once) * slot + max(monitor, config.delay + SECOND)
 

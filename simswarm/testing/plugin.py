@@ -36,7 +36,7 @@ MARKER = (
     "simswarm(managers=3, workers=3, seed=1, seeds=None, **cluster): the swarm of the fixture "
     "`swarm`: whatever simswarm.Cluster takes; seeds: one test for each"
 )
-_OURS = ("seed", "seeds")
+_SEED_ARGUMENTS = ("seed", "seeds")
 """Arguments of the marker that are not settings of the cluster."""
 
 
@@ -132,7 +132,9 @@ def swarm(
     new_swarm: Callable[..., RecordedCluster],
 ) -> RecordedCluster:
     """A running swarm that the test controls, configured by the marker `simswarm`."""
-    settings = {name: value for name, value in _marked(request.node).items() if name not in _OURS}
+    settings = {
+        name: value for name, value in _marked(request.node).items() if name not in _SEED_ARGUMENTS
+    }
     return new_swarm(seed=simswarm_seed, **settings)
 
 
@@ -171,7 +173,7 @@ def pytest_runtest_makereport(
     failed = call.excinfo is not None and not report.skipped
     if not failed and item.config.getoption("simswarm_save") != "all":
         return report
-    lines = getattr(item, "kept_lines", _kept_lines)(item)
+    lines = getattr(item, "report_lines", _report_lines)(item)
     if lines and failed:
         report.sections.append((SECTION, "\n".join(lines)))
     return report
@@ -181,7 +183,7 @@ def _remembered() -> Any:
     return sys.modules[FAILURES].remembered() if FAILURES in sys.modules else None
 
 
-def _kept_lines(item: pytest.Item) -> list[str]:
+def _report_lines(item: pytest.Item) -> list[str]:
     source = _remembered()
     if source is None:
         return []

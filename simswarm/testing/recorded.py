@@ -22,7 +22,7 @@ from typing import Any
 
 from simswarm.base.errors import Unsupported
 from simswarm.base.time import MICROSECOND, MILLISECOND, Duration, Instant, format_duration
-from simswarm.runner.client import Following
+from simswarm.runner.client import StreamingCommand
 from simswarm.runner.cluster import Cluster
 from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.stacks import command_of
@@ -48,46 +48,46 @@ class RecordedCluster(Cluster):
         self._parts: dict[str, Any] = {"seed": seed, "cluster": cluster}
         if images is not None:
             self._parts["images"] = dict(images)
-        self._acts = -1  # a scenario numbers its events from 0
+        self._action_count = -1  # a scenario numbers its events from 0
 
     def __repr__(self) -> str:
         return f"<swarm of seed {self.seed}, {len(self.events)} events, {self.now:.3f} s>"
 
-    # ── time: the world stands just before an instant, where a scenario's events are due ─────
+    # ── time: it stops 1 ns early, because a scenario's events come first at their instant ───
 
     @property
     def now(self) -> float:
         """Seconds since the swarm was up."""
         return self._runner.world.t / 1e9
 
-    def _go(self, to: Instant) -> None:
+    def _advance_to(self, to: Instant) -> None:
         whole = (to + MILLISECOND // 2) // MILLISECOND * MILLISECOND
         if whole <= self._runner.world.t:
             whole = (self._runner.world.t // MILLISECOND + 1) * MILLISECOND
-        super()._go(whole - 1)
+        super()._advance_to(whole - 1)
 
-    def _step_aside(self) -> None:
-        """Let some microseconds pass, more for every event."""
+    def _advance_to_event(self) -> None:
+        """Advance by some microseconds, a different number for every event (I2)."""
         world = self._runner.world
         offset = len(self.events) % OFFSETS + 1
         due = world.t // MILLISECOND * MILLISECOND + offset * MICROSECOND
-        super()._go(max(due, world.t + MICROSECOND) - 1)
+        super()._advance_to(max(due, world.t + MICROSECOND) - 1)
 
-    def _converge(self, limit: Duration) -> None:
-        super()._converge(limit - 1)  # stop just before a whole millisecond, too
+    def _wait_until_converged(self, limit: Duration) -> None:
+        super()._wait_until_converged(limit - 1)  # stop just before a whole millisecond, too
 
     # ── actions ──────────────────────────────────────────────────────────────────────────────
 
     def docker(self, line: str, stdin: str | bytes = b"") -> str:
         """Run a docker command line and return its output; see `simswarm.Cluster`."""
         action = command_of(line.strip(), stdin, self._runner.scenario)
-        self._acts += 1
-        self._step_aside()
+        self._action_count += 1
+        self._advance_to_event()
         written = action.model_dump(exclude_none=True)
-        self._note(docker=action.command if len(written) == 1 else written)
-        return self._carry_out(action)
+        self._record_event(docker=action.command if len(written) == 1 else written)
+        return self._run_docker(action)
 
-    def follow(self, line: str) -> Following:
+    def follow(self, line: str) -> StreamingCommand:
         """Refuse the command: no scenario can contain it, so a failure couldn't be reproduced."""
         hint = "ask for docker('service logs …') again, or use simswarm.Cluster"
         raise Unsupported("a recorded swarm can't be followed", hint)
@@ -95,8 +95,8 @@ class RecordedCluster(Cluster):
     def act(self, **action: Any) -> None:
         """Execute an event of a scenario now."""
         at = len(self.events)
-        self._step_aside()
-        self._note(**action)
+        self._advance_to_event()
+        self._record_event(**action)
         try:
             super().act(**action)
         except Exception:
@@ -104,7 +104,7 @@ class RecordedCluster(Cluster):
             del self.events[at:]
             raise
 
-    def _note(self, **action: Any) -> None:
+    def _record_event(self, **action: Any) -> None:
         self.events.append({"at": format_duration(self._runner.world.t), **action})
 
     def newest_specs(self) -> dict[str, int]:

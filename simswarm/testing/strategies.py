@@ -88,38 +88,42 @@ class Faults:
     """
 
     @staticmethod
-    def crash(c: Chooser) -> Event:
+    def crash(choose: Chooser) -> Event:
         """Crash a node for some time."""
-        lose = c.among("nothing", "unsynced")
-        return {"crash": {"target": c.target(), "lose": lose}, "for": c.span()}
+        lose = choose.among("nothing", "unsynced")
+        return {"crash": {"target": choose.target(), "lose": lose}, "for": choose.span()}
 
     @staticmethod
-    def pause(c: Chooser) -> Event:
+    def pause(choose: Chooser) -> Event:
         """Pause a node's process for some time."""
-        return {"pause": c.target(), "for": c.span()}
+        return {"pause": choose.target(), "for": choose.span()}
 
     @staticmethod
-    def isolate(c: Chooser) -> Event:
+    def isolate(choose: Chooser) -> Event:
         """Cut off one node for some time."""
-        return {"partition": [[c.target()]], "for": c.span()}
+        return {"partition": [[choose.target()]], "for": choose.span()}
 
     @staticmethod
-    def partition(c: Chooser) -> Event:
+    def partition(choose: Chooser) -> Event:
         """Split the network into two parts for some time."""
         sides: list[list[str]] = [[], []]
-        for node in c.nodes:
-            sides[c.among(0, 1)].append(node)
+        for node in choose.nodes:
+            sides[choose.among(0, 1)].append(node)
         if not all(sides):
-            return Faults.isolate(c)
-        return {"partition": sides, "for": c.span()}
+            return Faults.isolate(choose)
+        return {"partition": sides, "for": choose.span()}
 
     @staticmethod
-    def link(c: Chooser) -> Event:
+    def link(choose: Chooser) -> Event:
         """Make the links from one node to the others bad for some time."""
-        bad: Event = {"from": c.target(), "oneway": c.among(False, True)}
-        what = c.among("latency", "loss")
-        bad[what] = c.among("50ms", "400ms", "2s") if what == "latency" else c.among("20%", "100%")
-        return {"link": bad, "for": c.span()}
+        bad: Event = {"from": choose.target(), "oneway": choose.among(False, True)}
+        what = choose.among("latency", "loss")
+        bad[what] = (
+            choose.among("50ms", "400ms", "2s")
+            if what == "latency"
+            else choose.among("20%", "100%")
+        )
+        return {"link": bad, "for": choose.span()}
 
     @property
     def all(self) -> tuple[Kind, ...]:
@@ -148,13 +152,13 @@ def _events(draw: Draw, nodes: tuple[str, ...], kinds: tuple[Kind, ...], most: i
     return _draw_events(Chooser(draw, nodes), tuple(exist), most)
 
 
-def _draw_events(c: Chooser, kinds: tuple[Kind, ...], most: int) -> list[Event]:
+def _draw_events(choose: Chooser, kinds: tuple[Kind, ...], most: int) -> list[Event]:
     """Draw events of these kinds, each of them at some time or not at all."""
     found = []
-    for _ in range(c.number(0, most)) if kinds else ():
-        off = not c.draw(st.booleans())
-        slot, kind = c.number(0, SLOTS), c.among(*kinds)
-        event = kind(c)
+    for _ in range(choose.number(0, most)) if kinds else ():
+        off = not choose.draw(st.booleans())
+        slot, kind = choose.number(0, SLOTS), choose.among(*kinds)
+        event = kind(choose)
         if not off:
             found.append((slot, event))
     found.sort(key=itemgetter(0))
@@ -196,17 +200,17 @@ def scenarios(
         for letter, count in zip("mw", counts, strict=True)
         for number in range(1, count + 1)
     )
-    c = Chooser(draw, nodes)
-    services = draw_services(c, max_services)
+    choose = Chooser(draw, nodes)
+    services = draw_services(choose, max_services)
     events = draw(_events(nodes, tuple(faults), max_events))
     last: list[Event] = []
     if operations and long_running(services):
-        done = _draw_events(c, (partial(operation, services=services),), 4)
+        done = _draw_events(choose, (partial(operation, services=services),), 4)
         last = repairs(services, done)
         events += done
     parts: dict[str, Any] = {
         "name": "drawn",
-        "seed": c.number(0, (1 << 32) - 1),
+        "seed": choose.number(0, (1 << 32) - 1),
         "cluster": {"managers": counts[0], "workers": counts[1], **(cluster or {})},
     }
     if services:

@@ -78,22 +78,24 @@ def images(services: Services, events: Sequence[Event]) -> dict[str, Any]:
     return {image: behaviour for image, behaviour in BEHAVIOUR.items() if image in used}
 
 
-def operation(c: Chooser, services: Services) -> Event:
+def operation(choose: Chooser, services: Services) -> Event:
     """Draw an event that changes a service, drains a node or makes a container exit."""
-    name = c.among(*long_running(services))
-    match c.among("scale", "update", "fail", "force", "rollback", "drain", "exit"):
+    name = choose.among(*long_running(services))
+    match choose.among("scale", "update", "fail", "force", "rollback", "drain", "exit"):
         case "scale" if "replicas" in services[name]["deploy"]:
-            return {"scale": {name: c.number(0, 5)}}
+            return {"scale": {name: choose.number(0, 5)}}
         case "update":
-            return {"update": {"service": name, "image": c.among(*IMAGES[::-1])}}
+            return {"update": {"service": name, "image": choose.among(*IMAGES[::-1])}}
         case "fail":
             return {"update": {"service": name, "image": BAD_IMAGE}}
         case "rollback":
             return {"rollback": name}
         case "drain":
-            return {"drain": c.target(), "for": c.span()}
+            return {"drain": choose.target(), "for": choose.span()}
         case "exit":
-            return {"container": {"target": f"{name}.{c.number(1, 4)}", "exit": c.among(1, 0)}}
+            return {
+                "container": {"target": f"{name}.{choose.number(1, 4)}", "exit": choose.among(1, 0)}
+            }
     return {"update": {"service": name, "force": True}}
 
 
@@ -119,25 +121,25 @@ def _changed_services(event: Event) -> tuple[str, ...]:
     return tuple(event.get("scale", ()))
 
 
-def draw_services(c: Chooser, most: int) -> dict[str, Any]:
+def draw_services(choose: Chooser, most: int) -> dict[str, Any]:
     """Draw services, up to this number."""
     services: dict[str, Any] = {}
-    for number in range(1, c.number(0, most) + 1):
-        kind = c.among("replicated", "global", "job")
+    for number in range(1, choose.number(0, most) + 1):
+        kind = choose.among("replicated", "global", "job")
         if kind == "job":
-            deploy: dict[str, Any] = {"mode": "replicated-job", "replicas": c.number(1, 4)}
+            deploy: dict[str, Any] = {"mode": "replicated-job", "replicas": choose.number(1, 4)}
             services[f"job{number}"] = {"image": "job:1", "deploy": deploy}
             continue
-        deploy = {"replicas": c.number(1, 4)} if kind == "replicated" else {"mode": "global"}
-        update = {"failure_action": c.among("continue", "pause", "rollback")}
-        if c.among(False, True):
+        deploy = {"replicas": choose.number(1, 4)} if kind == "replicated" else {"mode": "global"}
+        update = {"failure_action": choose.among("continue", "pause", "rollback")}
+        if choose.among(False, True):
             update["order"] = "start-first"
-        if (parallelism := c.among(1, 2, 0)) != 1:
+        if (parallelism := choose.among(1, 2, 0)) != 1:
             update["parallelism"] = parallelism
-        if c.among(False, True):
+        if choose.among(False, True):
             update["delay"] = "2s"
         deploy |= {"update_config": update, "rollback_config": {"failure_action": "continue"}}
-        if c.among(False, True):
+        if choose.among(False, True):
             deploy["restart_policy"] = {"delay": "0s"}
         services[f"s{number}"] = {"image": IMAGES[0], "deploy": deploy}
     return services

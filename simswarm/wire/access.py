@@ -66,7 +66,7 @@ ACCESS: Mapping[type, Access] = {
     RootCertificate: Access.ANYONE,
 }
 """The senders that each message is accepted from."""
-assert set(ACCESS) == set(get_args(Message)), "every message stands in the table"
+assert set(ACCESS) == set(get_args(Message)), "every message is in the table"
 _ANYONE, _CALL, _MEMBER = Access.ANYONE, Access.CALL, Access.MEMBER
 """Aliases for speed: looking up an enum member costs 0.1 µs before Python 3.12."""
 

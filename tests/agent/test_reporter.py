@@ -5,8 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simswarm.agent.reporter import REPORT_TIMER, Reporter
-from simswarm.agent.session import Phase
+from simswarm.agent.session import REPORT_TIMER, Phase, Reporter
 from simswarm.base.time import SECOND
 from simswarm.model.objects import TaskState as S
 from simswarm.model.objects import TaskStatus

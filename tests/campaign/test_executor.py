@@ -169,7 +169,7 @@ def test_a_worker_of_another_version_refuses_a_job(monkeypatch):
         assert future.result() == os.getpid()
         mine = identity()
         monkeypatch.setattr(executor, "identity", lambda: mine)
-        order = executor._carry_out, "simswarm 9.9.9, engine 1", where, (), {}
+        order = executor._run_in_worker, "simswarm 9.9.9, engine 1", where, (), {}
         with pytest.raises(FailedPrecondition, match=r"here is simswarm 9\.9\.9"):
             pool.submit(*order).result()
 
@@ -207,7 +207,7 @@ def test_an_invalid_executor_is_refused(kind, scheduler, said):
 
 def test_a_missing_dask_scheduler_is_reported_with_a_hint(monkeypatch):
     pytest.importorskip("distributed")
-    monkeypatch.setattr(executor, "PATIENCE", 0.2)
+    monkeypatch.setattr(executor, "CONNECT_SECONDS", 0.2)
     with pytest.raises(FailedPrecondition, match="dask scheduler"):
         open_workers("dask", "tcp://127.0.0.1:9", None)
 

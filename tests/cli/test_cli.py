@@ -176,7 +176,7 @@ def test_a_bug_ends_in_4_with_a_bundle_and_no_traceback(cli, here, monkeypatch):
     def fail(*_, **__) -> None:
         raise RuntimeError("planted")
 
-    monkeypatch.setattr(CommittedState, "_time", fail)
+    monkeypatch.setattr(CommittedState, "_record_times", fail)
     code, _, err = cli("run", "tiny.yaml")
     assert code == 4
     assert "bug in simswarm: RuntimeError: planted" in err

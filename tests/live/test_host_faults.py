@@ -37,7 +37,7 @@ from simswarm.live.traces import Reached, TraceReader, TraceWriter
 from simswarm.model.config import NodeConfig
 from simswarm.model.specs import NodeRole
 from simswarm.runner.bootstrap import FormationFailed
-from simswarm.runner.live import trouble_named
+from simswarm.runner.live import naming_host_faults
 from simswarm.runner.live_keeper import LOG_FILE
 
 BREAKS = """
@@ -241,6 +241,6 @@ def test_a_swarm_that_does_not_come_up_names_what_the_machine_did() -> None:
     world = SimpleNamespace(last_host_fault="m1 waited 1.0 s for a file descriptor")
     with (
         pytest.raises(FormationFailed, match=r"nobody joined \(perhaps because m1 waited"),
-        trouble_named(cast("Any", world)),
+        naming_host_faults(cast("Any", world)),
     ):
         raise FormationFailed("nobody joined")

@@ -98,7 +98,7 @@ class Asking:
         self._url = f"https://localhost:{server.port}/api/v1/cfssl/sign"
 
     async def ask(self, body: bytes, trust: Authority = ROOT, **more: Any) -> Posted:
-        asked = {"url": self._url, "within": 5 * SECOND, "most": 4096, **more}
+        asked = {"url": self._url, "timeout": 5 * SECOND, "max_response_bytes": 4096, **more}
         self._https_client.post(Post(1, body=body, trust=trust.certificate, **asked))
         return await asyncio.wait_for(self._answers.get(), 20)
 
@@ -127,7 +127,7 @@ def test_crt38_crt39_a_real_signer_is_shown_the_newest_certificate(
 @pytest.mark.parametrize(
     ("trouble", "more", "why"),
     [
-        ({"delay": 0.5}, {"within": 200 * MILLISECOND}, "timed out"),
+        ({"delay": 0.5}, {"timeout": 200 * MILLISECOND}, "timed out"),
         ({}, {"trust": FOREIGN}, "certificate verify failed"),
         ({}, {"url": "http://localhost"}, "invalid HTTP scheme"),
         ({}, {"url": "https://localhost:1"}, "onnect"),

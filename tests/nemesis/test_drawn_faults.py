@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 import simswarm
 from simswarm.base.time import SECOND
 from simswarm.runner.faults import budget, expand
-from simswarm.runner.faults.budget import injuries, keeps_quorum, minority_of, most_hurt
+from simswarm.runner.faults.budget import keeps_quorum, max_faulty, minority_of, outages
 from simswarm.runner.faults.forms import FORMS
 from simswarm.runner.fork import forked
 from simswarm.scenario.grammar.quantities import WHOLE
@@ -239,7 +239,7 @@ def test_a_quorum_that_the_scenario_breaks_itself_is_not_broken_further():
 )
 def test_who_is_hurt_at_once_is_counted(events, most):
     scenario = load_scenario(f"simswarm: 1\nname: x\nevents: [{events}]\n")
-    assert most_hurt(injuries(scenario, scenario.events)) == most
+    assert max_faulty(outages(scenario, scenario.events)) == most
     assert keeps_quorum(scenario) == (most <= 1)
 
 

@@ -21,7 +21,7 @@ from simswarm.model.objects import (
 )
 from simswarm.model.specs import ContainerSpec, NodeSpec, Replicated, ServiceSpec, TaskSpec
 from simswarm.runner.expectations.checker import ExpectationChecker, ExpectationResult
-from simswarm.runner.expectations.checks import build_checkers, read
+from simswarm.runner.expectations.checks import build_checkers, measure
 from simswarm.runner.expectations.monitor import ExpectationMonitor
 from simswarm.runner.state.events import Deployment
 from simswarm.runner.state.targets import Resolver
@@ -349,10 +349,10 @@ def test_spread_counts_places_without_tasks(stage):
     stage.deploy(3)
     for number in (1, 2, 3):
         stage.up(number, 1)
-    assert read(by_zone, stage.view, None) == 3
-    assert read(by_node, stage.view, None) == 3
+    assert measure(by_zone, stage.view, None) == 3
+    assert measure(by_node, stage.view, None) == 3
     stage.task(3, TaskState.RUNNING, "n2")
-    assert read(by_zone, stage.view, None) == 1
+    assert measure(by_zone, stage.view, None) == 1
 
 
 def test_an_update_that_was_over_before_does_not_count(stage):
@@ -500,7 +500,7 @@ def test_spread_goes_by_the_managers_or_by_the_engines(stage, seen_by, differenc
     stage.up(1, 1)
     stage.up(2, 2)
     stage.die(2, "w2")
-    assert read(Spread(service="web", seen_by=seen_by), stage.view, None) == difference
+    assert measure(Spread(service="web", seen_by=seen_by), stage.view, None) == difference
 
 
 @pytest.mark.parametrize(("settled", "verdict"), [(False, "undecided"), (True, "fail")])

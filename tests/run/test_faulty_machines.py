@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 import simswarm
 from simswarm.base.time import MILLISECOND
-from simswarm.runner.node_faults import Machines
+from simswarm.runner.node_faults import MachineFaults
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model.actions import ClockFault, DiskFault, Slow
 from simswarm.sim.machine.disk import DiskFault as Bad
@@ -214,7 +214,7 @@ nodes = st.lists(st.sampled_from(("m1", "m2", "m3")), min_size=1, unique=True).m
 @given(st.lists(st.tuples(wrongs, nodes), max_size=8), st.randoms(use_true_random=False))
 def test_when_all_faults_are_over_machines_are_as_they_were_set_up(faults, order):
     world = Workshop()
-    machines = Machines(world, SET_UP)
+    machines = MachineFaults(world, SET_UP)
     begun = []
     for fault, names in faults:
         begun.append(machines.begin(names, fault))
@@ -228,4 +228,4 @@ def test_when_all_faults_are_over_machines_are_as_they_were_set_up(faults, order
         assert world.drifts[name] == (70_000 if name == "m2" else 0)
     for name in world.steps:
         assert world.steps[name] == (2 * MILLISECOND if name == "m2" else 0)
-    assert machines.left_in_force() == []
+    assert machines.active_faults() == []

@@ -11,7 +11,7 @@ Invariants:
     I1. Everything that a running node observed before `observed_until` has been read.
     I2. A node that writes nothing for `LONGEST_SILENCE` ends the observation.
 
-Not here: nodes whose process has ended (`world.py`), merging by time (`world.py`).
+Not here: nodes whose process has ended, and merging by time (`world.py`).
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ Invariants:
     I4. The observed time never passes a time for which a running node's trace may be incomplete
         (`following.py`); if it can't be completed, the run ends with `Unobserved`.
 
-Not here: the start of a swarm, timelines and verdicts (`scenario/`), stopping everything
+Not here: the start of a swarm, timelines and verdicts (`runner/`), stopping everything
 (`takedown.py`).
 """
 
@@ -31,7 +31,7 @@ from concurrent.futures import Future
 from typing import Any, TypeVar
 
 from simswarm.base.effects import Field, Reply
-from simswarm.base.errors import SimswarmError, Unavailable, Unsupported
+from simswarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
 from simswarm.base.records import frame_file
 from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.base.values import replace
@@ -190,7 +190,7 @@ class LiveWorld(BaseWorld[LiveHost]):
         except OSError as error:
             if self._recorder.origin is None:
                 raise
-            self._schedule_restart(host, f"could not be started: {_error_text(error)}")
+            self._schedule_restart(host, f"could not be started: {describe_os_error(error)}")
             return True
         kind = "process.restart" if host.boot_number > 1 else "process.boot"
         self._fault(name, kind, boot=host.boot_number)
@@ -383,7 +383,7 @@ class LiveWorld(BaseWorld[LiveHost]):
             try:
                 self._turn(until)
             except OSError as error:
-                raise Unobserved(f"simswarm itself failed: {_error_text(error)}") from error
+                raise Unobserved(f"simswarm itself failed: {describe_os_error(error)}") from error
             if self._failure is not None:
                 raise self._failure
             await asyncio.sleep(TURN_SECONDS)
@@ -478,11 +478,6 @@ class LiveWorld(BaseWorld[LiveHost]):
         self._loop.run_until_complete(_cancelled(asyncio.all_tasks(self._loop)))
         self._loop.run_until_complete(self._loop.shutdown_default_executor())
         self._loop.close()
-
-
-def _error_text(error: OSError) -> str:
-    where = "" if error.filename is None else f"{error.filename}: "
-    return f"{where}{error.strerror or error}"
 
 
 async def _cancelled(tasks: Iterable[asyncio.Task[Any]]) -> None:

@@ -73,7 +73,7 @@ class ExternalCAClient:
 
     def _try(self, url: str, pending: _PendingRequest) -> None:
         id = self._out.post(
-            url, pending.body, pending.trust, within=TIMEOUT, most=MAX_RESPONSE_BYTES
+            url, pending.body, pending.trust, timeout=TIMEOUT, max_response_bytes=MAX_RESPONSE_BYTES
         )
         self._pending[id] = pending
 

@@ -44,10 +44,9 @@ from simswarm.manager.controlapi.listing import Operation, list_nodes, list_task
 from simswarm.manager.controlapi.validation import INVALID_ARGUMENT, validate_service_spec
 from simswarm.manager.dispatcher.logbroker import LogBroker
 from simswarm.manager.routing import Answers, CallerRef
-from simswarm.model.conversion import stored_spec
 from simswarm.model.objects import Network, RootCA, Service
 from simswarm.model.secrets_configs import SECRET_PROVIDER
-from simswarm.model.specs import ServiceSpec
+from simswarm.model.specs import ServiceSpec, stored_spec
 from simswarm.model.versions import AS_IN_20_10, Rules
 from simswarm.model.volumes import CLUSTER
 from simswarm.store import Outcome, Store, Tx, Write
@@ -108,8 +107,8 @@ class ControlApi:
     _pending: int = 0
 
     def handle(self, caller: CallerRef, identity: Identity, request: control.Request) -> None:
-        """Serve a request. There are no permissions yet: whoever reaches the control API may use
-        all of it."""
+        """Serve a request. As in Docker, a client that reaches the control API may use all of
+        it."""
         try:
             if isinstance(request, SubscribeLogs):
                 self._manager.log_broker.subscribe(caller, request, self._answers)

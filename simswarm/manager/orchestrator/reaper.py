@@ -15,7 +15,7 @@ Invariants:
 
 Source: swarmkit manager/orchestrator/taskreaper/task_reaper.go. Without a cluster object Docker
 20.10 keeps no history at all.
-Not here: tasks whose service is missing when a leader starts (`reconciler.check_tasks`).
+Not here: tasks whose service is missing when a leader starts (`reconciler.py`).
 """
 
 from __future__ import annotations

@@ -71,7 +71,7 @@ class RestartHistory:
 
     Invariants:
         I1. After a change of leader the count is at least what the stored tasks prove
-            (`reconciler.check_tasks`).
+            (`reconciler.py`).
     """
 
     def __init__(self) -> None:

@@ -550,9 +550,9 @@ def _usable(tx: Tx, service: Service, slot: Slot) -> Task | None:
 
 def _is_overtaken(tx: Tx, slot: Slot) -> bool:
     """True if all tasks that this update would shut down are deleted or shut down already."""
-    meant = [task for task in slot if task.desired_state <= TaskState.RUNNING]
-    stored = [tx.get(Task, task.id) for task in meant]
-    return bool(meant) and all(
+    wanted = [task for task in slot if task.desired_state <= TaskState.RUNNING]
+    stored = [tx.get(Task, task.id) for task in wanted]
+    return bool(wanted) and all(
         task is None or task.desired_state > TaskState.RUNNING for task in stored
     )
 

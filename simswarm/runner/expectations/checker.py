@@ -9,7 +9,7 @@ isn't met in time is undecided, since no protocol could meet it.
 Invariants:
     I1. A verdict is given once; `measured` and `margin` may be filled in later. At the end of the
         run it may be overruled, if a premise of the expectation didn't hold (`monitor.py`).
-    I2. A checker whose start never came decides `undecided`, never `pass`.
+    I2. A checker whose start event never fired decides `undecided`, never `pass`.
 
 Not here: the expectations (`checks.py`), when checkers run (`monitor.py`).
 """
@@ -29,7 +29,7 @@ Verdict: TypeAlias = Literal["pass", "fail", "undecided"]
 Measured: TypeAlias = float | int | str | bool | None
 
 
-LASTING = ("availability", "placement", "raft", "spread")
+AFFECTED_BY_PAST_FAULTS = ("availability", "placement", "raft", "spread")
 """Expectations that an earlier fault of the host can still affect after it has ended."""
 SEEN_BY = {
     "availability": "engines",
@@ -48,11 +48,11 @@ class ExpectationResult(Value, frozen=True):
     at: Instant | None
     measured: Measured
     margin: float | None
-    """The distance of `measured` from another verdict; None where there is no distance."""
+    """The distance of `measured` from its limit; None if there is no limit."""
     message: str
     line: int
     seen_by: str = ""
-    """The source: managers (what is committed), engines (what really runs), or both."""
+    """The source of the value: managers (committed state), engines (real containers), or both."""
     waited: float | None = None
     """Seconds spent waiting for something that had not happened when the run ended."""
 
@@ -67,7 +67,7 @@ class ExpectationChecker:
     message = ""
     reported = False
     """True if the verdict has been written to the trace."""
-    doubt = ""
+    possible_cause = ""
     """The fault of the host that may have caused a failure."""
 
     def __init__(
@@ -80,15 +80,15 @@ class ExpectationChecker:
         self.name = name
 
     def observe(self, now: Instant) -> None:
-        """Look at the cluster: it changed, or an instant of `wakeup_times` has come."""
+        """Evaluate the expectation: the cluster has changed, or one of `wakeup_times` has come."""
         raise NotImplementedError
 
     def finish(self, now: Instant) -> None:
-        """Decide what is still open at the end of the run."""
+        """Give a verdict at the end of the run, if there is none yet."""
         raise NotImplementedError
 
     def wakeup_times(self) -> tuple[Instant, ...]:
-        """Instants, as far as known, at which to look even if nothing changes."""
+        """Return the known times at which to evaluate even if nothing changes."""
         raise NotImplementedError
 
     def required_until(self) -> Instant | None:
@@ -100,9 +100,9 @@ class ExpectationChecker:
         the fault may be its cause."""
         assert self.verdict is None, "a verdict is given once"
         if verdict == "fail":
-            lasting = self.expectation.kind in LASTING
-            self.doubt = self.view.past_host_fault if lasting else self.view.host_fault
-        self.verdict = "undecided" if self.doubt else verdict
+            is_affected = self.expectation.kind in AFFECTED_BY_PAST_FAULTS
+            self.possible_cause = self.view.past_host_fault if is_affected else self.view.host_fault
+        self.verdict = "undecided" if self.possible_cause else verdict
         self.at = at
         self.message = message
 
@@ -116,8 +116,10 @@ class ExpectationChecker:
     def overrule(self, verdict: Verdict, message: str) -> None:
         """Replace the verdict and drop the measured value, because a premise didn't hold."""
         view = self.view
-        self.doubt = view.past_host_fault or view.unrecoverable() if verdict == "fail" else ""
-        self.verdict = "undecided" if self.doubt else verdict
+        self.possible_cause = (
+            view.past_host_fault or view.unrecoverable() if verdict == "fail" else ""
+        )
+        self.verdict = "undecided" if self.possible_cause else verdict
         self.message = message
         self.at = self.measured = self.margin = None
         self.reported = False
@@ -126,7 +128,7 @@ class ExpectationChecker:
         """Return the result."""
         assert self.verdict is not None, "not decided yet"
         kind = self.expectation.kind
-        doubt = f"perhaps because {self.doubt}" if self.doubt else ""
+        possible_cause = f"perhaps because {self.possible_cause}" if self.possible_cause else ""
         return ExpectationResult(
             self.name,
             kind,
@@ -134,7 +136,7 @@ class ExpectationChecker:
             self.at,
             self.measured,
             self.margin,
-            ", ".join(words for words in (self.message, doubt) if words),
+            ", ".join(words for words in (self.message, possible_cause) if words),
             self.expectation.line,
             seen_by=getattr(self.check, "seen_by", SEEN_BY.get(kind, "")),
         )
@@ -147,7 +149,7 @@ class EventuallyChecker(ExpectationChecker):
     """The decision may take this long after the deadline (a span that must stay stable)."""
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
-        """Return when it came true, with words for the message; None if it isn't true now."""
+        """Return the time at which it became true and the start of a message; None if false."""
         raise NotImplementedError
 
     def describe_failure(self) -> str:
@@ -166,22 +168,22 @@ class EventuallyChecker(ExpectationChecker):
         return None if start is None or within is None else start + within
 
     def observe(self, now: Instant) -> None:
-        """Decide when it comes true, or when time is up. What comes too late is still measured."""
+        """Decide once it is true or the deadline has passed. A late success is still measured."""
         start = self.start
         if start is None or now < start or isinstance(self.measured, float):
             return
         found = self.evaluate(start, now)
         if found is not None:
-            self._came_true(*found)
+            self._on_true(*found)
         elif self.verdict is None and self.is_late(now):
             self.give_up(now)
 
     def finish(self, now: Instant) -> None:
-        """Fail what has not come true by the end, unless the run ended before the deadline."""
+        """Fail if it is still false, unless the run ended before the deadline."""
         if self.verdict is not None or self.never_began(self.check.after):
             return
         if self.deadline is not None and now < self.deadline:
-            message = f"the run ended before the {spell(self.check.within)} were over"
+            message = f"the run ended before the {format_limit(self.check.within)} were over"
             self.decide("undecided", now, message)
         else:
             self.give_up(now)
@@ -206,11 +208,11 @@ class EventuallyChecker(ExpectationChecker):
         return replace(outcome, waited=(self.view.now - start) / 1e9)
 
     def is_late(self, now: Instant) -> bool:
-        """True if time is up. What happens at the very deadline is in time."""
+        """True if the deadline has passed; the deadline itself is still in time."""
         return self.deadline is not None and now > self.deadline
 
-    def _came_true(self, at: Instant, what: str) -> None:
-        """Judge the instant at which it came true against the deadline."""
+    def _on_true(self, at: Instant, what: str) -> None:
+        """Compare the time at which it became true with the deadline."""
         start, within = self.start, self.check.within
         assert start is not None
         took = at - start
@@ -218,7 +220,7 @@ class EventuallyChecker(ExpectationChecker):
         message = f"{what}{seconds(took)}"
         if within is not None:
             self.margin = (within - took) / 1e9
-            message += f" (within {spell(within)}, margin {seconds(within - took)})"
+            message += f" (within {format_limit(within)}, margin {seconds(within - took)})"
         if self.verdict is None:
             self.decide("fail" if within is not None and took > within else "pass", at, message)
         else:
@@ -227,7 +229,7 @@ class EventuallyChecker(ExpectationChecker):
     def give_up(self, now: Instant) -> None:
         """Fail: the deadline has passed (or the run has ended) and it did not come true."""
         within = self.check.within
-        limit = "by the end" if within is None else f"within {spell(within)}"
+        limit = "by the end" if within is None else f"within {format_limit(within)}"
         message = f"{self.describe_failure()} {limit}"
         deadline = now if self.deadline is None else min(now, self.deadline)
         why = self.view.unrecoverable()
@@ -245,10 +247,10 @@ class AlwaysChecker(ExpectationChecker):
     """
 
     has_evaluated = False
-    """True if there was anything to look at in the window."""
+    """True once a value was evaluated in the window."""
 
     def evaluate(self, now: Instant) -> None:
-        """Look at an instant of the window."""
+        """Evaluate the expectation at a time within the window."""
         raise NotImplementedError
 
     def close(self, now: Instant) -> None:
@@ -263,7 +265,7 @@ class AlwaysChecker(ExpectationChecker):
         return ""
 
     def describe(self) -> None:
-        """Put what was measured into words."""
+        """Set `measured`, `margin` and `message`."""
 
     @property
     def window(self) -> Window | None:
@@ -273,11 +275,11 @@ class AlwaysChecker(ExpectationChecker):
 
     @property
     def span(self) -> tuple[Instant | None, Instant | None]:
-        """Begin and end of the window, as far as known."""
+        """The start and end of the window, as far as known."""
         return self.view.event_times.window(self.window)
 
     def observe(self, now: Instant) -> None:
-        """Look, if the instant lies in the window."""
+        """Evaluate the expectation if the time is within the window."""
         if self.is_open(now):
             self.evaluate(now)
             if self.verdict is None and self.is_broken():
@@ -286,7 +288,7 @@ class AlwaysChecker(ExpectationChecker):
             self.close(now)
 
     def finish(self, now: Instant) -> None:
-        """Pass what was never broken."""
+        """Pass unless a limit was exceeded or nothing could be evaluated."""
         if self.verdict is None and self.never_began(self.window):
             return
         if self.has_evaluated:
@@ -330,6 +332,6 @@ def seconds(span: Duration) -> str:
     return f"{span / 1e9:.1f} s"
 
 
-def spell(span: Duration) -> str:
+def format_limit(span: Duration) -> str:
     """Format a span from the file: `25 s`, `1.5 s`, `300 ms`."""
     return f"{span / 1e6:g} ms" if 0 < span < 1_000_000_000 else f"{span / 1e9:g} s"

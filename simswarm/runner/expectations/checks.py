@@ -1,9 +1,9 @@
 """One checker for each kind of expectation, and `CHECKERS` to find it.
 
-`running`, `spread`, `placement` and `exposure` take a reading, one number, and compare it with
-bounds: all through a window, or by a deadline, or at the last instant. They count tasks
-that are committed as running, or (`seen_by: engines`) healthy containers that really run. Behind a
-partition the two differ.
+`running`, `spread`, `placement` and `exposure` measure one number and compare it with bounds:
+throughout a window, by a deadline, or at the end of the run. They count tasks that are committed as
+running, or (`seen_by: engines`) healthy containers that really run. Behind a partition the two
+differ.
 
 Not here: `converged` (`converged.py`).
 """
@@ -23,8 +23,8 @@ from simswarm.runner.expectations.checker import (
     AlwaysChecker,
     EventuallyChecker,
     ExpectationChecker,
+    format_limit,
     seconds,
-    spell,
 )
 from simswarm.runner.expectations.converged import Converged
 from simswarm.runner.state.requests import RequestLog
@@ -33,24 +33,18 @@ from simswarm.runner.state.variables import snapshot, update_word
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import Finally, Window
 from simswarm.scenario.model import expect as model
-
-WHOLE = 1_000_000
-"""100 %, in millionths."""
+from simswarm.sim.distributions import MILLION
 
 
 def build_checkers(
     expectations: Sequence[model.Expectation], view: ClusterView, resolver: Resolver
 ) -> list[ExpectationChecker]:
-    """Return a checker for each expectation, in file order.
-
-    Raises:
-        Unsupported: an expectation that needs what isn't built yet.
-    """
+    """Return a checker for each expectation, in file order."""
     found = []
     for one, name in zip(expectations, model.expectation_names(expectations), strict=True):
-        kind = CHECKERS.get(one.kind, Bounded)
-        if kind is Bounded and not is_held(one.check):
-            kind = Reached
+        kind = CHECKERS.get(one.kind, StaysInBounds)
+        if kind is StaysInBounds and not is_held(one.check):
+            kind = ReachesBounds
         found.append(kind(view, resolver, one, name))
     return found
 
@@ -61,11 +55,11 @@ def is_held(check: model.Check) -> bool:
     return getattr(check, "during", None) is not None or timing == (None, None)
 
 
-# ── readings ─────────────────────────────────────────────────────────────────────────────────
+# ── numbers with bounds ──────────────────────────────────────────────────────────────────────
 
 
-def read(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
-    """Return the number that an expectation limits; None where there is nothing to read."""
+def measure(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
+    """Return the number that an expectation limits; None if there is nothing to measure."""
     match check:
         case model.Running(service=service, image=name):
             image = None if name is None else tagged(name)
@@ -76,7 +70,7 @@ def read(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
                 return 0
             return known.running if image is None else known.images.get(image, 0)
         case model.Spread():
-            return _unevenness(check, view)
+            return _imbalance(check, view)
         case model.Placement():
             allowed = None if check.only is None else resolver.nodes(check.only)
             banned = () if check.never is None else resolver.nodes(check.never)
@@ -93,7 +87,7 @@ def read(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
             secret_holders: Iterable[str] = view.truth.secret_holders.get(key, ())
             allowed = resolver.nodes(check.only) if secret_holders else ()
             return sum(name not in allowed for name in secret_holders)
-    raise AssertionError("a kind without a reading")
+    raise AssertionError("this kind of expectation measures no number")
 
 
 def _running_by_node(check: model.Spread | model.Placement, view: ClusterView) -> dict[str, int]:
@@ -106,9 +100,9 @@ def _running_by_node(check: model.Spread | model.Placement, view: ClusterView) -
     return {} if service is None else service.per_node
 
 
-def _unevenness(check: model.Spread, view: ClusterView) -> int | None:
-    """Return how many running tasks the fullest place has more than the emptiest. Places are those
-    with a node that is up and takes tasks."""
+def _imbalance(check: model.Spread, view: ClusterView) -> int | None:
+    """Return the largest difference in running tasks between nodes, or between values of a label.
+    Only nodes that are up and active count."""
     running = _running_by_node(check, view)
     by = check.by
     counts: dict[str, int] = {}
@@ -125,36 +119,36 @@ def _unevenness(check: model.Spread, view: ClusterView) -> int | None:
 
 
 def bounds(check: Any) -> model.Bounds:
-    """Return the limits of a reading."""
+    """Return the bounds of an expectation."""
     if isinstance(check, model.Running):
         return model.bounds_of(check)
     return model.Bounds(None, check.max_difference if isinstance(check, model.Spread) else 0)
 
 
-class Reached(EventuallyChecker):
-    """A reading comes within its bounds in time."""
+class ReachesBounds(EventuallyChecker):
+    """A number comes within its bounds in time."""
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
-        """Compare the reading with its bounds."""
-        value = read(self.check, self.view, self.resolver)
+        """Compare the number with its bounds."""
+        value = measure(self.check, self.view, self.resolver)
         if value is None or not bounds(self.check).holds(value):
             return None
         return now, f"{value} after "
 
     def describe_failure(self) -> str:
-        """Name the present reading."""
-        return f"{read(self.check, self.view, self.resolver)}, not {bounds(self.check)},"
+        """Return the current number and its bounds."""
+        return f"{measure(self.check, self.view, self.resolver)}, not {bounds(self.check)},"
 
 
-class Bounded(AlwaysChecker):
-    """A reading stays within its bounds all through a window."""
+class StaysInBounds(AlwaysChecker):
+    """A number stays within its bounds throughout a window."""
 
     _first_value = _worst = 0
     _worst_at: Instant = 0
-    _since: Instant | None = None
-    """Since when the bounds are broken; None while they hold."""
-    _lasted: Duration = 0
-    """The total time for which they were broken, without the present span."""
+    _violated_since: Instant | None = None
+    """The start of the current violation; None while the bounds hold."""
+    _violated_for: Duration = 0
+    """The total duration of earlier violations."""
 
     @property
     def window(self) -> Window | None:
@@ -165,7 +159,7 @@ class Bounded(AlwaysChecker):
 
     def evaluate(self, now: Instant) -> None:
         """Keep the worst value and how long the bounds were broken."""
-        value = read(self.check, self.view, self.resolver)
+        value = measure(self.check, self.view, self.resolver)
         if value is None:
             return
         limits = bounds(self.check)
@@ -174,28 +168,28 @@ class Bounded(AlwaysChecker):
         if not self.has_evaluated:
             self.has_evaluated, self._first_value = True, value
         if limits.holds(value):
-            self._end_breach(now)
-        elif self._since is None:
-            self._since = now
+            self._end_violation(now)
+        elif self._violated_since is None:
+            self._violated_since = now
 
     def is_broken(self) -> bool:
-        """True if the reading is out of bounds."""
-        return self._since is not None
+        """True if the number is out of bounds."""
+        return self._violated_since is not None
 
     def close(self, now: Instant) -> None:
         """Pass, if the bounds have held."""
         _, end = self.span
-        self._end_breach(now if end is None else min(end, now))
+        self._end_violation(now if end is None else min(end, now))
         if self.verdict is None:
             self.decide("pass", now, "")
 
-    def _end_breach(self, now: Instant) -> None:
-        if self._since is not None:
-            self._lasted += now - self._since
-            self._since = None
+    def _end_violation(self, now: Instant) -> None:
+        if self._violated_since is not None:
+            self._violated_for += now - self._violated_since
+            self._violated_since = None
 
     def describe(self) -> None:
-        """Say how bad it was and, of a failure, for how long."""
+        """Report the worst value and, after a failure, the duration of the violations."""
         limits = bounds(self.check)
         margin = limits.margin(self._worst)
         self.measured, self.margin = self._worst, float(margin)
@@ -204,7 +198,7 @@ class Bounded(AlwaysChecker):
             if self._first_value != self._worst:
                 value = f"{self._first_value} -> {value}"
             value += f" at {seconds(self._worst_at)}"
-            value += f" for {seconds(self._lasted)}" if self._lasted else ""
+            value += f" for {seconds(self._violated_for)}" if self._violated_for else ""
         self.message = f"{value} ({limits}, margin {margin})"
 
 
@@ -212,7 +206,7 @@ class Bounded(AlwaysChecker):
 
 
 class Holds(AlwaysChecker):
-    """A condition is true (`always`, `at_end`) or false (`never`) all through a window."""
+    """A condition is true (`always`, `at_end`) or false (`never`) throughout a window."""
 
     def evaluate(self, now: Instant) -> None:
         """Fail at the first instant at which it does not hold."""
@@ -225,7 +219,7 @@ class Holds(AlwaysChecker):
             self.decide("fail", now, f"{'false' if wanted else 'true'} at {seconds(now)}")
 
     def close(self, now: Instant) -> None:
-        """Pass what held all along."""
+        """Pass unless it has failed before."""
         if self.verdict is None:
             self.measured = not isinstance(self.check, model.Never)
             if isinstance(self.window, Finally):
@@ -235,7 +229,7 @@ class Holds(AlwaysChecker):
 
 
 class NeverTrue(Holds):
-    """A condition is false all through a window (`never`).
+    """A condition is false throughout a window (`never`).
 
     Every run begins without tasks. So without a window, a condition on the number of running tasks
     may be true from the start, if the first deploy makes it false before any event fires.
@@ -290,11 +284,11 @@ class ComesTrue(EventuallyChecker):
     """A condition becomes true in time (`eventually`)."""
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
-        """Evaluate the condition."""
+
         return (now, "true after ") if self.check.condition.evaluate(snapshot(self.view)) else None
 
     def describe_failure(self) -> str:
-        """Say that it isn't true."""
+
         return "not true"
 
 
@@ -304,19 +298,19 @@ class ComesTrue(EventuallyChecker):
 class LeaderElected(EventuallyChecker):
     """A manager wins an election in time.
 
-    The first election after the moment counts. Where none was won by the deadline because none was
-    needed (a leader was up and in touch with a quorum), that passes too.
+    The first election after the start counts. It also passes if no election was needed, because at
+    the deadline a leader is up and reaches a quorum.
     """
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
-        """Look for a win."""
+
         change = self.view.truth.leader_since(start)
         if change is None:
             return None
         return change.at, f"{change.leader} leads term {change.term}, "
 
     def describe_failure(self) -> str:
-        """Say that nobody leads."""
+
         return "no leader"
 
     def give_up(self, now: Instant) -> None:
@@ -331,7 +325,7 @@ class UpdateReaches(EventuallyChecker):
     """The update status of a service becomes what is expected."""
 
     _baseline: Instant | bool | None = False
-    """The start of an update that had reached the state before; False: not has_evaluated yet."""
+    """The start of an update that had reached the state before; False: not evaluated yet."""
 
     def _current(self) -> tuple[str, Instant | None]:
         """Return the state of the service's update, and when the update started."""
@@ -340,7 +334,7 @@ class UpdateReaches(EventuallyChecker):
         return update_word(update), None if update is None else update.started_at
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
-        """Look for the state, reached by an update that is newer than the clock's start."""
+        """Look for the state, reached by an update that is newer than the expectation's start."""
         state, begun = self._current()
         reached = state == self.check.state
         if self._baseline is False:
@@ -381,24 +375,26 @@ class RaftStable(AlwaysChecker):
 
     def is_broken(self) -> bool:
         """True if a maximum is exceeded."""
-        return any(count > most for count, most, _ in self._counted())
+        return any(count > maximum for count, maximum, _ in self._counted())
 
     def describe(self) -> None:
         """Name the counts."""
         counted = self._counted()
         self.measured, self.margin = counted[-1][0], float(counted[-1][1] - counted[-1][0])
-        parts = [f"{what} (at most {most}, margin {most - n})" for n, most, what in counted]
+        parts = [
+            f"{what} (at most {maximum}, margin {maximum - n})" for n, maximum, what in counted
+        ]
         self.message = ", ".join(parts)
 
 
 class Available(AlwaysChecker):
-    """A service stays available in a window, by what the engines know.
+    """A service stays available in a window, judged by its real containers.
 
     Its share is healthy containers / desired tasks, in millionths; a downtime is a span in which no
     container was healthy, or all requests failed.
     """
 
-    _lowest = WHOLE
+    _lowest = MILLION
     _lowest_at: Instant = 0
     _down_since: Instant | None = None
     _longest: Duration = 0
@@ -411,7 +407,7 @@ class Available(AlwaysChecker):
         service = self.view.committed.services_by_name.get(self.check.service)
         desired = 0 if service is None else service.desired
         healthy = self.view.truth.healthy.get(self.check.service, 0)
-        share = min(WHOLE, healthy * WHOLE // desired) if desired else WHOLE
+        share = min(MILLION, healthy * MILLION // desired) if desired else MILLION
         if share < self._lowest:
             self._lowest, self._lowest_at = share, now
         if self._down_since is not None:
@@ -437,7 +433,7 @@ class Available(AlwaysChecker):
             self._longest = max(self._longest, last - self._down_since)
             self._down_since = None
         self._longest = max(self._longest, self._requests.longest_outage(self.span))
-        if not self._latencies:  # Every look after the window closes it again.
+        if not self._latencies:  # `close` is called at every evaluation after the window.
             log, limits = self._requests, self._latency_limits
             self._latencies = {percent: log.latency(self.span, percent) for percent in limits}
 
@@ -455,10 +451,14 @@ class Available(AlwaysChecker):
             (self._requests.broken, self.check.broken_connections, "broken connections"),
             (self._requests.failed, self.check.failed_requests, "failed requests"),
         )
-        return [(count(self.span), most, name) for count, most, name in counts if most is not None]
+        return [
+            (count(self.span), maximum, name)
+            for count, maximum, name in counts
+            if maximum is not None
+        ]
 
     def missing(self) -> str:
-        """Return a reason if limits for requests have none to judge."""
+        """Return a reason if there are limits on requests, but no requests to check."""
         check = self.check
         if not self._counts() and check.latency is None:
             return ""
@@ -471,7 +471,7 @@ class Available(AlwaysChecker):
     def is_broken(self) -> bool:
         """True if the share was too low, a downtime too long, or too many requests failed."""
         least, longest = self.check.min, self.check.max_downtime
-        if any(count > most for count, most, _ in self._counts()):
+        if any(count > maximum for count, maximum, _ in self._counts()):
             return True
         for percent, limit in self._latency_limits.items():
             if (self._latencies.get(percent) or 0) > limit:
@@ -484,24 +484,25 @@ class Available(AlwaysChecker):
         """Name the longest downtime and the lowest share, as far as they are limited."""
         parts: list[str] = []
         if (limit := self.check.max_downtime) is not None:
-            room = limit - self._longest
-            self.measured, self.margin = self._longest / 1e9, room / 1e9
-            limits = f"at most {spell(limit)}, margin {seconds(room)}"
+            margin = limit - self._longest
+            self.measured, self.margin = self._longest / 1e9, margin / 1e9
+            limits = f"at most {format_limit(limit)}, margin {seconds(margin)}"
             parts.append(f"down for {seconds(self._longest)} ({limits})")
         if (least := self.check.min) is not None:
-            room = self._lowest - least
-            self.measured, self.margin = self._lowest / 1e4, room / 1e4
-            at = f" at {seconds(self._lowest_at)}" if self._lowest < WHOLE else ""
-            limits = f"at least {_percent(least)}, margin {_percent(room)}"
+            margin = self._lowest - least
+            self.measured, self.margin = self._lowest / 1e4, margin / 1e4
+            at = f" at {seconds(self._lowest_at)}" if self._lowest < MILLION else ""
+            limits = f"at least {_percent(least)}, margin {_percent(margin)}"
             parts.append(f"{_percent(self._lowest)}{at} ({limits})")
-        for count, most, name in self._counts():
-            self.measured, self.margin = float(count), float(most - count)
-            parts.append(f"{count} {name} (at most {most})")
+        for count, maximum, name in self._counts():
+            self.measured, self.margin = float(count), float(maximum - count)
+            parts.append(f"{count} {name} (at most {maximum})")
         for percent, measured in self._latencies.items():
             if measured is not None:
                 limit = self._latency_limits[percent]
                 self.measured, self.margin = measured / 1e9, (limit - measured) / 1e9
-                parts.append(f"p{percent} of latencies {spell(measured)} (at most {spell(limit)})")
+                value, bound = format_limit(measured), format_limit(limit)
+                parts.append(f"p{percent} of latencies {value} (at most {bound})")
         self.message = ", ".join(parts) or "nothing was asked for"
 
 
@@ -520,4 +521,4 @@ CHECKERS: dict[str, type[ExpectationChecker]] = {
     "eventually": ComesTrue,
     "at_end": Holds,
 }
-"""By kind; all others have a reading with bounds."""
+"""By kind; all others measure a number with bounds."""

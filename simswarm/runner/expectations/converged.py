@@ -1,11 +1,11 @@
-"""`converged`: the swarm is as it should be, and stays so.
+"""The expectation `converged`: the swarm has reached its desired state and keeps it.
 
-Every service has its desired running tasks of the current spec, none in excess, no update under
-way, and the containers behind them really run; a leader works, and everybody in touch with it is
-ready - for the monitoring period. The verdict is dated at the first instant of that stable span.
+Every service has exactly its desired tasks of the current spec, their containers really run, and no
+update is in progress. There is a leader, and every node that reaches it is ready. All this must
+last for the monitoring period; the verdict gets the time at which it began.
 
-Source: the span is docker's (cli/command/service/progress/progress.go: the update's `monitor`,
-or 5 s). Not here: networks' tables, which have to agree too once there are networks.
+Source: docker/cli cli/command/service/progress/progress.go waits for the same period (the update's
+`monitor`, or 5 s). Not checked: whether the nodes' gossiped tables agree.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.expect import Expectation
 
 
-def monitor_of(service: ServiceFacts) -> Duration:
+def monitoring_period(service: ServiceFacts) -> Duration:
     """Return the monitoring period of a service."""
     spec, status = service.service.spec, service.update
     rolled_back = status is not None and status.state is UpdateState.ROLLBACK_COMPLETED
@@ -38,7 +38,7 @@ class StableSpan:
     _view: ClusterView
     _services: Sequence[str] | None
     """None: all."""
-    _given: Duration | None = None
+    _period: Duration | None = None
     """The monitoring period; None: the longest of the services' own."""
     needs_services: bool = False
     """True if a swarm without any service isn't settled."""
@@ -46,20 +46,22 @@ class StableSpan:
     monitor: Duration = field(init=False)
 
     def __post_init__(self) -> None:
-        self.monitor = UPDATE_MONITOR if self._given is None else self._given
+        self.monitor = UPDATE_MONITOR if self._period is None else self._period
 
     def observe(self, now: Instant) -> None:
         """Begin, continue or end the span, depending on the present state."""
-        chosen = self._chosen()
+        selected = self._selected_services()
         view = self._view
-        settled = chosen is not None and all(view.is_settled(service) for service in chosen)
-        if self.needs_services and (not chosen or self._awaited()):
+        settled = selected is not None and all(view.is_settled(service) for service in selected)
+        if self.needs_services and (not selected or self._awaited()):
             settled = False
-        if chosen is None or not settled or not view.is_cluster_ready():
+        if selected is None or not settled or not view.is_cluster_ready():
             self.since = None
             return
-        if self._given is None:
-            self.monitor = max((monitor_of(service) for service in chosen), default=UPDATE_MONITOR)
+        if self._period is None:
+            self.monitor = max(
+                (monitoring_period(service) for service in selected), default=UPDATE_MONITOR
+            )
         if self.since is None:
             self.since = now
 
@@ -69,12 +71,16 @@ class StableSpan:
 
     def what_lacks(self) -> str:
         """Describe what keeps the services from being settled."""
-        chosen = self._chosen()
-        if chosen is None:
+        selected = self._selected_services()
+        if selected is None:
             known = self._view.committed.services_by_name
             missing = [name for name in self._services or () if name not in known]
             return f"there is no service {' or '.join(missing)}"
-        parts = [self._lack(service) for service in chosen if not self._view.is_settled(service)]
+        parts = [
+            self._describe_service(service)
+            for service in selected
+            if not self._view.is_settled(service)
+        ]
         parts += [f"{stack} is not deployed yet" for stack in self._awaited()]
         if not self._view.has_working_leader():
             parts.append("there is no leader")
@@ -82,14 +88,14 @@ class StableSpan:
             parts.append("a node in touch with the leader is not ready yet")
         return ", ".join(parts) or "it did not last"
 
-    def _lack(self, service: ServiceFacts) -> str:
+    def _describe_service(self, service: ServiceFacts) -> str:
         if service.updating:
             return f"{service.name} is being updated"
         if service.is_job:
             return f"{service.name} {service.completed}/{service.desired} complete"
         running = min(service.good, self._view.really_running(service))
-        if without := self._view.committed.without_their_task(service):
-            return f"{service.name} does not run on {', '.join(without)}"
+        if nodes := self._view.committed.nodes_missing_task(service):
+            return f"{service.name} does not run on {', '.join(nodes)}"
         if running == service.desired:
             return f"{service.name} has tasks in excess"
         return f"{service.name} {running}/{service.desired}"
@@ -97,12 +103,12 @@ class StableSpan:
     def _awaited(self) -> list[str]:
         return self._view.action_results.awaited() if self._services is None else []
 
-    def _chosen(self) -> list[ServiceFacts] | None:
+    def _selected_services(self) -> list[ServiceFacts] | None:
         services = self._view.committed.services_by_name
         if self._services is None:
             return list(services.values())
-        chosen = [services[name] for name in self._services if name in services]
-        return chosen if len(chosen) == len(self._services) else None
+        selected = [services[name] for name in self._services if name in services]
+        return selected if len(selected) == len(self._services) else None
 
 
 class Converged(EventuallyChecker):
@@ -116,14 +122,14 @@ class Converged(EventuallyChecker):
         self.settle = self._span.monitor
 
     def observe(self, now: Instant) -> None:
-        """Follow the span."""
+        """Update the time for which the services have been settled."""
         self._span.observe(now)
         self.settle = self._span.monitor
         if self.verdict != "undecided":
             super().observe(now)
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
-        """Return the beginning of the span when it has lasted."""
+        """Return the time since which the services are settled, once that is long enough."""
         since = self._span.since
         if since is None or now - max(since, start) < self._span.monitor:
             return None
@@ -142,7 +148,7 @@ class Converged(EventuallyChecker):
         return (*wakeup_times, max(since, self.start) + self._span.monitor)
 
     def finish(self, now: Instant) -> None:
-        """Leave a span undecided that might still have lasted long enough."""
+        """Decide `undecided` if the run ends during the monitoring period."""
         start, is_open = self.start, self.verdict is None and self._span.since is not None
         if is_open and start is not None and now >= start:
             self.decide("undecided", now, "the run ended before it had lasted long enough")

@@ -1,9 +1,9 @@
-"""Run all checkers: whenever the cluster changed, at the instants they asked for, and at the end.
+"""Run all checkers: whenever the cluster changed, at their wake-up times, and at the end.
 
 At the end, a verdict is replaced if what the expectation takes for granted didn't happen:
 
     its stack isn't deployed            fail, whatever was observed, with docker's message
-    its event found nobody to act on    undecided
+    its event had no effect             undecided
     its event's command was refused     undecided, unless an expectation is about the answer
 
 Not here: recording what events and deploys did (`event_executor.py`, `client.py`).
@@ -34,29 +34,29 @@ class ExpectationMonitor:
     """Called with every verdict at once."""
 
     def observe(self, now: Instant) -> None:
-        """Let all checkers look at the cluster."""
+        """Let all checkers evaluate the cluster's state."""
         for checker in self.checkers:
             checker.observe(now)
             self._report(checker)
 
     def next_wakeup(self, now: Instant) -> Instant | None:
-        """Return the next instant at which to look even if nothing changes."""
+        """Return the next time at which to evaluate even if nothing changes."""
         times = (time for checker in self.checkers for time in checker.wakeup_times())
         return min((time for time in times if time > now), default=None)
 
     def required_until(self) -> Instant:
-        """Until when the run must go on, as far as known now."""
+        """Return the time until which the run must continue, as far as known now."""
         return max((checker.required_until() or 0 for checker in self.checkers), default=0)
 
     def finish(self, now: Instant) -> list[ExpectationResult]:
-        """Look once more at the end of the run, and return all results."""
+        """Evaluate once more at the end of the run, and return all results."""
         self._view.event_times.end = now
-        about_answers = [one.check for one in self.checkers if _reads_answer(one.check)]
-        answered = [id for check in about_answers for id in _events_of(check)]
+        on_answers = [one.check for one in self.checkers if _reads_answer(one.check)]
+        may_fail = [id for check in on_answers for id in _events_of(check)]
         for checker in self.checkers:
             checker.observe(now)
             checker.finish(now)
-            found = _overruling(checker.check, self._view.action_results, answered)
+            found = _corrected_verdict(checker.check, self._view.action_results, may_fail)
             if found is not None:
                 checker.overrule(*found)
             self._report(checker)
@@ -68,12 +68,12 @@ class ExpectationMonitor:
             self._announce(checker.outcome())
 
 
-def _overruling(
-    check: model.Check, action_results: ActionResults, answered: Container[str]
+def _corrected_verdict(
+    check: model.Check, action_results: ActionResults, may_fail: Container[str]
 ) -> tuple[Verdict, str] | None:
     """Return the verdict to give instead, and why; None if the premises hold.
 
-    `answered`: events whose commands may be refused, because an expectation is about the answer.
+    `may_fail`: events whose commands may be refused, because an expectation is about the answer.
     """
     missing = [
         f"{deployment.words} was not deployed: {error}"
@@ -83,7 +83,7 @@ def _overruling(
     if missing:
         return "fail", "; ".join(missing)
     for id in _events_of(check):
-        if id in action_results.idle and not (id in action_results.refused and id in answered):
+        if id in action_results.idle and not (id in action_results.refused and id in may_fail):
             return "undecided", f"event '{id}' did nothing: {action_results.idle[id]}"
     return None
 

@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 
 class Dice:
-    """One stream of chance."""
+    """A seeded stream of random choices."""
 
     def __init__(self, entropy: Entropy) -> None:
         self._entropy = entropy

@@ -12,7 +12,8 @@ Invariants:
     I2. The scenario's own events stay as they are, before the drawn ones.
     I3. At the end of the window all drawn faults are undone, except damage to disks.
 
-Source: Groce et al., Swarm Testing (ISSTA 2012); FoundationDB's two levels of chance.
+Source: Groce et al., Swarm Testing (ISSTA 2012); FoundationDB, which also draws the rates of
+faults.
 Not here: what `after: nemesis` means in a run (`runner/timeline.py`).
 """
 
@@ -28,13 +29,13 @@ from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import FORMS, Scope, TimeSlot
 from simswarm.scenario.model import Event, Nemesis, Scenario
 
-SHORTEST: Duration = 10 * MILLISECOND
+MIN_DURATION: Duration = 10 * MILLISECOND
 """The shortest fault."""
-TRIES = 6
+MAX_ATTEMPTS = 6
 """Number of attempts for one fault before it is skipped: the limit on faulty managers may forbid
 some."""
 WEIGHTS = (1, 2, 4, 8)
-MOST = 10_000
+MAX_FAULTS = 10_000
 """The most faults of one nemesis, so that a mistyped interval can't exhaust the memory."""
 
 
@@ -73,17 +74,17 @@ def draw_faults(
     """
     dice = Dice(entropy)
     budget = Budget(scenario, keep_quorum=nemesis.keep_quorum)
-    most = budget.minority if nemesis.keep_quorum else scenario.cluster.managers
-    scope = Scope(scenario, most, leader=leader)
+    max_faulty = budget.minority if nemesis.keep_quorum else scenario.cluster.managers
+    scope = Scope(scenario, max_faulty, leader=leader)
     kinds = dice.fork("kinds").subset(tuple(dict.fromkeys(nemesis.pick)))
     weights = [(kind, dice.fork(f"rate/{kind}").one(WEIGHTS)) for kind in kinds]
     forms = {kind: dice.fork(f"forms/{kind}").subset(FORMS[kind]) for kind in kinds}
 
     def draw_fault(dice: Dice, slot: TimeSlot) -> list[Event]:
         """Draw one fault; return no events if the budget refuses every attempt."""
-        for attempt in range(TRIES):
-            own = dice.fork(f"try{attempt}")
-            drawn = own.one(forms[own.weighted(weights)])(own, scope, slot)
+        for attempt in range(MAX_ATTEMPTS):
+            fault_dice = dice.fork(f"try{attempt}")
+            drawn = fault_dice.one(forms[fault_dice.weighted(weights)])(fault_dice, scope, slot)
             events = [Event.model_validate(raw) for raw in drawn]
             if events and budget.spend(events):
                 return events
@@ -92,12 +93,12 @@ def draw_faults(
     window = nemesis.between
     found: list[Event] = []
     at = window.start // MILLISECOND * MILLISECOND
-    for number in range(MOST):
-        turn = dice.fork(f"{number}")
-        at += turn.fork("gap").span(nemesis.every)
-        span = min(turn.fork("span").span(nemesis.undo_after), window.end - at)
+    for number in range(MAX_FAULTS):
+        slot_dice = dice.fork(f"{number}")
+        at += slot_dice.fork("gap").span(nemesis.every)
+        span = min(slot_dice.fork("span").span(nemesis.undo_after), window.end - at)
         span = span // MILLISECOND * MILLISECOND
-        if span < SHORTEST:
+        if span < MIN_DURATION:
             break
-        found += draw_fault(turn, TimeSlot(at, span))
+        found += draw_fault(slot_dice, TimeSlot(at, span))
     return found

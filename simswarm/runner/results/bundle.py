@@ -8,7 +8,7 @@ nothing executable.
     meta.json            versions, digests, and what the run was asked to do
 
 Invariants:
-    I1. Equal runs give equal files, bar `result.json` and `meta.json`, which hold the timing.
+    I1. Equal runs give equal files, except `result.json` and `meta.json`, which hold the timing.
     I2. Opening reads JSON, YAML and text, with a limit on what is unpacked; nothing is evaluated.
 
 Not here: running again from a bundle (`cli/replay.py`).
@@ -33,16 +33,16 @@ import msgspec
 from simswarm.base.errors import ScenarioError
 from simswarm.base.trace import TraceRecord, record_of
 from simswarm.runner.results.result import Json
-from simswarm.userfiles import open_file, unpacked_lines
+from simswarm.userfiles import open_file, unpacked_lines, write_atomically
 
 SUFFIX = ".swrun"
 DEFAULT_FOLDER = Path(".simswarm/runs")
 FORMAT = 1
 LOCK, TRACE, RESULT, META = "scenario.lock.yaml", "trace.ndjson.gz", "result.json", "meta.json"
-MOST_PARTS = 1_000
-SMALL, MOST_RATIO = 16_000_000, 100
-"""The parts of a bundle may have `SMALL` bytes and `MOST_RATIO` times the size of the bundle. The
-trace counts as it is in the bundle, packed; `userfiles.py` limits what it unpacks to."""
+MAX_PARTS = 1_000
+BASE_BYTES, MAX_RATIO = 16_000_000, 100
+"""The parts of a bundle may have `BASE_BYTES` bytes and `MAX_RATIO` times the size of the bundle.
+The trace counts as it is in the bundle, packed; `userfiles.py` limits what it unpacks to."""
 UNREADABLE = (
     *(OSError, EOFError, ValueError, RuntimeError, struct.error, zlib.error, lzma.LZMAError),
     zipfile.BadZipFile,
@@ -52,11 +52,11 @@ _EPOCH = (1980, 1, 1, 0, 0, 0)
 
 
 class BundleError(ScenarioError):
-    """The file is no bundle, or not one of ours."""
+    """The file is missing, damaged, or not a run bundle."""
 
 
 def bundle_name(scenario: str, seed: int, digest: str) -> str:
-    """`NAME-SEED-DIGEST6.swrun`."""
+    """Return `NAME-SEED-DIGEST.swrun`, with six digits of the digest."""
     return f"{scenario}-{seed}-{digest.removeprefix('sha256:')[:6]}{SUFFIX}"
 
 
@@ -83,7 +83,7 @@ def write_bundle(
     result: Json,
     meta: Json,
 ) -> None:
-    """Write a bundle; an existing one of this name is replaced at once or not at all."""
+    """Write a bundle; an existing one is replaced atomically."""
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w") as archive:
         _put(archive, LOCK, lock.encode())
@@ -94,10 +94,7 @@ def write_bundle(
         _put(archive, "views/index.json", _json({"views": index}))
         _put(archive, RESULT, _json(result))
         _put(archive, META, _json({"format": FORMAT, **meta}))
-    path.parent.mkdir(parents=True, exist_ok=True)
-    half_written = path.with_name(path.name + ".part")
-    half_written.write_bytes(packed.getvalue())
-    half_written.replace(path)
+    write_atomically(path, packed.getvalue())
 
 
 def _put(archive: zipfile.ZipFile, name: str, data: bytes, *, packed_already: bool = False) -> None:
@@ -130,8 +127,8 @@ class Bundle:
         self.path = path
         try:
             with open_file(path) as stream, zipfile.ZipFile(stream) as archive:
-                most = SMALL + MOST_RATIO * stream.seek(0, io.SEEK_END)
-                self._parts = _unpacked(archive, most)
+                max_bytes = BASE_BYTES + MAX_RATIO * stream.seek(0, io.SEEK_END)
+                self._parts = _unpacked(archive, max_bytes)
         except FileNotFoundError:
             raise BundleError(f"{path}: there is no such file") from None
         except OSError as error:
@@ -222,13 +219,13 @@ class Bundle:
         return found
 
 
-def _unpacked(archive: zipfile.ZipFile, most: int) -> dict[str, bytes]:
+def _unpacked(archive: zipfile.ZipFile, max_bytes: int) -> dict[str, bytes]:
     """Read the files of a bundle if they have a reasonable size; ignore others."""
     parts = [info for info in archive.infolist() if _is_part(info.filename)]
-    whole = sum(info.file_size for info in parts)
-    if len(parts) > MOST_PARTS or whole > most:
-        limits = f"{MOST_PARTS:,} parts and {most:,} bytes"
-        raise ValueError(f"too large: {len(parts):,} parts of {whole:,} bytes, more than {limits}")
+    total = sum(info.file_size for info in parts)
+    if len(parts) > MAX_PARTS or total > max_bytes:
+        limits = f"{MAX_PARTS:,} parts and {max_bytes:,} bytes"
+        raise ValueError(f"too large: {len(parts):,} parts of {total:,} bytes, more than {limits}")
     if len({info.filename for info in parts}) < len(parts):
         raise ValueError("a part is there twice")
     if any(info.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED) for info in parts):

@@ -1,7 +1,7 @@
 """The result of a run as other programs read it: one JSON object (`result.json`, `--format json`).
 
 A field may be added, never renamed or given another meaning. Times are seconds since the swarm
-was up; what depends on this machine stands under `timing` and `bundle` alone.
+was up; only `timing` and `bundle` depend on the machine.
 
 Not here: how verdicts are reached (`runner/expectations/`), the file it is kept in (`bundle.py`).
 """
@@ -80,19 +80,19 @@ def nodes_json(view: ClusterView) -> Json:
     members = view.members
     found: Json = {}
     known = view.committed.nodes.values()
-    for facts in sorted(known, key=lambda facts: _numbered(facts.node.name)):
+    for facts in sorted(known, key=lambda facts: _natural_order(facts.node.name)):
         node, name = facts.node, facts.node.name
-        reach = None
+        reachability = None
         if name in members:
-            alone = not leader or not view.truth.is_up(name)
-            in_touch = not alone and (name == leader or view.can_talk(name, leader))
-            reach = "reachable" if in_touch else "unreachable"
+            is_cut_off = not leader or not view.truth.is_up(name)
+            is_reachable = not is_cut_off and (name == leader or view.can_talk(name, leader))
+            reachability = "reachable" if is_reachable else "unreachable"
         found[name] = {
             "role": node.role.name.lower(),
             "status": node.status.state.name.lower(),
             "availability": node.spec.availability.name.lower(),
             "leader": name == leader,
-            "reachability": reach,
+            "reachability": reachability,
             "tasks": facts.occupied,
             "up": view.truth.is_up(name),
             "labels": dict(node.spec.labels),
@@ -100,8 +100,8 @@ def nodes_json(view: ClusterView) -> Json:
     return found
 
 
-def _numbered(name: str) -> tuple[str, int]:
-    """Sorts w2 before w10."""
+def _natural_order(name: str) -> tuple[str, int]:
+    """Return a sort key that puts w2 before w10."""
     head = name.rstrip("0123456789")
     return head, int(name[len(head) :] or 0)
 
@@ -190,7 +190,7 @@ def leader_changes_json(truth: GroundTruth) -> list[Json]:
 
 
 def nemesis_json(scenario: Scenario) -> Json:
-    """Return the faults of the nemesis as events of a file; nothing where there is none."""
+    """Return the random faults (`nemesis`) as scenario events; empty if there is no nemesis."""
     nemesis = scenario.nemesis
     if nemesis is None:
         return {}
@@ -211,7 +211,7 @@ NOT_MODELLED = (
     "what volumes hold",
     "CPU and memory use of containers (only what they reserve)",
 )
-"""The model card has the same words, and more."""
+"""The model card repeats these and lists more."""
 
 
 def model_json(scenario: Scenario) -> Json:

@@ -115,11 +115,11 @@ class Run:
 
     @property
     def trace(self) -> Trace:
-        """The records, to be asked for by kind."""
+        """The records, with methods to filter and plot them."""
         return Trace(self.records)
 
     def story(self) -> list[str]:
-        """Yield the story, one sentence per line."""
+        """Return the story of the run: its main events, one per line."""
         return [f"{line.t / 1e9:7.1f}s  {line.text}" for line in Story().tell(self.records)]
 
     def view(
@@ -177,7 +177,7 @@ class Run:
         Args:
             path: The bundle's file; else its name is made of scenario, seed and digest.
             folder: The folder of the file, if `path` is not given.
-            meta: More of what the run was asked to do.
+            meta: Further options of the run, for `meta.json`.
         """
         name = bundle_name(self.scenario.name, self.seed, self.digest)
         path = (folder or Path()) / name if path is None else Path(path)
@@ -203,12 +203,13 @@ class Run:
 def locked(scenario: Scenario, seed: int, until: int | None, resolved: Resolved) -> str:
     """Return the scenario with seed, end and random targets filled in."""
     events = tuple(
-        _fixed(event, resolved.get(number, {})) for number, event in enumerate(scenario.events)
+        _with_resolved_targets(event, resolved.get(number, {}))
+        for number, event in enumerate(scenario.events)
     )
     return lock(scenario.model_copy(update={"seed": seed, "until": until, "events": events}))
 
 
-def _fixed(event: Event, resolved: Mapping[str, tuple[str, ...]]) -> Event:
+def _with_resolved_targets(event: Event, resolved: Mapping[str, tuple[str, ...]]) -> Event:
     """Replace the random targets of an event by the nodes that were drawn. A repeated event stays
     random."""
     if not resolved or event.every is not None:
@@ -219,7 +220,7 @@ def _fixed(event: Event, resolved: Mapping[str, tuple[str, ...]]) -> Event:
     for name, nodes in resolved.items():
         targets = tuple(map(Named, nodes))
         if not targets:
-            return event  # nobody was meant; an empty list can't be written
+            return event  # no node was drawn, and a file can't have an empty list
         if name.startswith("group"):
             groups = changes.get("groups", getattr(action, "groups", ()))
             at = int(name.removeprefix("group"))

@@ -3,16 +3,15 @@
     committed changes ──> CommittedState ──> services by name: how many run, on what, is it settled
                                     nodes by name: role, status, tasks
 
-Every counter is kept by what a task contributes to it: on a change the old contribution is taken
-out and the new one put in, so that a swarm of ten thousand tasks costs no more a change than one
-of ten.
+Counters are updated incrementally: when a task changes, its old contribution is subtracted and the
+new one added. So the cost of a change doesn't depend on the number of tasks.
 
 Invariants:
-    I1. Equal committed state gives equal facts, however it came about.
+    I1. Equal committed state gives equal counters, whatever the order of changes.
 
 Source: what counts as running follows `docker service ls` (swarmkit
 manager/controlapi/service.go:ListServiceStatuses): observed state running, node not down.
-Not here: what containers really do and who is up (`ground_truth.py`), names of
+Not here: the real state of containers and processes (`ground_truth.py`), names of
 conditions (`variables.py`).
 """
 
@@ -39,7 +38,7 @@ from simswarm.model.specs import Availability, Global, GlobalJob, RestartConditi
 from simswarm.store import Change, Deleted, Updated
 
 ZONE = "zone"
-"""The node label that scenario files deal out."""
+"""The node label that a scenario's `zones` sets."""
 
 
 @dataclass(slots=True, eq=False)
@@ -55,15 +54,15 @@ class ServiceFacts:
     per_node: dict[str, int] = field(default_factory=dict)
     """Running tasks by node id."""
     wanted: int = 0
-    """Tasks that are meant to run."""
+    """Tasks whose desired state is at most RUNNING."""
     pending: int = 0
-    """Tasks that are meant to run and have no node."""
+    """Wanted tasks without a node."""
     completed: int = 0
     """Of a job: tasks of this iteration that are complete."""
     good: int = 0
-    """Running, meant to, and of the current spec."""
+    """Wanted tasks that run and have the current spec."""
     bad: int = 0
-    """Meant to run and not good; or not meant to and still there on a node that is up."""
+    """All other wanted tasks, and unwanted ones that haven't ended on a node that is up."""
 
     @property
     def name(self) -> str:
@@ -110,7 +109,7 @@ class ServiceFacts:
         service = self.service
         if task.spec_version is not None and task.spec_version == service.spec_version:
             return True
-        # a moved constraint restarts nothing
+        # a change of placement alone restarts no task
         wanted = replace(service.spec.task, placement=task.spec.placement)
         return task.spec == wanted and task.endpoint_spec == service.spec.endpoint
 
@@ -158,7 +157,7 @@ class CommittedState:
     nodes: dict[str, NodeFacts] = field(default_factory=dict)
     networks: dict[str, Network] = field(default_factory=dict)
     not_ready: dict[str, NodeFacts] = field(default_factory=dict)
-    """Those whose status is anything but ready: usually few."""
+    """Nodes that aren't ready, by id; usually few."""
     removed: dict[str, None] = field(default_factory=dict)
     """Names of nodes that were removed from the swarm and have not joined again."""
     nodes_by_name: dict[str, list[NodeFacts]] = field(default_factory=dict)
@@ -177,14 +176,14 @@ class CommittedState:
         facts = self.nodes.get(id)
         return facts.node.name if facts is not None else ""
 
-    def without_their_task(self, service: ServiceFacts) -> list[str]:
+    def nodes_missing_task(self, service: ServiceFacts) -> list[str]:
         """Return the nodes that should run a task of this global service and don't."""
         policy = service.service.spec.task.restart
-        ends = policy is not None and (
+        may_end = policy is not None and (
             policy.condition != RestartCondition.ANY or policy.max_attempts > 0
         )
         is_global = isinstance(service.service.spec.mode, Global)
-        if not is_global or ends or len(service.per_node) == len(self.nodes):
+        if not is_global or may_end or len(service.per_node) == len(self.nodes):
             return []
         constraints = service.service.spec.task.placement.constraints
         return [
@@ -212,12 +211,12 @@ class CommittedState:
             if isinstance(item, Task):
                 old = change.old if isinstance(change, Updated) else None
                 assert old is None or isinstance(old, Task)
-                self._task(item, old, gone=isinstance(change, Deleted))
-                self._time(item, now, gone=isinstance(change, Deleted))
+                self._on_task(item, old, deleted=isinstance(change, Deleted))
+                self._record_times(item, now, deleted=isinstance(change, Deleted))
             elif isinstance(item, Service):
-                self._service(item, gone=isinstance(change, Deleted))
+                self._on_service(item, deleted=isinstance(change, Deleted))
             elif isinstance(item, Node):
-                self._node(item, gone=isinstance(change, Deleted))
+                self._on_node(item, deleted=isinstance(change, Deleted))
             elif isinstance(item, Network):
                 self.networks[item.id] = item
                 if isinstance(change, Deleted):
@@ -225,9 +224,9 @@ class CommittedState:
             elif isinstance(item, Cluster):
                 self.cluster = item
 
-    def _service(self, service: Service, *, gone: bool) -> None:
+    def _on_service(self, service: Service, *, deleted: bool) -> None:
         facts = self.services.get(service.id)
-        if gone:
+        if deleted:
             if facts is not None:
                 del self.services[service.id]
                 self.services_by_name.pop(facts.name, None)
@@ -245,30 +244,30 @@ class CommittedState:
                 self._count(facts, task, 1)
         self.services_by_name[service.spec.name] = facts
 
-    def _node(self, node: Node, *, gone: bool) -> None:
+    def _on_node(self, node: Node, *, deleted: bool) -> None:
         known = self.nodes.get(node.id)
         facts = known or NodeFacts(node)
         if known is not None:
-            namesakes = self.nodes_by_name[known.node.name]
-            namesakes.remove(known)
-            if not namesakes:
+            same_name = self.nodes_by_name[known.node.name]
+            same_name.remove(known)
+            if not same_name:
                 del self.nodes_by_name[known.node.name]
-            if gone or (node.status.state == NodeState.DOWN) != known.is_down:
-                self._recount(known, node, gone=gone)
+            if deleted or (node.status.state == NodeState.DOWN) != known.is_down:
+                self._recount(known, node, deleted=deleted)
             known.node = node
-        if not gone:
+        if not deleted:
             self.nodes[node.id] = facts
             self.nodes_by_name.setdefault(node.name, []).append(facts)
         if node.name in self.nodes_by_name:
             self.removed.pop(node.name, None)
         else:
             self.removed[node.name] = None
-        if gone or node.status.state is NodeState.READY:
+        if deleted or node.status.state is NodeState.READY:
             self.not_ready.pop(node.id, None)
         else:
             self.not_ready[node.id] = facts
 
-    def _recount(self, facts: NodeFacts, node: Node, *, gone: bool) -> None:
+    def _recount(self, facts: NodeFacts, node: Node, *, deleted: bool) -> None:
         """Count a node's tasks again after the node came up, went down or was removed."""
         affected = [
             (service, service.tasks[id])
@@ -279,27 +278,27 @@ class CommittedState:
         for service, task in affected:
             self._count(service, task, -1)
         facts.node = node
-        if gone:
+        if deleted:
             del self.nodes[node.id]
         for service, task in affected:
             self._count(service, task, 1)
 
-    def _task(self, task: Task, old: Task | None, *, gone: bool) -> None:
+    def _on_task(self, task: Task, old: Task | None, *, deleted: bool) -> None:
         service = self.services.get(task.service_id)
         if service is not None:
             known = service.tasks.pop(task.id, None)
             if known is not None:
                 self._count(service, known, -1)
-            if not gone:
+            if not deleted:
                 service.tasks[task.id] = task
                 self._count(service, task, 1)
-        if old is not None or gone:
-            self._occupy(old if old is not None else task, -1)
-        if not gone:
-            self._occupy(task, 1)
+        if old is not None or deleted:
+            self._count_on_node(old if old is not None else task, -1)
+        if not deleted:
+            self._count_on_node(task, 1)
 
-    def _time(self, task: Task, now: Instant, *, gone: bool) -> None:
-        if gone:
+    def _record_times(self, task: Task, now: Instant, *, deleted: bool) -> None:
+        if deleted:
             self.times.pop(task.id, None)
             return
         times = self.times.get(task.id)
@@ -311,7 +310,7 @@ class CommittedState:
         elif state > TaskState.RUNNING and times.ended is None:
             times.ended = now
 
-    def _occupy(self, task: Task, sign: int) -> None:
+    def _count_on_node(self, task: Task, sign: int) -> None:
         node = self.nodes.get(task.node_id)
         if node is None:
             return
@@ -323,7 +322,7 @@ class CommittedState:
             node.occupied += sign
 
     def _count(self, facts: ServiceFacts, task: Task, sign: int) -> None:
-        """Put what a task contributes into its service's counters, or take it out."""
+        """Add a task to its service's counters (`sign` 1), or subtract it (`sign` -1)."""
         node = self.nodes.get(task.node_id)
         state = task.status.state
         is_up = node is not None and not node.is_down
@@ -336,7 +335,7 @@ class CommittedState:
                 if not counts[key]:
                     del counts[key]
         if task.job_iteration is not None:
-            self._count_of_job(facts, task, sign, is_up=is_up)
+            self._count_job_task(facts, task, sign, is_up=is_up)
         elif task.desired_state <= TaskState.RUNNING:
             facts.wanted += sign
             if not task.node_id:
@@ -348,7 +347,7 @@ class CommittedState:
         elif is_up and TaskState.ASSIGNED <= state <= TaskState.RUNNING:
             facts.bad += sign
 
-    def _count_of_job(self, facts: ServiceFacts, task: Task, sign: int, *, is_up: bool) -> None:
+    def _count_job_task(self, facts: ServiceFacts, task: Task, sign: int, *, is_up: bool) -> None:
         """Count the tasks of a job."""
         job, state = facts.service.job, task.status.state
         current = job is not None and task.job_iteration == job.iteration

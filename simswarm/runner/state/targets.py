@@ -1,12 +1,12 @@
 """Resolves a target of a scenario (`leader`, `random(workers)`) to the nodes it means now.
 
-Order is part of the answer (a partition's groups, a trace record): nodes come in natural order of
-their names, managers before workers, each once.
+Nodes are returned once each, managers before workers, in the natural order of their names. The
+order appears in the trace.
 
 Invariants:
     I1. The same view and the same state of the stream give the same nodes.
     I2. A random target draws from the run's own stream, and nothing else draws from that.
-    I3. Only nodes that there are come out: a name that no node or rack has means nobody.
+    I3. Only existing nodes are returned: an unknown name gives none.
 
 Not here: how targets are written (`scenario/grammar/targets.py`).
 """
@@ -32,13 +32,13 @@ class Resolver:
         """Return the nodes that several targets refer to; perhaps none."""
         found: dict[str, None] = {}
         for target in targets:
-            found.update(dict.fromkeys(self._one(target)))
+            found.update(dict.fromkeys(self._resolve(target)))
         return tuple(found)
 
-    def _one(self, target: Target) -> Sequence[str]:
+    def _resolve(self, target: Target) -> Sequence[str]:
         view = self._view
         managers, leader = view.members, view.truth.leader
-        led_first = sorted(managers, key=lambda name: name != leader)
+        leader_first = sorted(managers, key=lambda name: name != leader)
         match target:
             case Named(name) if name in view.nodes:
                 return (name,)
@@ -56,17 +56,17 @@ class Resolver:
             case Group.ALL:
                 return view.nodes
             case Group.MINORITY:
-                return led_first[: (len(managers) - 1) // 2]
+                return leader_first[: (len(managers) - 1) // 2]
             case Group.MAJORITY:
-                return led_first[::-1][: len(managers) // 2 + 1]
+                return leader_first[::-1][: len(managers) // 2 + 1]
             case Labelled(key, value, equal):
-                return [name for name in view.nodes if self._has(name, key, value) == equal]
+                return [name for name in view.nodes if self._has_label(name, key, value) == equal]
             case Running(service):
                 return self._running(service)
             case Random(count, of):
-                return self._draw(count, self._one(of))
+                return self._draw(count, self._resolve(of))
 
-    def _has(self, name: str, key: str, value: str) -> bool:
+    def _has_label(self, name: str, key: str, value: str) -> bool:
         facts = self._view.committed.node_named(name)
         return facts is not None and label(facts.node.spec.labels, key) == value
 

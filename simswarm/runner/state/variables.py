@@ -2,8 +2,7 @@
 
     services.NAME.running    nodes.NAME.tasks    raft.leader    time
 
-Branches are mappings that compute a value when it is asked for: a condition pays only for what
-it names, whatever the size of the swarm.
+Values are computed lazily, so a condition costs only as much as the variables that it names.
 
 Invariants:
     I1. What doesn't exist is absent from its mapping; a comparison with it is false (`cel.py`).
@@ -32,7 +31,7 @@ def update_word(update: UpdateStatus | None) -> str:
     return update.state.name.lower()
 
 
-class Branch(Mapping[str, Any]):
+class LazyMapping(Mapping[str, Any]):
     """A mapping whose values are computed when asked for."""
 
     def __init__(self, names: Collection[str], get: Callable[[str], Any]) -> None:
@@ -54,22 +53,22 @@ class Branch(Mapping[str, Any]):
 
 
 def snapshot(view: ClusterView) -> Mapping[str, Any]:
-    """Return the tree of variables. It stays true: values are computed when asked for."""
-    return _branch(_ROOT, view)
+    """Return the tree of variables. It stays current, because values are computed on access."""
+    return _lazy(_ROOT, view)
 
 
-def _branch(table: Mapping[str, Compute], view: ClusterView, subject: object = None) -> Branch:
-    return Branch(table, lambda name: table[name](view, subject))
+def _lazy(table: Mapping[str, Compute], view: ClusterView, subject: object = None) -> LazyMapping:
+    return LazyMapping(table, lambda name: table[name](view, subject))
 
 
-def _services(view: ClusterView, _: object) -> Branch:
+def _services(view: ClusterView, _: object) -> LazyMapping:
     known = view.committed.services_by_name
-    return Branch(known, lambda name: _branch(_SERVICE, view, known[name]))
+    return LazyMapping(known, lambda name: _lazy(_SERVICE, view, known[name]))
 
 
-def _nodes(view: ClusterView, _: object) -> Branch:
+def _nodes(view: ClusterView, _: object) -> LazyMapping:
     known = view.committed
-    return Branch(known.nodes_by_name, lambda name: _branch(_NODE, view, known.node_named(name)))
+    return LazyMapping(known.nodes_by_name, lambda name: _lazy(_NODE, view, known.node_named(name)))
 
 
 # ── services.NAME.… ──────────────────────────────────────────────────────────────────────────
@@ -142,7 +141,7 @@ _RAFT: dict[str, Compute] = {
     "leader": lambda view, _: view.truth.leader,
     "term": lambda view, _: view.truth.term,
     "members": lambda view, _: len(view.members),
-    "members_reachable": lambda view, _: sum(map(view.in_touch, view.members)),
+    "members_reachable": lambda view, _: sum(map(view.reaches_quorum, view.members)),
     "leaders_in_same_term": lambda view, _: view.truth.max_leaders_per_term,
     "leader_changes": lambda view, _: view.truth.changes_since_up,
 }
@@ -150,6 +149,6 @@ _RAFT: dict[str, Compute] = {
 _ROOT: dict[str, Compute] = {
     "services": _services,
     "nodes": _nodes,
-    "raft": lambda view, _: _branch(_RAFT, view),
+    "raft": lambda view, _: _lazy(_RAFT, view),
     "time": lambda view, _: view.now / 1e9,
 }

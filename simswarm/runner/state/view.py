@@ -18,10 +18,10 @@ from simswarm.sim.world import World
 class ClusterView:
     """The state of a cluster that conditions and expectations can refer to."""
 
-    def __init__(self, world: World, founders: tuple[str, ...], monitor: Monitor) -> None:
-        """`founders`: the managers that form the swarm."""
+    def __init__(self, world: World, first_managers: tuple[str, ...], monitor: Monitor) -> None:
+        """`first_managers`: the managers that form the swarm."""
         self._world = world
-        self._founders = founders
+        self._first_managers = first_managers
         self._monitor = monitor
         self.committed = CommittedState()
         """Nodes, services and tasks as the managers have committed them."""
@@ -57,7 +57,7 @@ class ClusterView:
         return self._monitor.committed_lost
 
     def can_talk(self, a: str, b: str) -> bool:
-        """True if no partition stands between two nodes."""
+        """True if no partition separates two nodes."""
         return not self._world.is_cut(a, b) and not self._world.is_cut(b, a)
 
     @property
@@ -66,7 +66,7 @@ class ClusterView:
         whose node has lost its disk counts until it is removed from the list."""
         group = self.truth.group
         if not group:
-            return self._founders
+            return self._first_managers
         return tuple(group[raft_id] for raft_id in sorted(group))
 
     def really_running(self, service: ServiceFacts) -> int:
@@ -81,11 +81,11 @@ class ClusterView:
         for name in self.committed.removed:
             count -= self.truth.healthy_on(service.name, name)
         for facts in self.committed.not_ready.values():
-            if facts.is_down and not self._in_reach(facts.node.name):
+            if facts.is_down and not self._reaches_leader(facts.node.name):
                 count -= self.truth.healthy_on(service.name, facts.node.name)
         return count
 
-    def _in_reach(self, name: str) -> bool:
+    def _reaches_leader(self, name: str) -> bool:
         leader = self.truth.leader
         return bool(leader) and self.truth.is_up(name) and self.can_talk(leader, name)
 
@@ -95,7 +95,7 @@ class ClusterView:
         return (
             service.settled
             and self.really_running(service) == wanted
-            and not self.committed.without_their_task(service)
+            and not self.committed.nodes_missing_task(service)
         )
 
     def is_cluster_ready(self) -> bool:
@@ -103,7 +103,7 @@ class ClusterView:
         lost its disk joins as a new one; its old node object stays down and doesn't count."""
         known = self.committed
         return self.has_working_leader() and not any(
-            known.node_named(name := facts.node.name) is facts and self._in_reach(name)
+            known.node_named(name := facts.node.name) is facts and self._reaches_leader(name)
             for facts in known.not_ready.values()
         )
 
@@ -116,7 +116,7 @@ class ClusterView:
             return ""
         return f"not recoverable: the disks of {', '.join(gone)} are lost or damaged"
 
-    def in_touch(self, name: str) -> bool:
+    def reaches_quorum(self, name: str) -> bool:
         """True if a manager is up and can talk to a quorum."""
         members = self.members
         up = [member for member in members if self.truth.serves(member)]
@@ -125,5 +125,5 @@ class ClusterView:
         )
 
     def has_working_leader(self) -> bool:
-        """True if a leader is up and in touch with a quorum of the managers."""
-        return self.in_touch(self.truth.leader)
+        """True if a leader is up and reaches a quorum of the managers."""
+        return self.reaches_quorum(self.truth.leader)

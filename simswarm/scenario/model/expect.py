@@ -7,7 +7,7 @@ the one that is there as a member of a closed union.
     at a moment, to be reached:  after M, within D   (default: from 0, to the end)
     over a window, to hold:      during W            (default: the whole run)
 
-Not here: judging them (`runner/expectations.py`).
+Not here: judging them (`runner/expectations/`).
 """
 
 from __future__ import annotations

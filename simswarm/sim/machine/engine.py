@@ -137,11 +137,11 @@ class Engine:
         self._queues: dict[str, deque[_Operation]] = {}
         """Queues by task; the first operation in each is running."""
         self._operations: dict[int, _Operation] = {}
-        self._made = 0
+        self._created_count = 0
         self._pulls = 0
         self._fate: Fate = "run"
         """For containers that ran on after the last crash."""
-        self._back_at: Instant | None = 0
+        self._available_at: Instant | None = 0
         """The time from which the engine answers (again); None: it is down and reports nothing."""
 
     @property
@@ -212,9 +212,9 @@ class Engine:
                 operation.script = ask(self._plugins, request, self._env.now, entropy)
             case ReadLog():
                 raise AssertionError("reading logs needs no queue")
-        self._go_on(operation)
+        self._continue(operation)
 
-    def _go_on(self, operation: _Operation) -> None:
+    def _continue(self, operation: _Operation) -> None:
         """Perform the next step of a command."""
         if operation.over or operation.script is None:
             return
@@ -224,7 +224,7 @@ class Engine:
             if end.value is not None:
                 self._end(operation, end.value)
         else:
-            self._env.call_in(delay, self._go_on, operation)
+            self._env.call_in(delay, self._continue, operation)
 
     def _end(self, operation: _Operation, outcome: Outcome) -> None:
         """End a command: report its outcome and the events that waited for it, start the next."""
@@ -280,8 +280,8 @@ class Engine:
         behaviour = self._images.of(config.image)
         if isinstance(behaviour.create, CannotCreate):
             return Failed(_CANNOT_CREATE_TEXT)
-        self._made += 1
-        id = blake2b(f"{config.name}/{self._made}".encode(), digest_size=32).hexdigest()
+        self._created_count += 1
+        id = blake2b(f"{config.name}/{self._created_count}".encode(), digest_size=32).hexdigest()
         self.containers[id] = self._by_name[config.name] = Container(id, config, behaviour)
         self._sink.engine_acted("create", config, None)
         return Done(container=id)
@@ -300,7 +300,7 @@ class Engine:
         return Done(container=id)
 
     def _list(self) -> Script:
-        yield max(0, (self._back_at or 0) - self._env.now) + LOOKUP_TIME
+        yield max(0, (self._available_at or 0) - self._env.now) + LOOKUP_TIME
         return Done(containers=tuple(self.containers[id].info() for id in sorted(self.containers)))
 
     def _start(self, operation: _Operation, id: str) -> Script:
@@ -417,7 +417,7 @@ class Engine:
         waiting = self._starting(container)
         if waiting is not None:
             self._end(waiting, Failed(_UNHEALTHY_TEXT))
-        elif self._answers:
+        elif self._is_available:
             self._sink.engine_event(ContainerUnhealthy(container.id, container.config.task))
 
     def _on_exit(self, ending: tuple[Container, int]) -> None:
@@ -441,7 +441,7 @@ class Engine:
         if waiting is not None:
             waiting.delayed_events.append(occurrence)
             self._end(waiting, _exited(container))
-        elif self._answers:
+        elif self._is_available:
             self._sink.engine_event(occurrence)
 
     def exit(self, task: str, exit_code: int) -> bool:
@@ -455,8 +455,8 @@ class Engine:
     # ── the node's crashes and boots ─────────────────────────────────────────────────────────
 
     @property
-    def _answers(self) -> bool:
-        return self._back_at is not None and self._back_at <= self._env.now
+    def _is_available(self) -> bool:
+        return self._available_at is not None and self._available_at <= self._env.now
 
     def crash(self, *, wipe: bool, fate: Fate = "die") -> None:
         """Forget all commands of a node that went down; with `wipe`, images and containers too."""
@@ -467,7 +467,7 @@ class Engine:
         self._operations.clear()
         self._readers.clear()
         self._pulling.clear()
-        self._back_at, self._fate = None, fate
+        self._available_at, self._fate = None, fate
         for container in self.containers.values():
             if container.running and fate == "die":
                 container.end(LOST, self._env.now)
@@ -479,7 +479,7 @@ class Engine:
 
     def boot(self) -> None:
         """Start the engine again. If it has to stop containers first, it answers after that."""
-        self._back_at = self._env.now
+        self._available_at = self._env.now
         if self._fate != "stop":
             return
         for container in self.containers.values():
@@ -490,7 +490,7 @@ class Engine:
             end = self._env.now + min(duration, RESTORE_GRACE)
             exit_code = 0 if duration <= RESTORE_GRACE else KILLED
             self._env.call_at(end, self._on_exit, (container, exit_code))
-            self._back_at = max(self._back_at, end + 1)
+            self._available_at = max(self._available_at, end + 1)
 
     def _draw(self, distribution: Distribution, name: str) -> Duration:
         """Draw a duration from a random stream of this name, which no other draw affects."""

@@ -43,7 +43,7 @@ class LogReaders:
 
     def begin(self, id: int, command: ReadLog) -> None:
         self._open[id] = _Reader(command)
-        self._env.call_in(READ_TIME, self._first, id)
+        self._env.call_in(READ_TIME, self._read_existing, id)
 
     def cancel(self, id: int) -> None:
         self._open.pop(id, None)
@@ -55,14 +55,14 @@ class LogReaders:
     def printed(self, container: Container) -> None:
         """Pass new lines of a container to the readers that follow it."""
         if self._open:
-            self._env.call_in(0, self._next, container.id)
+            self._env.call_in(0, self._read_new, container.id)
 
-    def _first(self, id: int) -> None:
+    def _read_existing(self, id: int) -> None:
         reader = self._open.get(id)
         if reader is not None:
             self._send_new(id, reader)
 
-    def _next(self, container: str) -> None:
+    def _read_new(self, container: str) -> None:
         for id, reader in tuple(self._open.items()):
             if reader.seen_lines >= 0 and reader.command.container == container:
                 self._send_new(id, reader)
@@ -74,7 +74,7 @@ class LogReaders:
             return
         log, seen = container.log(), max(0, reader.seen_lines)
         fresh = [LogLine(self._sink.wall(at), text, is_error) for at, text, is_error in log[seen:]]
-        chosen = _chosen(fresh, command, whole=reader.seen_lines >= 0)
+        chosen = _chosen(fresh, command, is_following=reader.seen_lines >= 0)
         reader.seen_lines = len(log)
         if chosen:
             printed = ContainerPrinted(container.id, command.task, command.reader, chosen)
@@ -87,9 +87,12 @@ class LogReaders:
             self._sink.engine_result(id, outcome)
 
 
-def _chosen(lines: Sequence[LogLine], command: ReadLog, *, whole: bool) -> tuple[LogLine, ...]:
-    """Select the lines that a reader asked for; `whole`: they were printed while it followed."""
+def _chosen(
+    lines: Sequence[LogLine], command: ReadLog, *, is_following: bool
+) -> tuple[LogLine, ...]:
+    """Select the lines that a reader asked for; `is_following`: they were printed while it
+    followed."""
     wanted = [line for line in lines if line.at >= command.since]
-    if whole or command.tail is None:
+    if is_following or command.tail is None:
         return tuple(wanted)
     return tuple(wanted[max(0, len(wanted) - command.tail) :])

@@ -77,11 +77,11 @@ def ask(
     else:
         yield sampler(plugin.time).at(Draws(entropy.fork(f"{what}/{now}")).next())
     if isinstance(command, CallVolumePlugin):
-        return _moved(plugins.volumes.get(command.plugin), command)
-    return _provided(plugins.secrets.get(command.driver), command)
+        return _volume_outcome(plugins.volumes.get(command.plugin), command)
+    return _secret_outcome(plugins.secrets.get(command.driver), command)
 
 
-def _moved(plugin: VolumePlugin | None, command: CallVolumePlugin) -> Outcome:
+def _volume_outcome(plugin: VolumePlugin | None, command: CallVolumePlugin) -> Outcome:
     if plugin is None:
         return _no_such(command.plugin)
     if command.act in plugin.fails:
@@ -89,7 +89,7 @@ def _moved(plugin: VolumePlugin | None, command: CallVolumePlugin) -> Outcome:
     return Done()
 
 
-def _provided(driver: SecretDriver | None, command: CallSecretDriver) -> Outcome:
+def _secret_outcome(driver: SecretDriver | None, command: CallSecretDriver) -> Outcome:
     if driver is None:
         return _no_such(command.driver)
     if command.secret in driver.missing:
