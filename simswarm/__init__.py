@@ -50,5 +50,5 @@ def __dir__() -> list[str]:
     from importlib.util import find_spec
 
     # `help` loads every name, so packages whose extra is missing are left out
-    missing = () if find_spec("hypothesis") and find_spec("pytest") else ("lab", "testing")
+    missing = () if find_spec("hypothesis") and find_spec("pytest") else ("testing",)
     return sorted({*__all__, *_PACKAGES}.difference(missing))

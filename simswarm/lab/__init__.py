@@ -18,20 +18,6 @@ import importlib
 from typing import TYPE_CHECKING, Any
 
 from simswarm.hunt.kv_state_machine import Command as Command
-from simswarm.hunt.plan import BadClock as BadClock
-from simswarm.hunt.plan import BadDisk as BadDisk
-from simswarm.hunt.plan import Crash as Crash
-from simswarm.hunt.plan import CrashOnEvent as CrashOnEvent
-from simswarm.hunt.plan import Isolate as Isolate
-from simswarm.hunt.plan import Late as Late
-from simswarm.hunt.plan import Link as Link
-from simswarm.hunt.plan import Partition as Partition
-from simswarm.hunt.plan import Pause as Pause
-from simswarm.hunt.plan import Plan as Plan
-from simswarm.hunt.plan import PowerLoss as PowerLoss
-from simswarm.hunt.plan import Replay as Replay
-from simswarm.hunt.plan import Reset as Reset
-from simswarm.hunt.plan import Slow as Slow
 from simswarm.lab.registers import Registers as Registers
 from simswarm.lab.vocabulary import Answer as Answer
 from simswarm.lab.vocabulary import Effect as Effect
@@ -51,6 +37,20 @@ from simswarm.lab.vocabulary import Timer as Timer
 from simswarm.lab.vocabulary import View as View
 
 if TYPE_CHECKING:
+    from simswarm.hunt.plan import BadClock as BadClock
+    from simswarm.hunt.plan import BadDisk as BadDisk
+    from simswarm.hunt.plan import Crash as Crash
+    from simswarm.hunt.plan import CrashOnEvent as CrashOnEvent
+    from simswarm.hunt.plan import Isolate as Isolate
+    from simswarm.hunt.plan import Late as Late
+    from simswarm.hunt.plan import Link as Link
+    from simswarm.hunt.plan import Partition as Partition
+    from simswarm.hunt.plan import Pause as Pause
+    from simswarm.hunt.plan import Plan as Plan
+    from simswarm.hunt.plan import PowerLoss as PowerLoss
+    from simswarm.hunt.plan import Replay as Replay
+    from simswarm.hunt.plan import Reset as Reset
+    from simswarm.hunt.plan import Slow as Slow
     from simswarm.hunt.run import Outcome as Outcome
     from simswarm.lab.planning import read_plan as read_plan
     from simswarm.lab.programs import program as program
@@ -61,7 +61,12 @@ if TYPE_CHECKING:
     from simswarm.lab.search import shrink as shrink
     from simswarm.lab.strategies import plans as plans
 
+_PLAN_NAMES = (
+    *("BadClock", "BadDisk", "Crash", "CrashOnEvent", "Isolate", "Late", "Link", "Partition"),
+    *("Pause", "Plan", "PowerLoss", "Replay", "Reset", "Slow"),
+)
 _HOMES = {
+    **dict.fromkeys(_PLAN_NAMES, "simswarm.hunt.plan"),
     "Outcome": "simswarm.hunt.run",
     "read_plan": "simswarm.lab.planning",
     "program": "simswarm.lab.programs",

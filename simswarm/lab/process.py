@@ -15,7 +15,7 @@ import select
 import signal
 import subprocess
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -46,7 +46,11 @@ class Usage(NamedTuple):
 class Process:
     """A running program that answers each line with one line."""
 
-    def __init__(self, command: Sequence[str], env: Mapping[str, str] | None) -> None:
+    def __init__(
+        self, command: Sequence[str], env: Mapping[str, str] | None, siblings: Iterable[Process]
+    ) -> None:
+        """`siblings`: the program's current processes, which may grow while this one works."""
+        self._siblings = siblings
         pipe = subprocess.PIPE
         self._child = child = subprocess.Popen(
             command,
@@ -74,7 +78,7 @@ class Process:
         """Send a line and return the reply.
 
         Raises:
-            InvariantViolated: the process has ended, hangs, or exceeds a limit.
+            InvariantViolated: the process has ended or hangs, or it or a sibling exceeds a limit.
         """
         unsent, reply, spent = line + b"\n", b"", 0.0
         before: Usage | None = None
@@ -91,6 +95,7 @@ class Process:
                 raise InvariantViolated(LIMITS, f"a reply is longer than {MAX_LINE >> 20} MiB")
             if time.monotonic() >= self._checked + CHECK_PERIOD:
                 usage = self._measure()
+                self._measure_siblings()
                 if before is not None:
                     # a process that sleeps would never use up its CPU time
                     asleep = 0 if usage.is_runnable else CHECK_PERIOD
@@ -108,6 +113,9 @@ class Process:
         deadline = time.monotonic() + 3 * CHECK_PERIOD
         while time.monotonic() < deadline and self._read(CHECK_PERIOD) is not None:
             pass
+        self._kill()
+
+    def _kill(self) -> None:
         # the child isn't reaped yet, so its number can't belong to another group
         with suppress(ProcessLookupError, PermissionError):
             os.killpg(self._child.pid, signal.SIGKILL)
@@ -137,9 +145,15 @@ class Process:
                 self._poll.unregister(descriptor)
         return output
 
+    def _measure_siblings(self) -> None:
+        for other in self._siblings:
+            if not other.is_closed and time.monotonic() >= other._checked + CHECK_PERIOD:
+                other._measure()
+
     def _measure(self) -> Usage:
         usage, self._checked = usage_of(self._child.pid), time.monotonic()
         if usage.memory > MAX_MEMORY:
+            self._kill()
             raise InvariantViolated(LIMITS, f"it uses more than {MAX_MEMORY >> 20} MiB of memory")
         return usage
 

@@ -63,7 +63,7 @@ class Program:
         processes = self._processes
         process = processes.pop(_SPARE, None)
         if process is None or process.is_closed:
-            process = Process(self._command, self._env)
+            process = Process(self._command, self._env, processes.values())
         if setup.name in processes:
             processes[_SPARE] = processes[setup.name]
         processes[setup.name] = process

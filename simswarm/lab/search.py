@@ -44,6 +44,7 @@ def hunt(
     stable_leader: bool = False,
     budget: int = BUDGET,
     promises: Promises = "all",
+    step_budget: int | None = None,
 ) -> Report:
     """Search for a run in which a user's node violates an invariant.
 
@@ -58,6 +59,8 @@ def hunt(
         stable_leader: True if a leader must also stay while isolated members keep campaigning.
         budget: Maximum number of runs for shrinking a failing plan.
         promises: `safety` doesn't require that the group recovers from its faults.
+        step_budget: Shrink with fewer runs if they would take more steps than this, supposing
+            that each is as long as the failing one.
 
     Returns:
         A report; `report.check()` raises an error if a run violated an invariant.
@@ -73,6 +76,8 @@ def hunt(
         outcome = play(node, plan, promises=promises)
         report.take(outcome)
         if outcome.violated:
+            if step_budget is not None:
+                budget = min(budget, step_budget // max(outcome.steps, 1))
             report.counterexample = shrink(
                 node,
                 plan,

@@ -26,6 +26,7 @@ from simswarm import lab
 from simswarm.base.errors import InvalidSpec
 from simswarm.cli.app import run
 from simswarm.lab import hangs, process, programs
+from simswarm.lab.grading import grader
 from simswarm.lab.grading.sandbox import HOST, HandIn, Sandbox
 from simswarm.lab.grading.stages import Stage, read_stages
 from simswarm.lab.planning import PlanOptions, plan_for_seed
@@ -103,6 +104,22 @@ def test_the_memory_of_a_programs_children_counts(monkeypatch):
     code = "import time; held = b'x' * (50 << 20); time.sleep(20)"
     with lab.program("sh", "-c", f'"{sys.executable}" -c "{code}"; true') as program:
         assert "more than 40 MiB" in lab.play(program, ONE).message
+
+
+def test_the_memory_of_a_member_counts_while_another_one_is_asked(monkeypatch):
+    monkeypatch.setattr(process, "MAX_MEMORY", 40 << 20)
+    monkeypatch.setattr(hangs, "STEP_SECONDS", 100)
+    code = "import time; held = b'x' * (50 << 20); time.sleep(60)"
+    first = f'echo []; read start; echo []; exec "{sys.executable}" -Sc "{code}"'
+    script = f"""read boot; case $boot in *'"boot":"m1"'*) {first};; esac; sleep 60"""
+    with lab.program("sh", "-c", script) as program:
+        assert "more than 40 MiB" in lab.play(program, lab.Plan(members=2)).message
+
+
+def test_the_process_of_a_hand_in_does_not_load_the_simulator():
+    code = f"import sys, {HOST}; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert not {"simswarm.scenario", "simswarm.sim", "pydantic"} & set(loaded)
 
 
 def test_a_program_cannot_fill_the_labs_memory(monkeypatch):
@@ -203,6 +220,25 @@ def test_a_hand_in_can_be_a_package(grade):
     assert grade("", handin="ada:raft.node.Node")[0] == 0
 
 
+def test_a_long_failing_run_is_shrunk_with_few_runs(monkeypatch):
+    class Mute:
+        boots = 0
+
+        def __init__(self, setup):
+            Mute.boots += 1
+
+        def step(self, given, now):
+            return []
+
+    def boots_within(steps):
+        Mute.boots = 0
+        monkeypatch.setattr(grader, "SHRINK_STEPS", steps)
+        assert grader.grade_stage(Mute, Stage(name="a", members=1), "", print).failure
+        return Mute.boots
+
+    assert 2 * boots_within(10) < boots_within(1_000_000)
+
+
 def test_seeds_depend_on_salt_and_stage():
     assert len({Stage(name=name).salted_seeds(salt) for name in "ab" for salt in "xy"}) == 4
 
@@ -287,7 +323,7 @@ def test_a_hand_in_reaches_nothing_outside_its_sandbox(isolation, grade, tmp_pat
             f"os.kill({os.getpid()}, 0)",
             f"socket.create_connection({server.getsockname()}, 1)",
             "os.fork() or os._exit(0)",
-            "mmap.mmap(-1, 600 << 20)",
+            "mmap.mmap(-1, 600 << 20, mmap.MAP_PRIVATE)",
             "[pathlib.Path(f'/tmp/{os.getpid()}.{n}').write_bytes(bytes(5 << 20)) for n in (1, 2)]",
             "os.setuid(0)",
             "os.chroot('/tmp')",
@@ -302,6 +338,22 @@ def test_a_hand_in_reaches_nothing_outside_its_sandbox(isolation, grade, tmp_pat
         for attempt in attempts:
             source += f"try:\n    {attempt}\n" + dedent(refused).format(attempt)
         code, results = grade(source, trust=False)
+    assert code == 0, results["tests"][0]["output"]
+
+
+def test_a_hand_in_gets_no_memory_that_escapes_its_limit(isolation, grade):
+    source = """
+import mmap, os
+found = []
+attempts = "os.memfd_create('a')", "mmap.mmap(-1, 1)", "mmap.mmap(os.open('/dev/zero', 2), 1)"
+for attempt in attempts:
+    try:
+        found += [(attempt, eval(attempt))]
+    except OSError:
+        pass
+assert not found, found
+"""
+    code, results = grade(SERVICE + source, trust=False)
     assert code == 0, results["tests"][0]["output"]
 
 

@@ -19,6 +19,8 @@ from simswarm.lab.vocabulary import MakeNode
 
 SHRINK_BUDGET = 20
 """Runs for shrinking a failing plan. Students can shrink it further with `lab.shrink`."""
+SHRINK_STEPS = 8_000
+"""Steps of those runs together. A run without progress has ten times the steps of a usual one."""
 MAX_OUTPUT = 50_000
 """Characters of one stage's report."""
 
@@ -77,6 +79,7 @@ def grade_stage(node: MakeNode, stage: Stage, salt: str, progress: Callable[[str
         stable_leader=stage.stable_leader,
         promises=stage.promises,
         budget=SHRINK_BUDGET,
+        step_budget=SHRINK_STEPS,
     )
     if report.counterexample is not None:
         report.counterexample.seed = -1

@@ -11,17 +11,22 @@ Invariants:
     I2. Nothing outlives the launcher: process 1 dies with it, and the kernel then kills the rest.
     I3. The command can't create a user namespace to regain privileges: the kernel refuses that
         after `chroot`.
+    I4. The command gets no shared memory, which would stay allocated without being mapped, and so
+        escape every limit and measurement.
 
-This file runs as a script and imports only the standard library. Source: namespaces(7), mount(2).
+This file runs as a script and imports only the standard library. Source: namespaces(7), mount(2),
+seccomp(2).
 """
 
 from __future__ import annotations
 
 import ctypes
+import errno
 import json
 import os
 import resource
 import signal
+import struct
 import sys
 from contextlib import suppress
 from typing import Any, NoReturn
@@ -29,13 +34,18 @@ from typing import Any, NoReturn
 NEW_MOUNTS, NEW_IPC, NEW_USER, NEW_PIDS, NEW_NETWORK = (1 << bit for bit in (17, 27, 28, 29, 30))
 READ_ONLY, NO_SUID, NO_DEVICES, NO_EXEC, REMOUNT = 1, 2, 4, 8, 32
 BIND, RECURSIVE, PRIVATE = 1 << 12, 1 << 14, 1 << 18
-SET_PARENT_DEATH_SIGNAL, SET_NO_NEW_PRIVILEGES = 1, 38
+SET_PARENT_DEATH_SIGNAL, SET_SECCOMP, SET_NO_NEW_PRIVILEGES = 1, 22, 38
 NOBODY = 65534
 FIRST_USER = 2_000_000_000
 """Added to the launcher's process id, it gives a user id that nobody else has."""
 DISK_BYTES = 8 << 20
 OPEN_FILES = 64
-DEVICES = ("/dev/null", "/dev/zero", "/dev/random", "/dev/urandom")
+DEVICES = ("/dev/null", "/dev/random", "/dev/urandom")
+"""Not `/dev/zero`: mapping it gives shared memory."""
+MACHINES = {"x86_64": (0xC000003E, 9, 319), "aarch64": (0xC00000B7, 222, 279)}
+"""The kernel's number for each processor, and those of its calls `mmap` and `memfd_create`."""
+IO_URING_SETUP, MEMFD_SECRET, FIRST_X32_CALL = 425, 447, 1 << 30
+SHARED_ANONYMOUS = 0x21
 
 
 def launch(settings: dict[str, Any]) -> NoReturn:
@@ -85,6 +95,34 @@ def _isolate(root: str, handin: str, visible: list[str]) -> None:
         os.setgid(own_user)
         os.setuid(own_user)
     _prctl(SET_NO_NEW_PRIVILEGES, 1)
+    _refuse_shared_memory()
+
+
+def _refuse_shared_memory() -> None:
+    """Install a filter under which the system calls that create shared memory don't exist."""
+    if (machine := os.uname().machine) not in MACHINES:
+        raise OSError(f"isolation needs one of {', '.join(MACHINES)}, found {machine}")
+    processor, mmap, memfd_create = MACHINES[machine]
+    load, mask, if_equal, if_at_least, answer = 0x20, 0x54, 0x15, 0x35, 0x06
+    # operation, instructions to skip if true, and if false, operand
+    program = (
+        (load, 0, 0, 4),  # the processor
+        (if_equal, 0, 10, processor),
+        (load, 0, 0, 0),  # the call
+        (if_at_least, 8, 0, FIRST_X32_CALL),
+        (if_equal, 7, 0, memfd_create),
+        (if_equal, 6, 0, MEMFD_SECRET),
+        (if_equal, 5, 0, IO_URING_SETUP),
+        (if_equal, 0, 3, mmap),
+        (load, 0, 0, 40),  # its fourth argument: the flags
+        (mask, 0, 0, SHARED_ANONYMOUS),
+        (if_equal, 1, 0, SHARED_ANONYMOUS),
+        (answer, 0, 0, 0x7FFF0000),  # allow
+        (answer, 0, 0, 0x00050000 | errno.ENOSYS),  # refuse
+    )
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *line) for line in program))
+    header = struct.pack("HP", len(program), ctypes.addressof(code))
+    _call("prctl", SET_SECCOMP, ctypes.c_ulong(2), header)  # 2: a filter
 
 
 def _continue_in_child() -> None:
