@@ -26,6 +26,7 @@ swarm = simswarm.Cluster(managers=3, workers=2, seed=1)
 swarm.docker("service create --name web --replicas 5 nginx")
 swarm.advance(until="converged")
 assert [node["tasks"] for node in swarm.nodes.values()] == [1, 1, 1, 1, 1]
+assert [node["role"] for node in swarm.nodes.values()].count("manager") == 3
 swarm
 
 # %% [markdown]
@@ -86,6 +87,7 @@ assert len(times_of("node.state", to="unknown")) == 5
 assert 27 <= declared_down - elected <= 33
 assert 5 <= started - declared_down < 7
 assert len(times_of("engine.container", action="start")) == 1
+assert len(times_of("engine.container", action="die")) == 1
 assert swarm.services["web"]["running"] == 5
 swarm.plot("roles")
 

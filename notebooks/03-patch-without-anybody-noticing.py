@@ -63,6 +63,8 @@ runs = {name: simswarm.run(SHOP + UPDATE, set=settings) for name, settings in va
 for name, run in runs.items():
     print(f"{name:<13} {run.verdict}: {run.expectations[0].message}")
 assert [name for name, run in runs.items() if run.verdict == "pass"] == ["both"]
+assert runs["both"].result["services"]["shop"]["running"] == 1
+assert round(runs["both"].result["traffic"][0]["requests"] / 70) == 10
 runs["defaults"].view(runs["both"], at="33s")
 
 # %% [markdown]

@@ -80,6 +80,7 @@ def campaign_of(run):
 
 
 assert median(wait_of(run) - campaign_of(run) for run in runs) < 0.1
+assert max(map(campaign_of, runs)) - min(map(campaign_of, runs)) > 5
 min(runs, key=wait_of).view(max(runs, key=wait_of), at="18s")
 
 # %% [markdown]
