@@ -69,9 +69,8 @@ def record(node: MakeNode, plan: Plan, promises: Promises = "all") -> tuple[Outc
     first = max(0, (len(trial.steps) if wrong is None else wrong + 1) - MAX_STEPS)
     stopped = [step for member in trial.members.values() for step in member.expiries.values()]
     highlights = [step - first for step in stopped if step >= first][:MAX_ITEMS]
-    steps, details = trial.steps[first:], trial.details[first:]
     violation = None if wrong is None else wrong - first
-    return outcome, Transcript(steps, details, final, highlights, violation)
+    return outcome, Transcript(trial.steps[first:], final, highlights, violation)
 
 
 class _RecordedAnswer(NamedTuple):
@@ -87,17 +86,16 @@ class _RecordedTrial(LabTrial):
     def __init__(self, node: MakeNode, plan: Plan, promises: Promises) -> None:
         super().__init__(lambda setup: _RecordedNode(node, setup, self), plan, promises)
         self.steps: list[Step] = []
-        self.details: list[str] = []
         self.answers: list[_RecordedAnswer] = []
         self.members: dict[str, _RecordedNode] = {}
         self.messages: dict[int, tuple[int, bytes]] = {}
         """Number and data of each message, by the identity of its data: equal heartbeats are
         different messages, and a duplicate is the same one."""
+        self._is_healing = False
         self.world.observers.append(self)
 
     def add(self, node: str, text: str, **fields: Any) -> None:
         self.steps.append(Step(self.world.now, node, text, **fields))
-        self.details.append("")
 
     def amend(self, **fields: Any) -> None:
         self.steps[-1] = dataclasses.replace(self.steps[-1], **fields)
@@ -116,7 +114,9 @@ class _RecordedTrial(LabTrial):
 
     def heal(self, core: tuple[str, ...]) -> None:
         self.add("", f"recovery begins: no more faults among {', '.join(core)}", fault=True)
+        self._is_healing = True
         super().heal(core)
+        self._is_healing = False
 
     def on_record(self, record: TraceRecord) -> None:
         text = describe_fault(record)
@@ -125,7 +125,7 @@ class _RecordedTrial(LabTrial):
             if member.durable < member.saves:
                 text += f"; its disk had confirmed {member.durable} of {member.saves} saves"
             self.add(record.node, text, state=NodeState(DOWN), fault=True)
-        elif text:
+        elif text and not (self._is_healing and record.kind == "network.heal"):
             self.add(record.node, text, fault=True)
 
     def on_boot(
@@ -180,7 +180,7 @@ class _RecordedNode:
         if view is not None and (state := self._state_of(view)) != self._state:
             self._state = state
             self._trial.amend(state=state)
-        self._trial.details[-1] = "; ".join(details)
+        self._trial.amend(details=tuple(details))
         return requested
 
     def summary(self) -> list[str]:

@@ -104,7 +104,8 @@ def ecdf(
     axes.set_ylabel("share of runs with at most this value")
     axes.set_ylim(0, 1.02)
     axes.grid(alpha=0.3)
-    axes.legend(edgecolor="none", framealpha=0.9, fontsize=9, loc="lower right")
+    legend = figure.legend(frameon=False, fontsize=9, loc="outside lower left")
+    figure.set_figheight(figure.get_figheight() + 0.19 * len(legend.get_texts()))
     return Drawing(figure, ("sample", "seconds", "share"), rows)
 
 

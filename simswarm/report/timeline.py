@@ -131,8 +131,9 @@ def roles(records: Sequence[Record], end: float) -> Drawing:
             edgecolor="white",
             linewidth=0.5,
         )
-        if width > end / 11:
-            term, colour = span.what.split(", ")[-1], "white" if role == "leader" else "black"
+        if width > end / 40:
+            term = span.what.split(", " if width > end / 11 else " ")[-1]
+            colour = "white" if role == "leader" else "black"
             middle = span.start + width / 2
             axes.text(middle, lane, term, ha="center", va="center", color=colour, fontsize=8)
     axes.set_yticks(range(len(nodes)), nodes)
@@ -237,6 +238,8 @@ def mark_events(figure: Figure, records: Sequence[Record], end: float) -> None:
     key = [f"({number}) {t:.1f} s: {text}" for number, (t, text) in enumerate(marks, 1)]
     if len(key) > MAX_LISTED:
         key[MAX_LISTED:] = [f"and {len(key) - MAX_LISTED} more"]
+    if spans:
+        key.append("shaded: a fault is in effect")
     lines = wrap(
         "    ".join(entry.replace(" ", "\N{NO-BREAK SPACE}") for entry in key),
         120,

@@ -28,8 +28,6 @@ class Transcript:
     """The steps of one run."""
 
     steps: Sequence[Step] = ()
-    details: Sequence[str] = ()
-    """For each step, its saves, timers and changed variables; empty if they are unknown."""
     final: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """For each member that is up in the end, lines about its timers and variables."""
     highlights: Sequence[int] = ()
@@ -64,8 +62,8 @@ def _step_lines(transcript: Transcript, violation: str) -> Iterator[str]:
         yield head + text
         if changes[number]:
             yield f"{_INDENT}=> {changes[number]}"
-        if transcript.details and transcript.details[number] and step.t:
-            yield _INDENT + transcript.details[number]
+        if step.details and step.t:
+            yield _INDENT + "; ".join(step.details)
         yield from (_INDENT + answer for answer in answers[:LAST])
         for text, group in groupby(step.sent[:LAST], lambda sent: sent.text):
             yield f"{_INDENT}to {', '.join(sent.target for sent in group)}: {text}"

@@ -4,12 +4,15 @@
 
 const HUES = [205, 155, 310, 255, 85, 180, 345, 120];
 const MAX_CARDS = 24; // with more nodes, each is a tile in a grid
+const ROOMY_CARDS = 8; // with more nodes, the cards are smaller
+const MAX_NEWS = 3; // lines of the story in the sentence about one moment
 const MAX_CHIPS = 160; // tasks that all cards name together; a selected node gets as many alone
 const MAX_SYMBOLS = 12; // more tasks than this on a tile are counted
 const MAX_WAITING = 8; // tasks that are named for one reason to wait
 const MAX_ROWS = 300; // more steps than this are drawn only near the selected one, and on scrolling
 const NEAR_ROWS = 10;
 const LOG_ENTRIES = 12; // entries in one line of a log
+const LANE_LETTERS = 190; // letters that fit on a lane of a laptop's screen
 const PLAY_TICKS = 600; // a whole run plays in this many ticks
 const TICK_MS = 50;
 
@@ -148,6 +151,7 @@ class RunView {
     Object.assign(this, { run, label, dense: run.nodes.length > MAX_CARDS });
     this.limit = Math.ceil(MAX_CHIPS / run.nodes.length);
     this.hues = new Map(run.services.map(([name], number) => [name, hue(number)]));
+    this.zones = new Map(run.zones);
     const versions = imageVersions(run.tasks);
     this.tasks = run.tasks.map(([service, slot, image, track]) => {
       const version = versions.get(service)?.get(image);
@@ -168,7 +172,8 @@ class RunView {
       html("h2", {}, "Story"), html("ol", {}, this.lines));
     const legend = Object.entries(STATUSES).map(([status, words]) =>
       html("li", {}, this.dense ? SYMBOLS[status] : html("span", `task ${status}`, "task"), ` ${words}`));
-    this.element = html("div", this.dense ? "run dense" : "run", this.moment,
+    const size = this.dense ? "dense" : run.nodes.length > ROOMY_CARDS ? "compact" : "";
+    this.element = html("div", `run ${size}`, this.moment,
       html("div", "stage", html("h2", "spoken", "Nodes"), this.services,
         html("ul", { class: "nodes", "aria-label": `${label}nodes` }, this.cards),
         html("div", "pinned", this.inspector, this.queue),
@@ -211,7 +216,9 @@ class RunView {
     const { name, outage, role, status, availability } = node;
     const mistaken = status && Boolean(outage) === (status === "ready");
     setChildren(card,
-      html("div", "name", html("h3", {}, name), role ? roleBadge(node) : html("span", "muted", node.kind)),
+      html("div", "name", html("h3", {}, name),
+        this.zones.has(name) && html("span", "muted zone", `zone ${this.zones.get(name)}`),
+        role ? roleBadge(node) : html("span", "muted", node.kind)),
       faultsOf(node).map((fault) => html("p", fault === node.links ? "links" : "alarm", fault)),
       html("p", mistaken ? "alarm" : "muted", beliefAbout(node)),
       availability && availability !== "active" && html("b", "badge undecided", availability),
@@ -274,10 +281,12 @@ class RunView {
     }
     const last = lastUpTo(story, now);
     const since = story[last]?.[0];
-    const newest = story.slice(Math.max(last - 1, 0), last + 1).filter(([t]) => t === since);
+    const newest = story.slice(lastUpTo(story, since - 1) + 1, last + 1);
+    const told = newest.filter(([, , alarm], n) => alarm || n < MAX_NEWS).slice(0, MAX_NEWS + 1);
+    const more = newest.length > told.length && `; and ${newest.length - told.length} more`;
     const age = now - since >= 100 && html("small", "muted", ` (at ${seconds(since)})`);
     setChildren(this.moment, html("b", "clock", seconds(now)), html("div", {},
-      html("p", "sentence", newest.map(words).join("; "), age),
+      html("p", "sentence", told.map(words).join("; "), more, age),
       html("p", {}, now > end && `This run ended at ${seconds(end)}. `, summary)));
     this.lines.forEach((line, n) => line.toggleAttribute("hidden", predict && n > last));
     this.current?.removeAttribute("aria-current");
@@ -291,14 +300,14 @@ class RunView {
     const { run } = this;
     until = Math.min(until, run.end);
     const past = (track) => track.slice(0, lastUpTo(track, until) + 1);
-    const lane = (name, kind, content) =>
-      html("div", `lane ${kind}`, html("span", "label", this.label + name), content);
+    const lane = (name, kind, content, scale) =>
+      html("div", `lane ${kind}`, html("span", "label", this.label + name, scale && html("small", {}, scale)), content);
     const x = (t) => ((1000 * t) / end).toFixed(2);
     const chart = (title, top, paths) =>
-      svg("svg", { viewBox: `0 ${-top} 1000 ${top}`, preserveAspectRatio: "none", role: "img" },
+      svg("svg", { viewBox: `0 ${-1.05 * top} 1000 ${1.05 * top}`, preserveAspectRatio: "none", role: "img" },
         svg("title", {}, title), Object.entries(paths).map(([name, d]) => svg("path", { class: name, d })));
     const area = (track) => `M0 0${past(track).map(([t, n]) => `H${x(t)}V${-n}`).join("")}H${x(until)}V0`;
-    const peak = (track) => track.reduce((most, [, count]) => Math.max(most, count), 1) * 1.05;
+    const peak = (track) => track.reduce((most, [, count]) => Math.max(most, count), 1);
     const marks = past(run.story).map(([t]) => `M${x(t)} 0v-.6`).join("");
     const lanes = [!this.label && lane("story", "", chart("lines of the story", 1, { marks }))];
     for (const [name, track] of run.nodes) {
@@ -308,12 +317,14 @@ class RunView {
     if (run.tasks.length) {
       const paths = { believed: area(run.believed) + area(run.running), running: area(run.running) };
       const title = "running tasks; the band above them: believed to run, but gone";
-      lanes.push(lane("tasks", "tall", chart(title, peak(past(run.believed)), paths)));
+      const top = peak(past(run.believed));
+      lanes.push(lane("tasks", "tall", chart(title, top, paths), `0 to ${top}`));
     }
     if (run.traffic) {
       const counts = [...groupBy(past(run.traffic.failures), ([t]) => t)].map(([t, group]) => [t, failed(group)]);
       const failures = counts.map(([t, n]) => `M${x(t)} 0V${-n}H${x(t - run.traffic.interval)}V0`).join("");
-      lanes.push(lane("failed requests", "tall", chart("failed requests", peak(counts), { failures })));
+      const scale = counts.length > 0 && `0 to ${+((1000 * peak(counts)) / run.traffic.interval).toPrecision(3)}/s`;
+      lanes.push(lane("failed requests", "tall", chart("failed requests", peak(counts), { failures }), scale));
     }
     return lanes;
   }
@@ -364,7 +375,7 @@ function roleBars(states, until, end) {
     const share = ((spans[number + 1]?.[0] ?? until) - t) / end;
     const style = { left: `${(100 * t) / end}%`, width: `${100 * share}%` };
     const title = `${text} from ${seconds(t)}`;
-    const label = share > 0.12 ? text : share > 0.05 && text.split(",")[0];
+    const label = [text, text.replace(", term", ""), text.split(" ").at(-1)].find(({ length }) => share > (length + 1) / LANE_LETTERS);
     return role && html("span", { class: `role ${role}`, style, title }, label);
   });
 }
@@ -644,11 +655,11 @@ class ProtocolPage {
       html("h2", {}, `Step ${step.number}, at ${step.t.toFixed(4)} s`),
       html("p", {}, stepWords(step),
         step.origin && html("span", "muted", ` (sent ${((step.t - step.origin[2]) * 1000).toFixed(1)} ms earlier)`)),
+      html("ul", "effects", step.details?.map((detail) => html("li", {}, detail)), sent),
       this.hasStates && [
         step.states.map((state, n) => state && memberCard(this.nodes[n], state, logs[n], longest)),
         html("p", "muted", "A box is an entry with its term; solid if committed."),
-      ],
-      sent.length > 0 && [html("h2", {}, "This step sends"), html("ul", {}, sent)]);
+      ]);
   }
 }
 

@@ -13,6 +13,7 @@ from simswarm.viewer.steps import NodeState, Step, key_steps, state_changes
 
 MAX_STEPS = 20_000
 """A page has at most this many steps, those around the step at which it opens."""
+MAX_DETAILS = 12
 PLAIN_STEPS = 40
 """Number of steps that are listed where scripts are off."""
 
@@ -89,6 +90,7 @@ def _rows(
             "change": change,
             "state": step.state and (change or step.fault) and _state(step.state),
             "fault": step.fault,
+            "details": step.details[:MAX_DETAILS],
             "key": number in unfolded,
             "sent": [
                 [sent.target, sent.text, receivers.get(sent.id), sent.dropped] for sent in step.sent

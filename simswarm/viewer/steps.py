@@ -59,6 +59,8 @@ class Step:
     fault: bool = False
     notable: bool = False
     """Show the step even if it changes no state, such as an answer to a client."""
+    details: tuple[str, ...] = ()
+    """The step's saves, timers and changed variables, if they are known."""
 
 
 def state_changes(steps: Sequence[Step]) -> list[str]:

@@ -54,7 +54,7 @@ def swarm_page(
         if headings[0].not_modelled and headings[0].not_modelled == headings[1].not_modelled:
             headings[1] = replace(headings[1], not_modelled=["the same as in A"])
     if at is None and not predict:
-        at = run.first_failure if other is None else parting
+        at = _first_failure(run) if other is None else parting
     stories = [_story(recording) for recording in runs]
     data = {
         "page": "swarm",
@@ -77,14 +77,29 @@ def _first_difference(*runs: Recording) -> Instant | None:
 
 
 def _story(run: Recording) -> list[Line]:
-    failures = [
-        Line(
-            record.t, f"expectation '{record.get('name')}' fails: {record.get('message')}", "", True
-        )
-        for record in run.records
-        if record.kind == "expect" and record.get("verdict") == "fail"
-    ]
-    return sorted([*Story().tell(run.records), *failures], key=lambda line: line.t)
+    return sorted([*Story().tell(run.records), *_failures(run)], key=lambda line: line.t)
+
+
+def _failures(run: Recording) -> list[Line]:
+    """Return a line for each failed expectation, at the time of its failure: its record may be
+    later."""
+    times = {
+        outcome["name"]: round(outcome["at"] * 1e9)
+        for outcome in run.result.get("expectations", ())
+        if outcome["at"] is not None
+    }
+    lines = []
+    for record in run.records:
+        if record.kind == "expect" and record.get("verdict") == "fail":
+            name = record.get("name")
+            text = f"expectation '{name}' fails: {record.get('message')}"
+            lines.append(Line(min(record.t, times.get(name, record.t)), text, "", True))
+    return lines
+
+
+def _first_failure(run: Recording) -> Instant | None:
+    times = [run.first_failure, *(line.t for line in _failures(run))]
+    return min((t for t in times if t is not None), default=None)
 
 
 def _run_data(run: Recording, story: Sequence[Line]) -> dict[str, object]:
@@ -101,6 +116,7 @@ def _run_data(run: Recording, story: Sequence[Line]) -> dict[str, object]:
         "nodes": [
             [name, packed(tracks.nodes[name])] for name in sorted(tracks.nodes, key=natural_order)
         ],
+        "zones": [[node.name, node.zone] for node in run.scenario.cluster.machines if node.zone],
         "services": [[name, packed(track)] for name, track in tracks.services.items()],
         "tasks": [[*name, packed(tracks.tasks[task])] for task, name in names],
         "states": [state and state._asdict() for state in states],

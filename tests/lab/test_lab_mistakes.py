@@ -153,7 +153,9 @@ def test_report_and_page_point_at_the_wrong_answer(op, spoil, invariant):
         found.transcript.violating_step,
     )
     assert report.invariant == invariant
-    assert "has_lied=True" in found.transcript.details[number]
+    assert "has_lied=True" in found.transcript.steps[number].details[-1]
+    assert "has_lied=True" in report.view().html
+    assert "the network heals" not in str(report)
     assert number < len(found.transcript.steps) - 1
     assert re.search(rf'"opening": ?{number},', report.view().html)
     (marked,) = [line for line in repr(report).splitlines() if "shows the violation" in line]

@@ -98,3 +98,9 @@ def test_a_network_fault_outlasts_the_end_of_another():
         record(3.0, "", "network.heal", fault=2),
     ]
     assert [span.end for span in faults(records, 9.0)] == [9.0, 3.0]
+
+
+def test_narrow_bars_name_their_term_and_the_shading_is_explained():
+    figure = roles(RECORDS, 300.0).figure
+    assert "2" in [text.get_text() for text in figure.axes[0].texts]
+    assert "shaded: a fault" in figure.get_supxlabel()

@@ -41,6 +41,17 @@ stack: {services: {web: {image: "web:1", ports: ["80:80"], deploy: {replicas: 2}
 traffic: [{to: web, rate: 20/s}]
 events: [{at: 10s, crash: w1}]
 """
+ZONES = """\
+simswarm: 1
+name: zones
+until: 11s
+cluster: {managers: 3, workers: 9, zones: [a, b, c]}
+stack:
+  services:
+    web: {image: "web:1", deploy: {replicas: 6}}
+    gpu: {image: "gpu:1", deploy: {placement: {constraints: [node.labels.gpu==yes]}}}
+events: [{at: 10s, crash: zone=a}]
+"""
 LARGE = """\
 simswarm: 1
 name: large
@@ -179,6 +190,16 @@ def test_failed_requests_are_counted_and_drawn(visit):
     assert tab.locator("path.failures").bounding_box()["width"] > 100
 
 
+def test_a_laptop_shows_the_failure_of_a_zone_without_scrolling(visit):
+    tab = visit(simswarm.run(ZONES).view(at="11s"))
+    tab.set_viewport_size({"width": 1366, "height": 768})
+    assert re.search("m1 loses power; no leader.*and 2 more", tab.inner_text(".sentence"))
+    assert tab.locator(".node.off .zone").all_inner_texts() == ["zone a"] * 4
+    for part in (".nodes > li:last-child", ".queue"):
+        expect(tab.locator(part)).to_be_in_viewport(ratio=0.99)
+    assert "0 to 6" in tab.inner_text(".lane.tall")
+
+
 def test_the_keyboard_follows_a_vote_to_its_sender(visit, outage):
     won = outage.result["raft"]["leader_changes"][-1]
     tab = visit(outage.view(raft=True), f"#t={won['at']}")
@@ -226,9 +247,10 @@ def test_markup_in_a_run_is_shown_as_text(visit, outage):
         command=ATTACK,
     )
     step = Step(0, ATTACK, ATTACK, NodeState(ATTACK), sent=(Sent(1, ATTACK, ATTACK, ATTACK),))
+    step = replace(step, details=(f"now {ATTACK}",))
     for page, parts in (
         (swarm_page(run, at=25 * SECOND), ("h1", ".command", ".node", ".queue p", ".story")),
-        (protocol_page(Heading(ATTACK), [ATTACK], [step]), ("h1", "thead", "tbody", ".state")),
+        (protocol_page(Heading(ATTACK), [ATTACK], [step]), ("h1", "thead", "tbody", ".effects")),
     ):
         tab = visit(page)
         assert [part for part in parts if ATTACK not in tab.inner_text(part)] == []

@@ -37,6 +37,17 @@ def view(line):
     return text, json.loads(re.search(r'id="data">(.*?)</script>', text)[1])
 
 
+def test_a_failed_run_opens_at_the_line_of_its_failure():
+    Path("late.yaml").write_text(
+        TINY.partition("expect:")[0]
+        + "events: [{id: more, at: 1s, scale: {web: 2}}]\n"
+        + "expect: [{name: soon, converged: {after: more, within: 500ms}}]"
+    )
+    _, data = view("late.yaml")
+    told = [t for t, text, *_ in data["runs"][0]["story"] if "'soon' fails" in text]
+    assert told == [data["opening"]] == [1500]
+
+
 def test_a_page_starts_with_the_verdict_and_a_command_that_repeats_the_run():
     text, data = view("tiny.yaml --seed 4 --set cluster.workers=1")
     assert re.search("FAIL</b> at once.*Repeat.*Not modelled", text)
