@@ -13,7 +13,7 @@ from itertools import groupby
 
 from simswarm.viewer.steps import DOWN, NodeState, Step, state_changes
 
-MILESTONES = 22
+MILESTONES = 21
 """Maximum number of faults and changes of role or term."""
 RELATED = 12
 """Maximum number of steps that concern what the violation names."""
