@@ -6,7 +6,8 @@
 
 It uses two processes (`-j`) and prints its progress every 30 s. A journal for each version of the
 code records finished hunts, so the same command continues after Ctrl-C. Every alarm is printed at
-once, with the command that reduces it. The exit code is 1 if there was an alarm.
+once, with the command that reduces it. The exit code is 1 if there was an alarm. With `--first`,
+several machines can share the seeds.
 
 Not here: how fast planted bugs are found (`detection`).
 """
@@ -74,10 +75,10 @@ class Progress:
         )
 
 
-def hunt(name: str, count: int, folder: Path, workers: Workers, log: Log) -> int:
+def hunt(name: str, count: int, folder: Path, workers: Workers, log: Log, first: int = 1) -> int:
     """Hunt the correct code; return the number of alarms, including those of earlier calls."""
     target: Target = CONTROLS[TARGETS[name][0]].control[TARGETS[name][0]]
-    search = Search(target, 1, count, keep_going=True, folder=folder)
+    search = Search(target, first, first + count - 1, keep_going=True, folder=folder)
     progress = Progress(name, search, log)
     search.run(workers, workers.count, progress.add)
     log(progress.summary())
@@ -101,14 +102,15 @@ def main() -> int:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("target", choices=tuple(TARGETS))
-    parser.add_argument("--hunts", type=int, default=1000, metavar="N", help="seeds 1 to N")
+    parser.add_argument("--hunts", type=int, default=1000, metavar="N", help="number of seeds")
+    parser.add_argument("--first", type=int, default=1, metavar="SEED", help="the first seed")
     parser.add_argument("-j", "--jobs", type=int, default=2, help="processes")
     parser.add_argument("--journal", type=Path, default=ROOT / ".simswarm" / "alarms")
     args = parser.parse_args()
     workers = process_pool(args.jobs)
     try:
         folder = args.journal / code_hash()
-        return 1 if hunt(args.target, args.hunts, folder, workers, _log) else 0
+        return 1 if hunt(args.target, args.hunts, folder, workers, _log, args.first) else 0
     except KeyboardInterrupt:
         _log("stopped; the same command continues")
         return 130
