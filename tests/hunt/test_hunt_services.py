@@ -68,6 +68,14 @@ def test_no_update_of_a_global_service_is_expected_to_end_when_a_node_is_removed
     assert "expect" not in data
 
 
+def test_no_leader_is_expected_if_the_last_manager_crashes_just_after_a_demotion():
+    drawn = load_data(draw_scenario(1814))
+    assert [failure.message for failure in run_scenario(drawn).failures] == [
+        "not converged (there is no leader) within 60 s"
+    ]
+    assert run_scenario(control_plane().scenario(1814)).failures == ()
+
+
 def test_no_waiting_task_of_an_earlier_spec_version_is_expected_to_run():
     """s3 may only run on w1. It is scaled, and changed while w1 is drained."""
     data = draw_scenario(5645)

@@ -19,7 +19,7 @@ from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import Duration, Instant
 from simswarm.hunt.run import Outcome
 from simswarm.hunt.swarm.failures import Failure, RunOutcome, run_scenario
-from simswarm.hunt.swarm.operating import WINDOW, draw_scenario
+from simswarm.hunt.swarm.operating import CALM, REST, WINDOW, draw_scenario
 from simswarm.hunt.swarm.simplifications import scenario_shrinker
 from simswarm.hunt.target import Counterexample, NotReproducible, OnText
 from simswarm.runner.faults import expand
@@ -156,7 +156,10 @@ class Swarm:
         # a machine that has lost its disk comes back as another node, without its labels
         drawn = [event for event in self._faults(scenario, WINDOW) if not _loses_disk(event)]
         few = dice.some(drawn, dice.number(0, MOST_FAULTS))
-        return with_events(scenario, few, "fault")
+        scenario = with_events(scenario, few, "fault")
+        if _may_forget_demotion(scenario):
+            return scenario.model_copy(update={"expect": (), "until": CALM + REST})
+        return scenario
 
     def catch(self, seed: int) -> Counterexample:
         """Return the failing scenario of a seed, without shrinking it."""
@@ -177,6 +180,17 @@ class Swarm:
 
 def _loses_disk(event: Event) -> bool:
     return isinstance(event.action, actions.Crash) and event.action.lose == "disk"
+
+
+def _may_forget_demotion(scenario: Scenario) -> bool:
+    """True if a machine crashes after one of two managers was demoted.
+
+    The remaining manager stores the commit index of the removal only with its next entry. If it
+    crashes before that, it waits for ever for the other one's vote, as in Swarm.
+    """
+    demotions = [e.at or 0 for e in scenario.events if isinstance(e.action, actions.Demote)]
+    crashes = [e.at or 0 for e in scenario.events if isinstance(e.action, actions.Crash)]
+    return scenario.cluster.managers == 1 and any(a <= b for a in demotions for b in crashes)
 
 
 @lru_cache(maxsize=4)
