@@ -1,4 +1,4 @@
-"""Optional packages, and the extras of `pip install` that install them.
+"""Tells the user which pip extra to install when an optional package is missing.
 
 with needed_by("simswarm.report"):
     import matplotlib
@@ -21,7 +21,7 @@ EXTRAS = {
     "starlette": "serve",
     "uvicorn": "serve",
 }
-"""Extra by package. `pyproject.toml` has the versions."""
+"""Package → the extra that installs it. `pyproject.toml` has the versions."""
 
 
 class MissingExtra(FailedPrecondition, ImportError):

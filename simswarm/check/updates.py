@@ -11,7 +11,8 @@ time, and no more tasks have failed than `max_failure_ratio` allows. An automati
 the failure action `rollback`, and restores the previous spec.
 
 Invariants:
-    I1. Work is O(changed), with a look at one slot for each new task.
+    I1. Work is O(changed objects), plus one slot for each new task, and a service's tasks when its
+        update starts or completes.
 
 Source: swarmkit manager/orchestrator/update/updater.go.
 Not here: reasons to replace a task (`replacement.py`).
@@ -64,7 +65,7 @@ _BY_FAILURE = {
     UpdateState.PAUSED: FailureAction.PAUSE,
     UpdateState.ROLLBACK_STARTED: FailureAction.ROLLBACK,
 }
-"""The state that must come before, unless a user starts the update."""
+"""State → the failure action that leads to it. A manual rollback needs no failure action."""
 
 
 @dataclass(slots=True)
@@ -72,13 +73,13 @@ class _Run:
     """An update in progress: one version of a service under one leader."""
 
     key: tuple[object, ...]
+    """The spec version, the number of leader changes, and the update state."""
     under_way: dict[str, None] = field(default_factory=dict)
     """New tasks that don't run yet."""
     last: Instant | None = None
     """The last time at which a new task started running or ended."""
     delayed: list[Instant] = field(default_factory=list)
-    """The times at which slots started running whose update delay may not be over. They still
-    count as under update."""
+    """The start times of update delays that may not be over. Each counts as a slot under update."""
     running: dict[str, Instant] = field(default_factory=dict)
     """Task id → when it started running."""
     failed: list[tuple[Instant, Instant]] = field(default_factory=list)
@@ -103,6 +104,7 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
         if was == now or now == _NONE:
             return
         self.checked += 1
+        # an automatic rollback clears the previous spec; a manual one sets it
         by_hand = service.previous_spec is not None and now == UpdateState.ROLLBACK_STARTED
         if now not in _NEXT.get(was, ()) and not by_hand:
             self.broken(f"update of {service.spec.name} went from {was.name} to {now.name}".lower())
@@ -245,7 +247,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
         if _state(service) in _PAUSED:
             self.broken(f"{describe(task)} is updated while the update is paused")
         if not is_updating(service) or task.spec_version != service.spec_version:
-            return  # the second is the last task of an update that a new spec has just ended
+            return  # a task of another version is the last of an update that a new spec just ended
         run, config = self._run(service), _config(service)
         self._check_order(task, service, config)
         run.under_way[task.id] = None
@@ -261,10 +263,10 @@ class UpdatesRespectParallelism(HistoryInvariant):
         """Check that the old task is shut down in the same entry (stop-first), or after the new one
         runs (start-first)."""
         others = self._history.tasks_in(slot_of(new))
-        runs_on = any(other.id != new.id and is_live(other) for other in others)
+        overlaps = any(other.id != new.id and is_live(other) for other in others)
         start_first = config.order == UpdateOrder.START_FIRST
-        if runs_on != start_first:
-            position = "beside a running task" if runs_on else "after a running task was stopped"
+        if overlaps != start_first:
+            position = "beside a running task" if overlaps else "after a running task was stopped"
             message = f"{describe(new)} is created {position}, but the order is {config.order.name}"
             self.broken(message.lower())
 
@@ -272,15 +274,15 @@ class UpdatesRespectParallelism(HistoryInvariant):
         """Return True if the slot had a task that ran or was starting, and that only an update
         replaces."""
         history = self._history
-        wanted = [task for task in history.neighbours(new) if is_live(task)]
+        old_tasks = [task for task in history.neighbours(new) if is_live(task)]
         return (
-            len(wanted) == 1
-            and wanted[0].status.state <= TaskState.RUNNING
-            and wanted[0].spec_version != new.spec_version
-            and history.is_steady(wanted[0].node_id)
-            and history.has_stayed(wanted[0])
+            len(old_tasks) == 1
+            and old_tasks[0].status.state <= TaskState.RUNNING
+            and old_tasks[0].spec_version != new.spec_version
+            and history.is_steady(old_tasks[0].node_id)
+            and history.has_stayed(old_tasks[0])
             # when its node changes, a global service's outdated task is replaced at once
-            and (new.slot > 0 or not history.has_just_changed(wanted[0].node_id))
+            and (new.slot > 0 or not history.has_just_changed(old_tasks[0].node_id))
         )
 
     def _on_task_changed(self, task: Task) -> None:
@@ -309,8 +311,8 @@ class UpdatesRespectParallelism(HistoryInvariant):
         run = self._runs.get(service.id)
         if run is None or _state(service) == _state(old):
             return
-        mine = run.key == (old.spec_version, self._history.leadership, _state(old))
-        if mine and is_updating(old) and _state(service) in _COMPLETE and run.last is not None:
+        same_run = run.key == (old.spec_version, self._history.leadership, _state(old))
+        if same_run and is_updating(old) and _state(service) in _COMPLETE and run.last is not None:
             monitor = _config(old).monitor
             period = DEFAULT_MONITOR if monitor is None else monitor
             self.checked += 1
@@ -328,8 +330,8 @@ class UpdatesRespectParallelism(HistoryInvariant):
     def _check_failure_ratio(
         self, service: Service, config: UpdateConfig, failed: Sequence[tuple[Instant, Instant]]
     ) -> None:
-        """Count failures as Swarm does: within the monitoring period after a task's start. For
-        tasks that nobody monitored in time, the period begins when monitoring did."""
+        """Report a completed update with too many failures. As in Swarm, a failure counts if it is
+        noticed within `monitor` of the task's start; it is noticed only once monitoring begins."""
         if config.failure_action == FailureAction.CONTINUE:
             return
         now, mode = self._history.now, service.spec.mode
@@ -373,6 +375,6 @@ def _state(service: Service) -> UpdateState:
 
 def _config(service: Service) -> UpdateConfig:
     """Return the settings of the update in progress. Source: defaults of swarmkit's updater."""
-    back = _state(service) == UpdateState.ROLLBACK_STARTED
-    config = service.spec.rollback if back else service.spec.update
+    is_rollback = _state(service) == UpdateState.ROLLBACK_STARTED
+    config = service.spec.rollback if is_rollback else service.spec.update
     return UpdateConfig(parallelism=1) if config is None else config

@@ -1,4 +1,4 @@
-"""Nodes, networks, volumes, secrets and configs as JSON of Docker's Engine API.
+"""Converts nodes, networks, volumes, secrets and configs to the JSON of Docker's Engine API.
 
 `inspect` prints them. Empty fields are left out where the engine leaves them out; the order is the
 engine's.
@@ -65,7 +65,7 @@ def dashed(state: IntEnum) -> str:
 
 
 def filled(**fields: Any) -> Json:
-    """Drop empty fields, except `Init`: false is a setting there."""
+    """Drop empty fields, like Go's `omitempty`. Keep `Init` if false: that differs from unset."""
     return {
         key: value
         for key, value in fields.items()
@@ -117,7 +117,7 @@ def _subnet_json(subnet: Subnet) -> Json:
 
 
 def with_port(address: str) -> str:
-    """Add the port of managers to an address that has none."""
+    """Add the default manager port (2377) to an address without a port."""
     return address if ":" in address else f"{address}:{SWARM_PORT}"
 
 

@@ -1,9 +1,9 @@
 """Applies `--filter KEY=VALUE` to lists of services, nodes, tasks, networks, secrets and configs.
 
-An object must match every key. Of a key's values one is enough, but all labels must match. Names
-and ids match by prefix.
+An object must match every key. If a key is repeated, one of its values must match; for labels, all
+must. Ids and names match by prefix, except the names of networks.
 
-Source: moby daemon/cluster/filters.go, as recorded.
+Source: moby daemon/cluster/filters.go, and recordings of a real swarm.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class BadFilter(Refusal):
 
 
 def _one_of(key: str, known: Sequence[str], read: Callable[[Json], str]) -> Test:
-    """Make a filter that accepts only the known values, in any case."""
+    """Make a case-insensitive filter that raises `BadFilter` for a value that is not in `known`."""
 
     def test(item: Json, value: str) -> bool:
         if value.lower() not in known:
@@ -38,7 +38,7 @@ def _one_of(key: str, known: Sequence[str], read: Callable[[Json], str]) -> Test
 
 
 def has_label(labels: Mapping[str, str], value: str) -> bool:
-    """Tell whether a label matches `KEY` or `KEY=VALUE`."""
+    """Return True if a label matches `KEY` or `KEY=VALUE`."""
     key, equals, wanted = value.partition("=")
     return key in labels and (not equals or labels[key] == wanted)
 
@@ -82,7 +82,7 @@ def _type(item: Json, value: str) -> bool:
 
 
 def _dangling(item: Json, value: str) -> bool:
-    """No network of the swarm counts as used: the node doesn't know who uses it."""
+    """Treat every swarm network as dangling, because the node doesn't know what uses it."""
     if value not in ("1", "0", "true", "false"):
         known = 'must be "true" (or "1"), or "false" (or "0")'
         raise BadFilter(f"invalid value for filter 'dangling', {known}")
@@ -90,8 +90,8 @@ def _dangling(item: Json, value: str) -> bool:
 
 
 def _network_name(item: Json, value: str) -> bool:
-    """Match a network of the swarm by its whole name. The ingress network is one of the node, too,
-    for which a part of the name is enough."""
+    """Match a swarm network by its whole name. The ingress network is also a local network, so any
+    part of its name matches."""
     return bool(value == item["Name"] or (item["Ingress"] and value in item["Name"]))
 
 
@@ -111,7 +111,6 @@ NODES: Mapping[str, Test] = {
     "membership": _one_of("membership", ("accepted", "pending"), lambda item: "accepted"),
 }
 SECRETS_AND_CONFIGS: Mapping[str, Test] = {"id": _id, "name": _name_in_any_case, "label": _label}
-"""For secrets and configs."""
 TASKS: Mapping[str, Test] = {
     "id": _id,
     "name": lambda item, value: str(item["Name"]).startswith(value),
@@ -132,7 +131,7 @@ NETWORKS: Mapping[str, Test] = {
     "dangling": _dangling,
 }
 _ALL_OF = ("label", "label!", "node.label")
-"""Keys of which an object must match all values, not just one."""
+"""Keys whose values must all match."""
 
 
 def select(items: Sequence[Json], filters: Filters, known: Mapping[str, Test]) -> list[Json]:

@@ -1,5 +1,8 @@
-"""Opens what can be compared (recordings, bundles, folders of sweeps, scenario files), and runs a
-scenario with many seeds."""
+"""Loads the two sides of a comparison, and runs a scenario with many seeds.
+
+The reference is a recording of a real swarm, or a bundle (a saved run, `.swrun`). The other side is
+a bundle, a sweep's folder or a scenario file.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +37,7 @@ class ComparedRun:
 
     name: str
     given: History | None
-    """None if only a scenario is given."""
+    """The history of a bundle's run. None for a scenario file or a sweep."""
     lock: str | None
     """The scenario with all defaults filled in. None for a live run, which has no seeds."""
     seeds: Sequence[int]
@@ -77,7 +80,7 @@ def _sweep(folder: Path) -> ComparedRun:
 
 
 def of_bundle(bundle: Bundle) -> History:
-    """Return the run in a bundle.
+    """Read the history of the run in a bundle.
 
     Raises:
         ScenarioError: the bundle is damaged.
@@ -106,7 +109,7 @@ def sample(lock: str, seeds: Sequence[int], pool: Executor) -> list[History]:
 
 
 def play_some(lock: str, seeds: Sequence[int]) -> list[History]:
-    """Run some seeds in a worker."""
+    """Run a scenario once per seed, as one job of the pool."""
     scenario = load_locked(lock)
     return [_play(scenario, seed) for seed in seeds]
 

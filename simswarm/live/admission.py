@@ -7,7 +7,7 @@ An outsider on this machine opens connections as fast as a member does, and from
 So connections are grouped by what their peer has proven. Each group but the last has a limit; a
 connection beyond it closes the oldest one of its group. Processes of this swarm prove in their
 first bytes that they know its shared key (`live/sharedkey.py`), so they never compete with
-outsiders.
+outsiders. Other peers wait for a TLS handshake, and are called strangers once it has begun.
 
 Invariants:
     I1. Unproven connections use at most five eighths of the file descriptors; the rest is for
@@ -59,8 +59,8 @@ class Limits(NamedTuple):
 
 def limits_for(descriptors: int) -> Limits:
     """Distribute the file descriptors available to a process over the groups."""
-    some = max(2, min(descriptors, 4096) // 16)
-    return Limits(silent=4 * some, waiting=some, strangers=some, expected=4 * some)
+    share = max(2, min(descriptors, 4096) // 16)
+    return Limits(silent=4 * share, waiting=share, strangers=share, expected=4 * share)
 
 
 def open_files_limit() -> int:
@@ -98,7 +98,7 @@ class Pending:
         group.add(self)
 
     def leave(self) -> None:
-        """Leave the group, because the peer has proven to be a member or is gone."""
+        """Leave the current group, if any."""
         if self._group is not None:
             self._group.remove(self)
             self._group = None
@@ -125,7 +125,7 @@ class Pending:
 
 
 class Group:
-    """Connections with the same proof, the oldest first."""
+    """Connections at the same stage of admission, the oldest first."""
 
     def __init__(self, limit: int) -> None:
         self._limit = limit
@@ -238,10 +238,10 @@ class Admission:
             asyncio.get_running_loop().add_reader(connection, self._on_first_bytes, pending)
             pending.enter(self._silent)
             return
-        expected = connection_proof(self._key, connection.getpeername(), connection.getsockname())
+        proof = connection_proof(self._key, connection.getpeername(), connection.getsockname())
         if not first_bytes.startswith(_HANDSHAKE):
             pending.end()
-        elif expected.encode() in first_bytes:
+        elif proof.encode() in first_bytes:
             pending.is_expected = True
             pending.enter(self._expected)
             pending.start()

@@ -10,7 +10,7 @@ How a manager handles a client's call:
 
 A call is refused for lack of a leader only when it starts to wait, if there has been no leader for
 more than 10 ticks by then. A waiting call waits until there is a leader or its 20 s are over.
-swarmkit does the same (`LeaderConn` checks before its loop, not inside), and so it was recorded: a
+swarmkit does the same (`LeaderConn` checks before its loop, not inside). In a real swarm, a
 call made when the leader crashed hung for 20 s and ended in `DeadlineExceeded`. Later calls were
 refused at once until there was a leader.
 
@@ -132,7 +132,7 @@ class ApiProxy:
         self._open: dict[CallerRef, _OpenCall] = {}
         """In order of arrival, which is also the order of deadlines."""
         self._waiting: dict[CallerRef, bool] = {}
-        """Calls waiting for a leader. True: the call has just lost its leader."""
+        """Calls waiting for a leader → True if the connection to the last leader just closed."""
         self._deadline_set = False
         self._poll_set = False
 
@@ -241,7 +241,8 @@ class ApiProxy:
         self._dispatch(opened, begins=True)
 
     def _dispatch(self, opened: _OpenCall, *, begins: bool) -> None:
-        """Pass a call to the leader. `begins`: if there is none, the call starts to wait now."""
+        """Serve a call, pass it to the leader, or let it wait. `begins` is True on the first try
+        and after a lost connection; only then may the call be refused for lack of a leader."""
         caller, leader = opened.caller, self._replica.consensus.remote_leader
         if self._replica.is_leading:
             opened.state = _CallState.LOCAL
@@ -333,7 +334,7 @@ _ANSWERS = codec.tags(*get_args(FromCA))
 
 
 class Relayed(Value, frozen=True):
-    """The last message that an agent sent through this manager."""
+    """The session and the leader of the last message that an agent sent through this manager."""
 
     session_id: str
     leader: Address
@@ -353,8 +354,8 @@ class Forwarder:
 
     Invariants:
         I1. A message that was forwarded is not forwarded again.
-        I2. An agent is told once of each break towards the leader, and only by the manager that it
-            is connected to. After a break towards itself it is refused until it opens a session.
+        I2. If the stream to the leader breaks, the agent is told once, and only by the manager that
+            it is connected to. If its own stream breaks, it is refused until it opens a session.
 
     Source: swarmkit protobuf/plugin/raftproxy (a proxied stream ends when either half does).
     There an agent's message waits for a leader for up to 5 s. Here it is refused at once, and the
@@ -365,7 +366,7 @@ class Forwarder:
         self._out = out
         self._replica = replica
         self._relayed: dict[Address, Relayed] = {}
-        """By agent."""
+        """Keyed by the agent's address."""
         self._certificate_requests: dict[Address, Address] = {}
         """Machines that wait for an answer about certificates, with the leader that was asked."""
 

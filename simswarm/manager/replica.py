@@ -2,9 +2,9 @@
 
     Store ──changes──> propose ──> Consensus ──committed entries──> Store.apply, finish
 
-A write of the store becomes one log entry, a `Proposal`. Every manager applies every committed
-entry in the same way. The one that proposed it needn't decode the changes, and tells the store that
-the write is done.
+A write to the store becomes one log entry, a `Proposal`. Every manager applies every committed
+entry to its store's tables (one per kind of object). The one that proposed it needn't decode the
+changes, and tells the store that the write is done.
 
 Becoming leader has two steps. After a won election (`on_elected`) this manager may still lack
 entries that its predecessors committed. It leads (`on_leading`) and proposes once it has applied
@@ -115,19 +115,19 @@ class LeadershipOwner(Protocol):
     """Receives the changes of leadership and membership."""
 
     def on_elected(self) -> None:
-        """The election is won; the tables may still lack committed entries."""
+        """Handle a won election. The store may still lack committed entries."""
 
     def on_leading(self) -> None:
-        """The tables are up to date: lead."""
+        """Start a leader's work, now that the store is up to date."""
 
     def on_leadership_lost(self) -> None:
-        """Leadership is lost, perhaps before `on_leading`. Queued writes are refused next."""
+        """Handle lost leadership, perhaps before `on_leading`. Queued writes are refused next."""
 
     def on_members_changed(self) -> None:
-        """The Raft group has gained or lost a member."""
+        """Handle a change of the Raft group's members."""
 
     def on_removed(self) -> None:
-        """This manager is no longer a member of the Raft group."""
+        """Handle this manager's removal from the Raft group."""
 
 
 class Commit(Value, frozen=True):
@@ -161,7 +161,7 @@ class Replica:
 
         Raises:
             StorageCorrupt: log or keys are damaged in a way that no crash explains.
-            WrongKey: the keys are locked, and the unlock key is missing or another one.
+            WrongKey: the keys are locked, and the unlock key is missing or wrong.
             InvalidSpec, Unsupported: the configuration can't work.
         """
         self._out = out
@@ -170,7 +170,7 @@ class Replica:
         """True if this manager leads and its tables contain everything committed before."""
         self._role: Role | None = None
         self._catch_up: Index | None = None
-        """Elected: the index to be applied before leadership is announced."""
+        """After a won election, the index to apply before leadership is announced."""
         self._under_way: _PendingProposal | None = None
         self._proposals = 0
         self._entropy = entropy.fork("successor")
@@ -190,7 +190,7 @@ class Replica:
             self._on_wedged()
 
     def shutdown(self) -> None:
-        """Stop taking part."""
+        """Stop leading, and shut the Raft member down."""
         self.is_leading = False
         self.consensus.shutdown()
 
@@ -208,7 +208,7 @@ class Replica:
             assert raft.applied < self._under_way.index <= raft.last_index
 
     def changes_between(self, after: Index, to: Index) -> list[Commit]:
-        """Return the commits after one version, up to another, without those that changed nothing.
+        """Return the commits with `after` < index <= `to`, except those that changed nothing.
 
         Raises:
             NoHistory: the versions are invalid, or the log no longer contains them.
@@ -224,10 +224,10 @@ class Replica:
         return [commit for commit in commits if commit.changes]
 
     def hand_over(self) -> Member | None:
-        """Transfer leadership to any reachable voter. None: there is none.
+        """Start to transfer leadership to a random reachable voter; return it, or None on failure.
 
-        Swarm looks for the member that has been in touch for longest, but never notes since when
-        the first one has been: it takes that one, in no particular order (swarmkit
+        Swarm means to choose the member that has been active longest, but never stores the time of
+        the first one that it looks at. So it keeps that one, and the order is arbitrary (swarmkit
         manager/state/raft/transport, longestActive).
         """
         raft, consensus = self._raft, self.consensus
@@ -289,11 +289,11 @@ class Replica:
             self.store.refuse(NotLeader(LOST_LEADERSHIP))
 
     def on_idle(self) -> bool:
-        """An elected manager leads once it has caught up."""
+        """Start to lead if this manager is elected and has caught up; return True if it starts."""
         if self._catch_up is None or self._raft.applied < self._catch_up:
             return False
         self._catch_up = None
-        # writes that control loops of an earlier leadership left
+        # control loops may have left writes in the queue when this manager last led
         self.store.refuse(NotLeader(LOST_LEADERSHIP))
         self.is_leading = True
         self._owner.on_leading()
@@ -301,7 +301,7 @@ class Replica:
         return True
 
     def on_read(self, state: ReadState) -> None:
-        """Do nothing: managers read from the leader's tables, without an index."""
+        """Do nothing: managers read from the leader's tables, without Raft's ReadIndex."""
 
     def on_members_changed(self) -> None:
         self._owner.on_members_changed()
@@ -330,7 +330,7 @@ class Replica:
         return encode_objects(self.store.capture()[1])
 
     def restore(self, index: Index, data: bytes) -> None:
-        """Replace the tables by those of another manager.
+        """Replace the tables with the content of a snapshot.
 
         Raises:
             StorageCorrupt: the data is damaged.

@@ -41,7 +41,7 @@ def simulated_image(image: FileImage) -> ImageBehaviour:
 
 
 def network_profile(cluster: Cluster) -> Profile:
-    """Return the network and disks of a cluster: its profile with the settings of the file."""
+    """Return the cluster's network and disk profile, with the scenario's link settings applied."""
     profile = PROFILES[cluster.network.profile]()
     link = _with_settings(profile.link, cluster.network)
     between = profile.between_zones
@@ -51,7 +51,7 @@ def network_profile(cluster: Cluster) -> Profile:
 
 
 def _with_settings(profile: LinkProfile, link: Link) -> LinkProfile:
-    """Return a link's profile with the settings of the file."""
+    """Override a link's profile with the values that the scenario sets."""
     given: dict[str, Any] = {
         name: value
         for name in ("loss", "duplicate", "reorder")
@@ -65,7 +65,7 @@ def _with_settings(profile: LinkProfile, link: Link) -> LinkProfile:
 
 
 def jittered(latency: Distribution, jitter: Duration) -> Distribution:
-    """Return latency ± jitter, never below 0."""
+    """Return latency ± jitter, never below 0. For quantiles, add the jitter to p99 only."""
     if not jitter:
         return latency
     match latency:
@@ -78,9 +78,9 @@ def jittered(latency: Distribution, jitter: Duration) -> Distribution:
 
 
 def link_fault(link: FileLinkFault) -> LinkFault:
-    """Return a fault that is added to a link's profile.
+    """Convert a scenario's link fault to the simulator's, which adds to the link's profile.
 
-    A range of latencies becomes its middle with jitter; of quantiles the median counts.
+    A range of latencies becomes its midpoint with jitter; quantiles become the median with jitter.
     """
     jitter = link.jitter or 0
     match link.latency:
@@ -107,5 +107,5 @@ def link_fault(link: FileLinkFault) -> LinkFault:
 
 
 def _bytes_per_second(bits: int) -> int:
-    """Convert bits per second to bytes per second; 0 would mean no limit."""
+    """Convert bits per second to bytes per second: at least 1, because 0 means no limit."""
     return max(1, bits // BITS_PER_BYTE)

@@ -1,11 +1,11 @@
-"""Explains why the scheduler chose a node for a task, or none: all filters and ranks, node by node.
+"""Explains why the scheduler chose a node for a task, or found no suitable one.
 
-The decision is repeated on the store as it was just before. Tasks with higher priority are placed
-first, then the ranking for this task is recorded. The scheduler is deterministic, so this is
-exactly what it saw.
+The decision is repeated on the store as it was just before. The tasks ahead of this one are placed
+first, then each node's filter results and rank are recorded. The scheduler is deterministic, so
+this is exactly what it saw.
 
     filters   in order; a node counts for the first one that it fails
-    ranks     recent failures (from 5 on), active tasks of the service, all active tasks
+    ranks     recent failures (if 5 or more), active tasks of the service, all active tasks
 
 Not here: finding the time of the decision (`runner/explain.py`).
 """

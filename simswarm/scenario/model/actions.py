@@ -1,11 +1,11 @@
-"""Defines the actions of events, one class for each.
+"""Defines the actions that a scenario's events can perform, one class for each.
 
 Operator: Deploy Update Scale Rollback Remove Drain PauseNode Activate Label Promote Demote Join
 Leave Docker Call. Processes: Crash Restart Pause Resume Slow. Network: Partition LinkFault Heal.
 Nodes: DiskFault ClockFault. Containers: ChangeImages ExitContainer. And Note.
-Only where Raft runs alone (hunts of managers, the lab): Reset Replay RaftRequest.
+Only in simulations of Raft without the rest of Swarm: Reset Replay RaftRequest.
 
-Each may be written as one value where one says all (`crash: leader`), else as a mapping.
+An action is written as a mapping, or as one value if that is enough (`crash: leader`).
 Targets are resolved when the event fires.
 
 Not here: carrying them out (`runner/event_executor.py`), those that can't be run yet
@@ -216,9 +216,10 @@ CrashEvent = Literal[
     "voted",
     "stored",
 ]
-"""Events of Raft: a member grants a vote, starts an election, writes entries, wins an election,
-raises the commit index as leader, writes a snapshot, applies a configuration; any write ends, the
-first one after a vote ends, the first one after a snapshot ends."""
+"""Raft events that can trigger a crash. A member grants a vote (`vote`), starts an election
+(`campaign`), writes entries (`append`), wins an election (`lead`), raises the commit index as
+leader (`commit`), writes a snapshot (`snapshot`) or applies a configuration (`config`). Or a disk
+write ends: any (`synced`), the first after a vote (`voted`) or after a snapshot (`stored`)."""
 
 
 class Crash(OnNodes):
@@ -444,7 +445,7 @@ class ChangeImages(RootModel[Mapping[str, ImageChange]]):
 
 
 class Container(Value, frozen=True):
-    """A container by its service and its slot; or by its node or task id, both in `node`."""
+    """A reference to a service's container: by `slot`, or by a node name or task id in `node`."""
 
     service: str
     slot: int | None
@@ -560,4 +561,4 @@ UNDOABLE = (
     ClockFault,
     ChangeImages,
 )
-"""Actions that `for` undoes: by activating, restarting, resuming, healing, going back."""
+"""Actions that are undone when the event's duration (`for`) is over."""

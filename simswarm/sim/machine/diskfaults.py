@@ -1,8 +1,10 @@
-"""Disk faults: one immutable value, with every part off by default. The parts can be combined.
+"""Defines the faults of a simulated disk. All are off by default, and they can be combined.
 
-    slow, slower       fsyncs take longer: always, by a random time
-    error, failing     fsyncs fail: all, some
-    full               no space is left
+    slow      every fsync takes a fixed time longer
+    slower    every fsync takes a random time longer
+    error     every fsync fails
+    failing   some fsyncs fail
+    full      no space is left
 
 Not here: their effects (`disk.py`).
 """
