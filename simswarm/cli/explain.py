@@ -136,7 +136,7 @@ def _deciding_rank(chosen: Candidate, others: list[Candidate]) -> str:
 
 
 def _table(decision: Decision) -> list[str]:
-    """Return one line per node: its answers to the filters up to the first no, then its ranks."""
+    """Return one line per node: its filter results up to the first failure, then its ranks."""
     head = ["node", *decision.filters, *decision.preferences]
     head += ["failures", "tasks of this service", "all tasks", ""]
     rows = [head]

@@ -1,6 +1,7 @@
-"""Answers cases about the control API: a series of requests to an empty store.
+"""Runs conformance cases for the control API, to compare its answers with swarmkit's.
 
-Requests refer to objects by name; answers show their ids as `<id of …>`.
+A case is a series of requests to a manager with an empty store. Requests refer to objects by name;
+answers show their ids as `<id of …>`.
 """
 
 from __future__ import annotations
@@ -27,8 +28,7 @@ class _Client:
     def __init__(self) -> None:
         self._manager = Manager()
         self._ids: dict[str, str] = {}
-        """Ids of secrets, configs and networks, by kind and name; kept after an object is
-        removed."""
+        """Ids of created objects, by kind and name; kept after an object is removed."""
 
     def call(self, data: Json) -> Json:
         """Make a request; return its gRPC code and message."""
@@ -82,7 +82,7 @@ class _Client:
         return control.UpdateService(id, version, self._spec(data["spec"]), rollback)
 
     def _service(self, name: str) -> tuple[str, int]:
-        """Return the id and version of a service. An unknown service keeps its name as id."""
+        """Return the id and version of a service; for an unknown one, its name and version 1."""
         same = self._manager.bench.store.find(Service, by_name(name))
         found = [service for service in same if service.spec.name == name]
         return (found[0].id, found[0].meta.version) if found else (name, 1)
@@ -131,6 +131,7 @@ class _Client:
         )
 
     def _named(self, text: str) -> str:
+        """Replace the known ids in a message with `<id of NAME>`."""
         for name, id in self._ids.items():
             kind, _, plain = name.rpartition(":")
             text = text.replace(id, f"<id of {name if kind == 'net' else plain}>")
@@ -154,7 +155,7 @@ def _health(data: Json | None) -> HealthCheck | None:
 
 
 def _mode(data: Json) -> ServiceMode:
-    """Return the mode; None for a mode that doesn't exist, which a foreign client can send."""
+    """Return the mode, or None for an unknown one, which clients other than docker's can send."""
     if data["mode"] in ("replicated", "global", "replicated_job", "global_job"):
         return objects.mode(data)
     return cast("ServiceMode", None)

@@ -1,10 +1,12 @@
-"""The parts of a command: words are parsed into a command, which starts its own script.
+"""Defines the types that parse a docker command line and run the command.
 
     words ──Syntax──> Command ──converse(context)──> Conversation ──> requests to a manager … Done
 
+A script is a generator that yields requests to a manager and receives their results (`script.py`).
+
 Each group of docker's commands (`service`, `node`, `secret`, …) is a module of `commands/` with one
 `Group`. To add a command, write its script there and add its `Syntax` to the `Group`. A command has
-a class of its own only if other packages look into it.
+a class of its own only if other packages read its fields.
 
 Source: docker/cli cli/command. Not here: the list of groups (`commands/__init__.py`).
 """
@@ -33,20 +35,20 @@ class CommandContext(Protocol):
 
     @property
     def has_swarm(self) -> bool:
-        """True once any machine of the world has founded a swarm."""
+        """True once any simulated machine has created a swarm."""
         ...
 
     @property
     def local_networks(self) -> LocalNetworks:
-        """The networks that only the node that is asked has. Commands change them."""
+        """The local networks of the node that the client talks to. Commands change them."""
         ...
 
     def token(self, role: str) -> str:
-        """Return that swarm's token for a `worker` or a `manager`; empty without a swarm."""
+        """Return the swarm's join token for a `worker` or a `manager`; empty without a swarm."""
         ...
 
     def read(self, *paths: str) -> bytes:
-        """Read a file, or stdin (`-`): a secret, a config, or variables, also of several files.
+        """Read a file, or stdin (`-`). Only `--env-file` passes several paths.
 
         Raises:
             NotFound: with the message of the operating system.
@@ -54,7 +56,7 @@ class CommandContext(Protocol):
         ...
 
     def variable(self, name: str) -> str | None:
-        """Return a variable of the client's environment; None: there is none of this name."""
+        """Return a variable of the client's environment, or None if it is not set."""
         ...
 
     def stack(self, paths: Sequence[str]) -> Config:
@@ -62,7 +64,7 @@ class CommandContext(Protocol):
 
         Raises:
             UsageError: one can't be read.
-            Refusal: docker refuses the stack before it asks anybody.
+            Refusal: docker's client refuses the stack before it sends a request.
         """
         ...
 
@@ -117,12 +119,12 @@ class Scripted(NamedTuple):
 
 
 def scripted(play: Play) -> Callable[[Parsed], Command]:
-    """Make commands of a script that checks its flags only when it runs."""
+    """Return a `Syntax.make` for a script that checks its flags only when it runs."""
     return lambda parsed: Scripted(play, parsed)
 
 
 class Syntax(NamedTuple):
-    """A command's syntax: `least` and `most` arguments beside its flags."""
+    """A command's flags, and its minimum (`least`) and maximum (`most`) number of arguments."""
 
     make: Callable[[Parsed], Command]
     """Raises `UsageError` or `Unsupported`."""
@@ -180,6 +182,6 @@ class Group(NamedTuple):
 
 
 def near(name: str, known: Sequence[str]) -> str:
-    """Ask whether a similar known name was meant; empty if there is none."""
+    """Return a "Did you mean" hint with the closest known name; empty if no name is similar."""
     found = difflib.get_close_matches(name, known, n=1)
     return f" Did you mean '{found[0]}'?" if found else ""

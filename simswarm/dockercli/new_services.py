@@ -1,6 +1,6 @@
 """Build the spec of a new service from the flags of `docker service create`.
 
-Docker takes most lists as they are; the swarm refuses what is there twice. `service update` sorts
+Docker passes most lists on unchanged, and the manager refuses duplicates. `service update` sorts
 them (`spec_changes.py`).
 
 Source: docker/cli cli/command/service/opts.go (ToService); moby daemon/cluster/convert/service.go.
@@ -42,7 +42,7 @@ MAX_REPLICAS = "task.placement.max_replicas"
 
 
 class NewService(Value, frozen=True):
-    """The words of `docker service create` that only it has, and its settings."""
+    """The arguments of `docker service create`; `settings` has those shared with `update`."""
 
     image: str
     args: tuple[str, ...]
@@ -77,7 +77,7 @@ def _new(old: object, new: HealthCheck) -> HealthCheck:
 
 
 def _without_idle_health(change: ServiceChange) -> ServiceChange:
-    """Drop the settings of a health check unless one of them makes docker set one up."""
+    """Drop the health check's settings unless one of them makes docker create a health check."""
     given = {path: one for path, one in change.settings.items() if path.startswith(HEALTH)}
     rest = {path: one for path, one in change.settings.items() if path not in given}
     timed = any(f"{HEALTH}.{name}" in given for name in ("interval", "timeout", "start_interval"))
@@ -90,24 +90,24 @@ def _without_idle_health(change: ServiceChange) -> ServiceChange:
 
 def _mode(word: str, change: ServiceChange) -> ServiceMode:
     replicas, concurrent = change.replicas, change.max_concurrent
-    refused = {
+    given = {
         "replicas": replicas is not None,
         "replicas-max-per-node": bool(change.settings.get(MAX_REPLICAS)),
         "max-concurrent": concurrent is not None,
     }
     match word:
         case "replicated":
-            _refuse(refused, "max-concurrent")
+            _refuse(given, "max-concurrent")
             return Replicated(1 if replicas is None else replicas)
         case "replicated-job":
             first = replicas if concurrent is None else concurrent
             at_once = 1 if first is None else first
             return ReplicatedJob(at_once, at_once if replicas is None else replicas)
         case "global":
-            _refuse(refused, "replicas", "replicas-max-per-node", "max-concurrent")
+            _refuse(given, "replicas", "replicas-max-per-node", "max-concurrent")
             return Global()
         case "global-job":
-            _refuse(refused, "replicas-max-per-node", "max-concurrent", "replicas")
+            _refuse(given, "replicas-max-per-node", "max-concurrent", "replicas")
             return GlobalJob()
     raise Refusal(f"Unknown mode: {word}, only replicated and global supported")
 
@@ -129,7 +129,7 @@ def _pairs(old: object, items: ListChange) -> Labels:
 
 
 def _latest(old: object, items: ListChange) -> tuple[str, ...]:
-    """Keep the last of variables that are set to several values."""
+    """Keep only the last value of an environment variable that is set to different values."""
     found: list[str] = []
     for one in items.add:
         name = key_value(one)[0]
@@ -156,4 +156,4 @@ _FIRST: Mapping[str, Callable[[Any, ListChange], Any]] = {
     f"{OPTIONS}.sysctls": _pairs,
     f"{OPTIONS}.ulimits": _ulimits,
 }
-"""Functions that make a list of the values of its flags, for lists that don't keep them all."""
+"""Path in the spec → the function that builds the field, for lists that are not taken as given."""

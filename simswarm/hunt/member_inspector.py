@@ -1,9 +1,9 @@
-"""Finds the leader, and the protocol events in a member's step.
+"""Finds the Raft leader, and the Raft events in a member's step (its reaction to one input).
 
     step ──effects──> events: vote · campaign · append · lead · commit · snapshot · config
                                └──> a `CrashOnEvent` waits for one of them
 
-The lab has a subclass for other nodes.
+`lab/watching.py` has a subclass for the Raft implementations of users.
 
 Not here: the crashes at these events (`nemesis.py`).
 """
@@ -74,11 +74,11 @@ class MemberInspector:
 
 def leader_of(world: World) -> str:
     """Return the leader of the newest term; empty if there is none."""
-    best, found = 0, ""
+    newest_term, leader = 0, ""
     for name, host in world.hosts.items():
         node = host.node
         if isinstance(node, HuntNode):
             raft = node.raw.raft
-            if raft.role is Role.LEADER and raft.term > best:
-                best, found = raft.term, name
-    return found
+            if raft.role is Role.LEADER and raft.term > newest_term:
+                newest_term, leader = raft.term, name
+    return leader

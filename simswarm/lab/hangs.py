@@ -1,4 +1,4 @@
-"""Ends a step of a user's node that doesn't return.
+"""Interrupts a user's Raft node that hangs in a step (its reaction to one input).
 
 Not here: nodes in other processes (`process.py`), runs with too many steps (`watching.py`).
 """
@@ -22,7 +22,7 @@ def hang() -> InvariantViolated:
 
 
 def watch_steps(steps: Callable[[], int]) -> AbstractContextManager[None]:
-    """Raise `hang()` in the block if the count of `steps` stands still for too long."""
+    """Raise `hang()` in the block if `steps()` doesn't change for `STEP_SECONDS` of CPU time."""
     seen, tenths = -1, 0
 
     def check() -> None:

@@ -150,7 +150,7 @@ class SnapshotReceiver:
         self._by_source: dict[RaftID, IncomingSnapshot] = {}
 
     def take(self, chunk: SnapshotChunk) -> IncomingSnapshot | None:
-        """Add a chunk; returns the snapshot if this chunk completes it."""
+        """Add a chunk; return the snapshot if this chunk completes it."""
         incoming = self._by_source.get(chunk.source)
         if incoming is None or _identity(chunk) != _identity(incoming.first):
             if incoming is not None:
@@ -230,6 +230,7 @@ class _Making:
     term: Term
     membership: Membership
     barrier: Token
+    """The write to the log that must be durable before the snapshot is written."""
     data: bytes | None = None
 
 
@@ -242,15 +243,15 @@ class Snapshotter:
                                                                                                    │
         send it to followers · delete old entries, segments and snapshots <────────── durable ─────┘
 
-    An own snapshot is written after all entries up to its index are durable in the log. A leader's
-    snapshot replaces the log: later entries are held back until it is durable
-    (`WriteAheadLog.hold`), and then start a new log.
+    A member writes its own snapshot after all entries up to its index are durable in the log. A
+    leader's snapshot replaces the log: later entries are held back until it is durable
+    (`WriteAheadLog.defer_until`), and then start a new log.
 
     Invariants:
         I1. Entries, segments and older snapshots are deleted only once a newer snapshot is durable.
         I2. A capture is taken right after the entry at its index is applied. A small one is encoded
             in the same step, a large one in slices, by timer.
-        I3. At most one own snapshot is being made; a leader's snapshot cancels it.
+        I3. A member makes at most one snapshot at a time; a leader's snapshot cancels it.
         I4. Older snapshots that the swarm's settings keep are deleted when their key is rotated,
             and at a restart.
 
@@ -286,7 +287,7 @@ class Snapshotter:
         self._raw: RawNode
         self._wal: WriteAheadLog
         self.making: _Making | None = None
-        """The own snapshot that is being encoded, or waits for the log's writes."""
+        """This member's snapshot that is being encoded, or waits for the log's writes."""
         self._writing: dict[Token, _Writing] = {}
         self._files: dict[Index, str] = {}
         """The files of durable snapshots."""

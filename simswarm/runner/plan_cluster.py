@@ -26,7 +26,8 @@ NODES_PER_ROLE = 3
 MOST_NODES_PER_ROLE = 49
 _JOB_IMAGE = "job:1"
 JOB_IMAGES: Json = {_JOB_IMAGE: {"exit": "5s"}}
-"""The `images` of the scenario. Jobs get one of their own, because others may share theirs."""
+"""The scenario's `images`. Jobs get a separate image that exits, because a service that keeps
+running may use a job's real image."""
 _HOST = re.compile(
     r"\s*(node\.hostname|node\.id|engine\.labels\.)(?!\s*[=!]=\s*[mw][1-3]\s*$)", re.IGNORECASE
 )
@@ -48,6 +49,7 @@ def for_assumed_cluster(stack: Stack) -> Stack:
 
 
 def _on_labels(constraint: str) -> str:
+    """Rewrite a constraint on a real host, platform or engine as one on a node label."""
     is_other_machine = _MACHINE.match(constraint) and not satisfies([constraint], _node())
     if is_other_machine or _HOST.match(constraint):
         return f"node.labels.{constraint.lstrip()}"
@@ -132,7 +134,7 @@ def _limits(services: Sequence[ServiceSpec]) -> dict[tuple[str, str], int]:
                 limits[label] = 1
             elif replicas and (data.volumes or data.folders):
                 limits[label] = max(limits.get(label, 0), replicas)
-    for spec in services:  # these need several nodes, whatever shares their labels
+    for spec in services:  # a label has no limit if one of its services needs several nodes
         if _nodes_needed(spec) > 1:
             for label in _required(parse(spec.task.placement.constraints)).items():
                 limits.pop(label, None)
@@ -144,7 +146,7 @@ def _labels(
     wanted: Mapping[tuple[Constraint, ...], int],
     limits: Mapping[tuple[str, str], int],
 ) -> dict[str, dict[str, str]]:
-    """Return the labels of each node; `wanted` says how many nodes should satisfy constraints.
+    """Return the labels of each node. `wanted` is the number of nodes for each set of constraints.
 
     Services take turns, so that each gets one node before any gets a second.
     """
@@ -163,13 +165,13 @@ def _labels(
         )
 
     for turn in range(max(wanted.values(), default=0)):
-        short = [constraints for constraints, count in wanted.items() if count > turn]
-        for constraints in sorted(short, key=len, reverse=True):
+        unmet = [constraints for constraints, count in wanted.items() if count > turn]
+        for constraints in sorted(unmet, key=len, reverse=True):
             free = [
                 name for name in nodes if constraints not in users[name] and fits(name, constraints)
             ]
-            within = [name for name in free if not exceeds(name, constraints)]
-            if choices := within or (free if turn == 0 else []):
+            within_limits = [name for name in free if not exceeds(name, constraints)]
+            if choices := within_limits or (free if turn == 0 else []):
                 users[choices[0]].append(constraints)
                 labels[choices[0]] |= _required(constraints)
     return labels

@@ -1,4 +1,4 @@
-"""The commands `docker node …`. `self` is the node that is asked.
+"""Implements `docker node …`. The name `self` means the node that the client talks to.
 
 Source: docker/cli cli/command/node.
 """
@@ -40,7 +40,7 @@ class NodeUpdateCommand(Value, frozen=True):
 def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
     nodes = yield from ask(ListNodes(), NodeList)
     kept = select(_shown(nodes), parsed.filters, NODES)
-    if parsed.is_set("quiet"):  # docker asks for nothing else then, even if a template needs it
+    if parsed.is_set("quiet"):  # docker then skips the info request, even if a template needs it
         return node_list(kept, "", parsed.look)
     info = yield from ask(GetInfo(), Info)
     root_ca = (yield from ask(GetCluster(), ClusterResult)).cluster.root_ca
@@ -52,7 +52,7 @@ SELF = "self"
 
 
 def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
-    """Print the tasks of some nodes; without a name: of the node that is asked."""
+    """Print the tasks of the named nodes, by default those of `self`."""
     nodes = yield from operations.nodes()
     own = (yield from ask(GetInfo(), Info)).node_id
     services = yield from operations.services()
@@ -63,8 +63,8 @@ def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
             wanted.append(_find(nodes, name, own).id)
         except NotNamed as error:
             failed.append(error.error if error.ambiguous else f"{NO_SUCH}node: {name}")
-    mine = [one for one in tasks if one.node_id in wanted]
-    shown = task_table(parsed, context, mine, services, nodes) if mine or not failed else ""
+    on_nodes = [one for one in tasks if one.node_id in wanted]
+    shown = task_table(parsed, context, on_nodes, services, nodes) if on_nodes or not failed else ""
     return finish(shown, "\n".join(failed))
 
 

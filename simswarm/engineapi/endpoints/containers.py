@@ -1,4 +1,4 @@
-"""`/containers`, without logs and `exec`.
+"""Serves the Engine API's `/containers` endpoints, except logs and `exec`.
 
 Containers of tasks belong to the simulation: stopping one is a recorded `container` event. Those of
 `docker run` exist only in their `Daemon`; the swarm doesn't know of them.
@@ -71,7 +71,7 @@ def _filters(request: ApiRequest) -> Mapping[str, Test]:
         "name": lambda item, value: (
             matches_pattern(item["Names"][0], value) or matches_pattern(item["Names"][0][1:], value)
         ),
-        "isolation": lambda item, value: True,  # only Windows has a choice
+        "isolation": lambda item, value: True,  # only Windows has several isolation modes
         "label": lambda item, value: has_label(item["Labels"], value),
         "status": lambda item, value: item["State"] == value,
         "exited": lambda item, value: str(state(item).exit_code) == value,
@@ -203,7 +203,7 @@ async def _start(request: ApiRequest) -> Response:
 
 
 def run_in_background(command: Coroutine[None, None, None]) -> None:
-    """Follow a command that no request waits for."""
+    """Run a command as an asyncio task that no request waits for."""
     process = asyncio.create_task(command)
     _processes.add(process)
     process.add_done_callback(_processes.discard)
@@ -260,7 +260,7 @@ async def _stop(request: ApiRequest) -> Response:
 
 
 async def _restart(request: ApiRequest) -> Response:
-    """Stop a container and start it again; Swarm replaces that of a task instead."""
+    """Restart a container. A task's container is only stopped, and Swarm replaces it."""
     container = find_container(request, request.ref)
     auto_remove, container.auto_remove = container.auto_remove, False
     await _exit(request, container, 0)

@@ -1,4 +1,4 @@
-"""Texts of scenario and stack files, and the errors of getting at them."""
+"""Reads scenario and stack files, and reports why one can't be read."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from simswarm.scenario.text.errors import Problem, ScenarioErrors, did_you_mean
 from simswarm.userfiles import read_file
 
 TEXT_NAME = "scenario"
-"""The name in messages of a scenario without a file."""
+"""The file name that messages show for a scenario that was given as text."""
 MOST_BYTES = 8_000_000
 
 
@@ -36,7 +36,7 @@ def _hint(file: str) -> str:
 
 
 def is_text(source: str | FilePath) -> bool:
-    """Return True if a source is a text, not a path: paths have one line."""
+    """Return True if a source is YAML text, not a path: a string with a newline or `: `."""
     return isinstance(source, str) and ("\n" in source or ": " in source)
 
 
@@ -57,7 +57,7 @@ def file_text(path: FilePath) -> str:
     """Return the text of a file.
 
     Raises:
-        Unreadable: it is missing, no file, too large, or not UTF-8.
+        Unreadable: it is missing, not a file, too large, or not UTF-8.
     """
     try:
         content = read_file(path, MOST_BYTES)
@@ -75,4 +75,5 @@ def file_text(path: FilePath) -> str:
 
 
 def _lines(text: str) -> str:
+    """Convert all line endings to LF."""
     return text.replace("\r\n", "\n").replace("\r", "\n")
