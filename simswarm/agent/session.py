@@ -49,7 +49,7 @@ _THOUSANDTHS = 1000
 
 
 class Remotes:
-    """The managers that this node knows: a weighted choice that learns from success and failure.
+    """The managers that this node knows, with weights that rise on success and fall on failure.
 
     Every known manager has a weight in [-256, 256]; an observation of weight w moves it halfway
     towards w, rounded up. Managers are chosen in proportion to their weights; weights of zero or
@@ -177,8 +177,8 @@ class Session:
     def use_manager(self, local: Address | None) -> None:
         """Use the node's own manager from the next session on; None: it has stopped.
 
-        A session with a manager that has stopped ends. While it was stopping, the agent asked it
-        for one more session in vain (as recorded on Docker 20.10.24).
+        If it stops, its session ends and the next attempt times out: a real agent asks the
+        stopping manager for one more session (recorded on Docker 20.10.24).
         Source: swarmkit connectionbroker/broker.go (SetLocalConn), node/node.go (runManager).
         """
         own, self._local = self._local, local

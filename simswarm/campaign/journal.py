@@ -1,4 +1,4 @@
-"""The journal of a sweep or hunt: one JSON object per finished run, written at once.
+"""Keeps the journal of a sweep or hunt: one line of JSON, appended as soon as a run finishes.
 
 An interrupted sweep continues after the last line. A torn last line (after a crash while writing)
 is removed, and its run repeated. A journal belongs to one set of parameters (scenario text,
@@ -24,7 +24,7 @@ Row = dict[str, Any]
 
 
 def run_parameters(**own: Any) -> Row:
-    """Return what identifies a journal: parameters of its runs, the engine number, the version."""
+    """Return a journal's identity: its runs' parameters, `ENGINE`, and simswarm's version."""
     parameters: Row = json.loads(json.dumps({**own, "engine": ENGINE, "version": __version__}))
     return parameters
 
@@ -82,7 +82,7 @@ class Journal:
             parameters: identify its runs (`run_parameters`).
 
         Raises:
-            FailedPrecondition: it belongs to something else.
+            FailedPrecondition: it is damaged, or was started with other parameters.
         """
         self.path.parent.mkdir(parents=True, exist_ok=True)
         if not self.path.exists():

@@ -78,7 +78,7 @@ def serve(
 
 
 def _load(file: str | None, given: dict[str, Any]) -> Scenario:
-    """Read the scenario. Containers follow their commands unless it says otherwise."""
+    """Load the scenario. Containers run their commands unless it turns `cluster.commands` off."""
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 

@@ -27,5 +27,5 @@ def violated(invariant: str, message: str) -> NoReturn:
 
 
 def announced(invariant: Invariant, violation: Violation) -> None:
-    """Raise the violation that an `Invariant` announces."""
+    """Raise a violation that an `Invariant` has found."""
     raise InvariantViolated(invariant.name, violation.message)

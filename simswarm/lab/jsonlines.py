@@ -1,4 +1,4 @@
-"""The protocol between the lab and a member that is a program: one line of JSON each way.
+"""Defines the JSON lines between the lab and a user's Raft member that runs as its own process.
 
     lab ──> {"given": "Timeout", "now": 250, "name": "election"}
         <── [{"send": "m2", "data": "aGk="}, {"timer": "election", "after": 300}]
@@ -56,7 +56,8 @@ class Prompt(Struct):
 
 
 class ViewUpdate(Struct, forbid_unknown_fields=True):
-    """A new view, whose log consists of the first `keep` entries of the last one, and `log`."""
+    """The Raft state that a member reports for checking (its view). The member's log is the first
+    `keep` entries of its previous view, followed by `log`."""
 
     term: Count
     leads: bool
@@ -133,7 +134,7 @@ def item_of(effect: object) -> Item:
     """Return the item for an effect.
 
     Raises:
-        TypeError: it is no effect, or its data isn't bytes.
+        TypeError: it is not an effect, or its data isn't bytes.
     """
     match effect:
         case Send(to, bytes(data), durable):

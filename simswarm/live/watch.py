@@ -1,11 +1,11 @@
-"""Record the Raft activity of a node process's manager, so that its supervisor can check it.
+"""Records the Raft activity of a manager in a live run, so that the supervisor can check it.
 
     Node.step ──> effects ──┬──> driver
                             └──> RaftSeen: booted(records) · wrote(mode, records) · stepped(…)
 
-These are the same facts that the simulator's checkers read from a manager in memory, as values in
-the trace file; `check/raft_safety.py` uses both. A `RaftStepped` is recorded only when it differs
-from the last one.
+In a simulation, checkers read these facts from the manager in memory. Here they go to the trace
+file; `check/raft_safety.py` checks both. A `RaftStepped` is recorded only when it differs from the
+last one.
 
 Not here: the entries that managers apply (`traces.py`), the checks (`check/`).
 """
@@ -51,7 +51,7 @@ RaftSeen = RaftBooted | RaftWrote | RaftStepped
 
 
 class WatchedNode:
-    """A node whose manager, whenever it has one, is observed."""
+    """A wrapper that records a node's Raft activity while the node is a manager."""
 
     def __init__(
         self, node: Node, sink: Callable[[RaftSeen], None], started: Callable[[Manager], None]

@@ -5,7 +5,7 @@
 
     append(entries, hard state) ──> one record, encrypted ──> one Write to the last segment
                                                   └─ full, and no write in progress: new segment
-    hold ──> append … (kept back) ──> restart ──> a segment that starts the log after a snapshot
+    defer_until ──> append … (kept back) ──> restart ──> a segment: the log begins after a snapshot
 
 A record is a *batch*: entries, then perhaps a hard state, encrypted as one MessagePack array.
 
@@ -23,8 +23,8 @@ Invariants:
         segment. Any other missing, torn or changed record is damage, which is refused and never
         repaired.
     I3. A torn tail is removed from the disk before anything is appended after it.
-    I4. While the log holds, nothing is written. Entries after a leader's snapshot are written in
-        one write once the snapshot is durable.
+    I4. Between `defer_until` and `restart`, no batch is written. Entries after a leader's snapshot
+        are written in one write once the snapshot is durable.
     I5. The encryption of a record covers its segment's number and its position, so moved records
         are detected.
     I6. `read` returns what was written, in this order, up to some point in time: everything that
@@ -58,7 +58,7 @@ FORMAT = 1
 SegmentNumber: TypeAlias = int
 _LENGTH = Struct(">I").pack
 record_context = Struct("<QQ").pack
-"""Encode a record's position for its encryption: segment, and number in it (0: the header)."""
+"""Encode a record's segment and its position there (0 is the header), for its encryption."""
 
 
 class SegmentHeader(Value, frozen=True, tag="segment"):
@@ -82,7 +82,7 @@ _decode_batch = msgspec.msgpack.Decoder(tuple[msgspec.Raw, ...]).decode
 
 
 def encode_batch(payloads: Sequence[bytes]) -> bytes:
-    """Join encoded records to one MessagePack array."""
+    """Join encoded records into one MessagePack array."""
     count = len(payloads)
     head = bytes([0x90 | count]) if count < 16 else b"\xdd" + _LENGTH(count)
     return head + b"".join(payloads)
@@ -196,7 +196,7 @@ def _decrypt(record: bytes, number: SegmentNumber, at: int, encrypter: Encrypter
 
 
 class _Reader:
-    """Combines the records of all segments to one log, and checks them."""
+    """Combines the records of all segments into one log, and checks them."""
 
     def __init__(self, head: SegmentHeader) -> None:
         self._first = head.next_index
@@ -259,7 +259,7 @@ class _Reader:
         self._hard = record
 
     def image(self, needed: list[_Segment], obsolete: tuple[str, ...]) -> StoredLog:
-        """Return the log, after the last segment."""
+        """Return the log. Call this after the last segment is read."""
         last = needed[-1]
         return StoredLog(
             self._hard,
@@ -307,8 +307,7 @@ class _DeferredBatches:
     """Batches kept back until a leader's snapshot is durable."""
 
     def __init__(self, snapshot: Snapshot, before: _DeferredBatches | None) -> None:
-        """`before`: the batches kept back for an older snapshot, whose hard state is still
-        needed."""
+        """Take over the hard state and last entries of `before`, an older snapshot's batches."""
         self.first = snapshot.index + 1
         self.payloads: list[bytes] = []
         self.entries = 0
@@ -340,7 +339,7 @@ class WriteAheadLog:
     def __init__(
         self, out: Outbox, encrypter: Encrypter = PLAIN, limit: int = WAL_SEGMENT_BYTES
     ) -> None:
-        """`limit`: size in bytes at which a segment is full."""
+        """Start with an empty log. `limit` is the size in bytes at which a segment is full."""
         self._out = out
         self._encrypter = encrypter
         self._limit = limit
@@ -349,7 +348,7 @@ class WriteAheadLog:
         """Headers of the log's segments, oldest first."""
         self._number = 0
         self._file = ""
-        """The last segment. `_count` and `_size`: its records and their bytes."""
+        """The last segment's file. It has `_count` records, with `_size` bytes in all."""
         self._count = 0
         self._size = limit
         self._chain = 0
@@ -451,7 +450,7 @@ class WriteAheadLog:
         return token
 
     def drop_before(self, index: Index) -> tuple[str, ...]:
-        """Remove segments that only contain entries before `index`, and return their names.
+        """Forget segments with only entries before `index`; return their files for deletion.
 
         Not to be called during a restart or rewrite, which make segments obsolete themselves.
         """
@@ -478,7 +477,7 @@ class WriteAheadLog:
         batches = range(0, len(payloads), _REWRITTEN)
         records = [head, *(self._encrypt(payloads[at : at + _REWRITTEN]) for at in batches)]
         token = self._out.write(self._file, _REPLACE, tuple(records), LOG_OWNER)
-        # Checkers see no change.
+        # No payloads: the entries stay the same, so checkers must not see them appended again.
         self._under_way.append(Batch(token, None, (), obsolete))
         return token
 

@@ -20,7 +20,7 @@ from simswarm.base.values import Value
 
 BILLION = 1_000_000_000
 WALL_EPOCH: Instant = 1_767_225_600 * BILLION
-"""2026-01-01T00:00:00Z: the wall-clock time at which a world begins."""
+"""2026-01-01T00:00:00Z: the wall-clock time at which a simulation begins."""
 
 
 class ClockModel(Value, frozen=True):

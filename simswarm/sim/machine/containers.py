@@ -5,7 +5,7 @@
 
 Invariants:
     I1. A container runs at most once: Swarm replaces tasks and never restarts a container.
-    I2. Events planned for a run (exit, health) are void once that run is over.
+    I2. Its scheduled events (exit, health) are ignored once it has stopped running.
 
 It logs one line for each change of state, except where a real program couldn't: a process that is
 killed logs no last line. The lines are generated when somebody reads them. A container whose
@@ -44,7 +44,7 @@ class EngineSink(Protocol):
     """Receives an engine's results and events: the node's driver."""
 
     def wall(self, t: Instant) -> Instant:
-        """Return the time of the node's wall clock at an instant of the engine."""
+        """Convert a simulated time to the node's wall-clock time."""
         ...
 
     def engine_result(self, id: int, outcome: Outcome) -> None:
@@ -84,7 +84,7 @@ class Container:
         self.ran = False
         self.exit_code: int | None = None
         self.healthy: bool | None = None
-        """None: it has no health check."""
+        """None if it has no health check, or has not started."""
         self.started: Instant | None = None
         self.listens_at: Instant = 0
         """The time from which it answers requests."""
@@ -125,7 +125,7 @@ class Container:
         self.exit_code = exit_code
 
     def resume(self, process: Process, now: Instant) -> Duration:
-        """Run its command up to the next pause, and return the length of that.
+        """Run its command up to the next pause, and return the length of the pause.
 
         Raises:
             StopIteration: the command has ended; the value is its exit code.
@@ -146,20 +146,20 @@ class Container:
         """Return the lines that it has printed so far, in order."""
         if self.output is not None:
             return self.output
-        said = []
+        lines = []
         if self.started is not None:
-            said.append(Remark(self.started, "started"))
+            lines.append(Remark(self.started, "started"))
         if self.checked_at is not None:
             result = "passed" if self.healthy else "failed"
-            said.append(Remark(self.checked_at, f"health check {result}", not self.healthy))
+            lines.append(Remark(self.checked_at, f"health check {result}", not self.healthy))
         if self.sigterm_at is not None:
-            said.append(Remark(self.sigterm_at, "SIGTERM received, stopping"))
+            lines.append(Remark(self.sigterm_at, "SIGTERM received, stopping"))
         if self.ended is not None and self.started is not None:
             if self.exit_code == 0:
-                said.append(Remark(self.ended, "done"))
+                lines.append(Remark(self.ended, "done"))
             elif self.exit_code not in (KILLED, LOST):
-                said.append(Remark(self.ended, f"fatal: exit code {self.exit_code}", True))
-        return sorted(said, key=lambda remark: remark.at)
+                lines.append(Remark(self.ended, f"fatal: exit code {self.exit_code}", True))
+        return sorted(lines, key=lambda remark: remark.at)
 
     def info(self) -> ContainerInfo:
         """Return its entry in the engine's list of containers."""
@@ -169,7 +169,7 @@ class Container:
 def first_health_result(
     check: HealthCheck | None, ready: Duration | None, rules: Rules = AS_IN_20_10
 ) -> tuple[Duration, bool]:
-    """Return when a health check gives its first result after the start, and whether it is healthy.
+    """Return the time from the start until a container is healthy (True) or unhealthy (False).
 
     Checks are one interval apart, the first comes one interval after the start; newer engines have
     a separate interval for the start period. Failures count only after the start period. `ready` is
@@ -180,21 +180,21 @@ def first_health_result(
     """
     check = check or HealthCheck()
     interval = check.interval or CHECK_INTERVAL
-    at_first = interval
+    start_interval = interval
     if check.start_period and rules.start_interval:
         default = START_INTERVAL if rules.start_is_checked_every_5s else interval
-        at_first = check.start_interval or default
+        start_interval = check.start_interval or default
     # Time of the first check whose failure counts.
-    counted = max(1, -(-check.start_period // at_first)) * at_first
+    counted = max(1, -(-check.start_period // start_interval)) * start_interval
     if check.start_period and rules.check_ends_start_period:
         counted = check.start_period
-    last = counted + ((check.retries or CHECK_RETRIES) - 1) * interval
+    unhealthy_at = counted + ((check.retries or CHECK_RETRIES) - 1) * interval
     if ready is None:
-        return last, False
+        return unhealthy_at, False
     if not check.test and not check.interval:
         return ready, True
     if ready <= counted:
-        passed = min(max(1, -(-ready // at_first)) * at_first, counted)
+        passed = min(max(1, -(-ready // start_interval)) * start_interval, counted)
     else:
         passed = counted - (counted - ready) // interval * interval
-    return min(passed, last), passed <= last
+    return min(passed, unhealthy_at), passed <= unhealthy_at
