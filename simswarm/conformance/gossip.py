@@ -25,7 +25,7 @@ NAME, ADDRESS = "n0", "10.0.0.100"
 
 
 class Recorder:
-    """Notes what the components report."""
+    """Records the events that the gossip components report, as text."""
 
     def __init__(self) -> None:
         self.events: list[str] = []
@@ -126,7 +126,7 @@ def broadcast_queue(case: Json) -> Json:
 
 
 def swim_timers(case: Json) -> Json:
-    """Return how often messages are sent, and how long members wait."""
+    """Return the retransmission count, interval or timeout of SWIM that the case asks for."""
     match case["op"]:
         case "retransmits":
             # Without members the limit is 0, but the message is still sent once.
@@ -380,19 +380,19 @@ def _network_facts(node: db.NetworkDB) -> dict[str, str]:
         "clock table": str(node.table_clock.time),
     }
     for peer in node.nodes.values():
-        left = "" if peer.state is db.NodeState.ACTIVE else f" {peer.remaining // HOUR}h"
-        facts[f"node {peer.name}"] = f"{peer.state.name.lower()} @{peer.time}{left}"
+        expiry = "" if peer.state is db.NodeState.ACTIVE else f" {peer.remaining // HOUR}h"
+        facts[f"node {peer.name}"] = f"{peer.state.name.lower()} @{peer.time}{expiry}"
     for name, networks in node.attachments.items():
         for network, attachment in networks.items():
-            left = f" leaving {attachment.remaining // SECOND}s" if attachment.leaves else ""
-            facts[f"attached {network} {name}"] = f"@{attachment.time}{left}"
+            expiry = f" leaving {attachment.remaining // SECOND}s" if attachment.leaves else ""
+            facts[f"attached {network} {name}"] = f"@{attachment.time}{expiry}"
     for network, peers in node.peers.items():
         if peers:
             facts[f"peers {network}"] = " ".join(sorted(peers))
     for place, entry in node.entries.items():
-        left = f" deleted {entry.remaining // SECOND}s" if entry.is_deleted else ""
+        expiry = f" deleted {entry.remaining // SECOND}s" if entry.is_deleted else ""
         text = f"{entry.owner} @{entry.time} {entry.value}".rstrip()
-        facts[f"entry {'/'.join(place)}"] = text + left
+        facts[f"entry {'/'.join(place)}"] = text + expiry
     for queue in node.table_queues.values():
         for event in queue.messages:
             facts[f"queued {event.network}/{event.table}/{event.key}"] = _text(event)
@@ -477,7 +477,7 @@ def _listed(texts: Iterable[str]) -> str:
 
 
 def overlay_peers(case: Json) -> Json:
-    """Return the peers of a network, and what the kernel knows of them, after each event."""
+    """Return a network's peers, and the kernel's neighbor and FDB entries, after each event."""
     node, steps = overlay.OverlayPeers("192.168.0.1"), []
     for step in case["steps"]:
         address, endpoint = step["ip"], step["endpoint"]

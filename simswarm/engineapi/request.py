@@ -1,4 +1,4 @@
-"""One HTTP request to one node's engine: its parameters, and its way to the swarm."""
+"""Reads the parameters of an HTTP request to a node's engine, and passes calls to the swarm."""
 
 from __future__ import annotations
 
@@ -48,9 +48,9 @@ class ApiRequest:
     http: Request
     engines: Engines
     name: str
-    """The node that is asked."""
+    """The node that receives the request."""
     path: str
-    """Without the version."""
+    """The URL's path without the API version."""
     api_version: tuple[int, ...]
     content: bytes
     ref: str = ""
@@ -96,7 +96,7 @@ class ApiRequest:
         return self.http.query_params.get(key, "")
 
     def flag(self, key: str) -> bool:
-        """Read a switch for which every word but a few means true."""
+        """Read a boolean: true unless it is empty, `0`, `no`, `false` or `none`."""
         return self.query(key).strip().lower() not in ("", "0", "no", "false", "none")
 
     def count(self, key: str) -> int | None:
@@ -104,7 +104,7 @@ class ApiRequest:
         return int(self.query(key)) if re.fullmatch("[0-9]{1,18}", self.query(key)) else None
 
     def strict_flag(self, key: str, *, with_reason: bool = True) -> bool:
-        """Read a switch that must be a boolean of Go."""
+        """Read a boolean that Go's `strconv.ParseBool` must accept."""
         text = self.query(key)
         if text and text not in (*TRUE, *FALSE):
             reason = f': strconv.ParseBool: parsing "{text}": invalid syntax' if with_reason else ""
@@ -115,12 +115,12 @@ class ApiRequest:
         """Read the version of the object to update."""
         text = self.query("version")
         if re.fullmatch("[0-9]{1,20}", text) and int(text) < 2**64:
-            return int(text) or 2**63  # 0 is out of sequence, too; the control API calls it missing
+            return int(text) or 2**63  # 0 must fail as "out of sequence", not as a missing version
         reason = f" '{text}': strconv.ParseUint: parsing \"{text}\": invalid syntax"
         raise ApiError(400, f"invalid {kind} version{reason * (kind not in ('secret', 'config'))}")
 
     def filters(self, known: Collection[str] | None, status: int = 500) -> Filters:
-        """Read `filters` in either encoding. `status`: for invalid JSON; it differs by endpoint."""
+        """Read `filters`, with lists or objects as values. Answer invalid JSON with `status`."""
         given = parse_json(self.query("filters").strip() or "{}", status)
         if isinstance(given, dict):
             given = {key: [*item] if type(item) is dict else item for key, item in given.items()}
@@ -134,7 +134,7 @@ class ApiRequest:
         return tuple((key, value) for key, values in by_key.items() for value in values)
 
     def instant(self, key: str, prefix: str = "") -> Instant | None:
-        """Read seconds since 1970 by the client's clock, as a time of simulated wall clocks.
+        """Read a Unix time from the client, and convert it to simulated wall-clock time.
 
         `prefix` begins the message for an invalid value.
         """
@@ -151,7 +151,7 @@ class ApiRequest:
 
     @cached_property
     def shift(self) -> Duration:
-        """The lead of the client's clock; the same for all timestamps of one answer."""
+        """Real time minus simulated wall-clock time; the same for all timestamps of one answer."""
         return self.session.shift()
 
     @property
@@ -160,7 +160,7 @@ class ApiRequest:
         return self.host.wall(self.session.world.now)
 
     def timestamp(self, wall: Instant) -> str:
-        """Write a time of a simulated wall clock for the client."""
+        """Convert a simulated wall-clock time to real time, and format it."""
         return moment(max(0, wall + self.shift))
 
     def head(self, item: objects.StoredObject) -> Json:
@@ -185,7 +185,7 @@ class ApiRequest:
         """Send a request to the node, and return its answer.
 
         A read is taken from the leader's store directly if the node can reach the leader. Polling
-        clients then neither change the digest nor fill the recording.
+        clients then neither change the run's digest (a hash of its steps) nor fill the recording.
         """
         if isinstance(message, control.Request) and not isinstance(message, control.UnlockSwarm):
             self.require_manager()
@@ -257,7 +257,7 @@ def resolve(kind: str, ref: str, items: Sequence[ObjectT]) -> ObjectT:
     Raises:
         ApiError: there is none, or several.
     """
-    fold = str.lower if kind in KINDS else str  # only secrets and configs are found in any case
+    fold = str.lower if kind in KINDS else str  # only secret and config names are case-insensitive
     found = (
         [item for item in items if item.id == ref]
         or [item for item in items if fold(_name(item)) == fold(ref)]

@@ -1,4 +1,4 @@
-"""A Raft member for hunts: the consensus code of a manager, with a key-value store behind it.
+"""Runs a manager's consensus code on a key-value store, for hunts (runs with random faults).
 
     TimerFired Deliver Written PeerLost ──> Consensus ──entries──> KVStateMachine
     Call ──command──> propose, or ask for a read ──applied, confirmed──> Reply
@@ -67,7 +67,7 @@ _RAFT: frozenset[type] = frozenset(get_args(RaftMessage))
 
 
 class Applied(NamedTuple):
-    """An entry that was applied in the last step: its register afterwards, and its output."""
+    """An entry that was applied in the last step, its key's value afterwards, and its output."""
 
     entry: Entry
     value: str | None
@@ -112,14 +112,14 @@ class HuntNode:
         self.applied: list[Applied] = []
         """The entries that the last step applied, for checks."""
         self.restored = 0
-        """The index of the snapshot that it installed in the last step; 0: none."""
+        """The index of the snapshot that the last step installed, or 0."""
         self.served: list[bool] = []
         """For each read without an entry that the last step answered: True if the same step
         received it."""
         self._waiting: dict[int, tuple[int, int]] = {}
         """Index → the term of the entry, and the call that waits for it."""
         self._reads: dict[int, tuple[int, str]] = {}
-        """Number of a read → the call that waits for it, and the register."""
+        """Number of a read → the call that waits for it, and the key."""
         # no number is used twice, not even by another boot: an answer may come very late
         self._last_read = entropy.fork("reads").integer(0, 1 << 40)
         self._last_earlier_read = self._last_read
@@ -133,7 +133,7 @@ class HuntNode:
         self.wal = self.consensus.wal
 
     def forgotten_read(self) -> int:
-        """Return the number of a read whose client waits although Raft has lost it; 0: none."""
+        """Return the number of a read that Raft has lost while its client still waits, or 0."""
         reads, own = self.raw.raft.reads, self.raw.raft.id
         known = [*reads.forwarded, *reads.failed, *(request for _, request in reads.confirmed)]
         pending = [*reads.waiting, *(read for round in reads.rounds for read in round.pending)]
@@ -212,7 +212,7 @@ class HuntNode:
         self._reads = {number: read for number, read in self._reads.items() if read[0] != call}
         self._waiting = {at: held for at, held in self._waiting.items() if held[1] != call}
 
-    # ── the machine behind consensus ─────────────────────────────────────────────────────────
+    # ── the state machine ────────────────────────────────────────────────────────────────────
 
     def apply(self, entry: Entry) -> None:
         """Apply a committed entry to the key-value store, and answer its client."""
@@ -243,7 +243,7 @@ class HuntNode:
             raise StorageCorrupt(f"a snapshot of entry {self.registers.index} stands at {index}")
         self.restored = index
 
-    # ── what consensus tells its owner ───────────────────────────────────────────────────────
+    # ── callbacks of the Raft member ─────────────────────────────────────────────────────────
 
     def on_soft_state(self, soft: SoftState) -> None:
         """Do nothing: waiting clients are answered when entries are applied."""

@@ -1,4 +1,4 @@
-"""Describes an exception of a user's node in one line."""
+"""Describes, in one line, an exception raised by a user's Raft implementation."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _LAB = Path(__file__).parent
 
 
 def describe_exception(error: BaseException) -> str:
-    """Return the exception's text with its place, and the functions that led there."""
+    """Return the exception's text and its innermost `CALLERS` stack frames outside the lab."""
     what = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
     places = [
         f"{Path(frame.filename).name}, line {frame.lineno}, in {frame.name}"

@@ -1,4 +1,4 @@
-"""Specs: what users ask of services, tasks, nodes and the cluster.
+"""Defines specs: the desired state of services, tasks, nodes and the cluster.
 
 A spec is never changed in place: an update stores a new one. `None` means "not given", to
 distinguish a default from an explicit value. Durations are in nanoseconds.
@@ -36,7 +36,7 @@ class Membership(IntEnum):
 
 
 class Availability(IntEnum):
-    """A node's willingness to run tasks, set by users: `docker node update --availability`."""
+    """A node's availability for tasks, set by users: `docker node update --availability`."""
 
     ACTIVE = 0
     PAUSE = 1
@@ -126,7 +126,7 @@ class Port(Value, frozen=True):
 
 
 class Mount(Value, frozen=True):
-    """A mount; recorded, but without effect so far."""
+    """A mount of a container. Volume drivers and cluster volumes affect its placement."""
 
     kind: str
     source: str
@@ -295,14 +295,15 @@ class ClusterSpec(Value, frozen=True):
     log_driver: str = ""
     """For tasks whose service specifies none."""
     address_pool: str = ADDRESS_POOL
-    """Ranges for the networks' subnets, separated by commas. This and `subnet_size` are final."""
+    """Ranges for the networks' subnets, separated by commas. This and `subnet_size` are fixed when
+    the swarm is created."""
     subnet_size: int = SUBNET_SIZE
     """The prefix length of a subnet. Source: swarm init --default-addr-pool-mask-length."""
     certificate_lifetime: Duration = 2160 * 3_600_000_000_000
     autolock: bool = False
     """Encrypt the managers' keys with an unlock key that an operator keeps."""
     force_rotation: int = 0
-    """Increase it to request a new root."""
+    """Increase it to request a new root CA."""
     signing_certificate: bytes = b""
     """The new root that an operator supplies, in PEM; empty: generate one."""
     signing_key: bytes = b""
@@ -314,7 +315,7 @@ class ClusterSpec(Value, frozen=True):
 
 
 class ExtensionSpec(Value, frozen=True):
-    """A kind of resource. It never changes."""
+    """A user-defined kind of object (a swarmkit extension). It can't be updated."""
 
     name: str
     labels: Labels = ()

@@ -9,11 +9,11 @@ this key.
 first boot.
 
 Invariants:
-    I1. The disk contains keys in clear only where no unlock key is set.
+    I1. The disk contains unencrypted keys only if no unlock key is set.
 
 Source: swarmkit ca/keyreadwriter.go, ca/config.go (NewConfigPaths: swarm-node.crt, .key,
 swarm-root-ca.crt), node/node.go, ca/certificates.go (CreateRootCA, IssueAndSaveNewCertificates).
-There each is a separate file, and an unlock key encrypts the PKCS#8 file of the key.
+swarmkit keeps each in a separate file, and an unlock key encrypts the PKCS#8 file of the key.
 Not here: requests for certificates (`enrolment.py`), keys of the log (`raftmember/keys.py`), the
 cluster object made from a `NewSwarm` (`manager/ca/bootstrap.py`).
 """

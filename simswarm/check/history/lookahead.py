@@ -1,8 +1,9 @@
-"""Prunes the search: leaves out operations that can't help, and rejects steps that would make a
-later operation impossible.
+"""Prunes the search for a linearization: leaves out operations that can't help, and rejects steps
+that would make a later operation impossible.
 
-An operation with an unknown outcome may take effect at any time after its start, or never. Two
-rules keep such operations from multiplying the number of states to search:
+An operation is *open* until the search lets it take effect. It is *indeterminate* if its outcome is
+unknown: it may take effect at any time after its start, or never. Two rules keep indeterminate
+operations from multiplying the number of states to search:
 
 - Of several equal operations, the one that started first is used first. The used ones are then a
   set of bits. If two states differ only in that set, the one that has used a subset is better.
@@ -21,7 +22,7 @@ of histories:
   last write of each.
 - With appends only (`Growth`): the value never gets shorter, so it must be a prefix of every later
   read.
-- With both: no pruning, because the origin of a value is open.
+- With appends and also writes or compare-and-sets: no pruning, as a value may come from either.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ completed above it, the number of the value, and a bit set of the indeterminate 
 
 
 def appends(transitions: Transitions) -> bool:
-    """Return True if the history contains appends, so that the origin of a value is open."""
+    """Return True if the history contains appends, so that a value need not come from one write."""
     return any(isinstance(action, Append) for action in transitions.actions)
 
 
@@ -53,7 +54,7 @@ class IndeterminateOperations:
         for operation in indeterminate:
             by_kind.setdefault(transitions.kind(operation.action), []).append(operation.start)
         self.kinds = list(by_kind)
-        """The action of each group."""
+        """The number of each group's action in `transitions`."""
         self._starts = list(by_kind.values())
         self._first_bits: list[int] = []
         self._masks: list[int] = []
@@ -109,7 +110,7 @@ class Sources:
         groups: Sequence[int],
         indeterminate: IndeterminateOperations,
     ) -> None:
-        """`groups`: the number of each action, doubled, plus 1 if it need not happen."""
+        """Index `groups`: per operation, twice its action's number, plus 1 if it is optional."""
         self._producers: dict[int, list[int]] = {}
         self._consumers: dict[int, list[int]] = {}
         self._indeterminate = indeterminate

@@ -146,7 +146,7 @@ def freeze(value: Json) -> Frozen:
 EMPTY_TEXT: Frozen = ""
 EMPTY_LIST: Frozen = ("list", ())
 OTHER: Frozen = ("other",)
-"""Stands for all values that no operation has seen: they need no distinction."""
+"""Stands for all values that no operation has seen: the search needn't tell them apart."""
 
 
 class Read(Value, frozen=True):
@@ -239,7 +239,7 @@ class Register(Value, frozen=True):
             case Swap(old=old, new=new):
                 return new if _may_be(value, old) else REFUSED
             case NotSwap(old=old):
-                # only the end of this value is known, so it may equal anything with that end
+                # a `Tail` always passes: its beginning is unknown, so it may differ from `old`
                 return value if value != old else REFUSED
             case Append(piece=piece):
                 if isinstance(value, Tail):
@@ -248,7 +248,7 @@ class Register(Value, frozen=True):
 
 
 def settle(value: Json, empty: Frozen) -> Frozen:
-    """Replace null by the empty text or list if the history has appends."""
+    """Freeze a value; null becomes `empty` (see `empty_of`)."""
     return empty if value is None else freeze(value)
 
 

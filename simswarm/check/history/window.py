@@ -83,7 +83,7 @@ class _Windows:
         return _Window(self._starts[inside[-count - 1]] + 1, end, inside[-count:])
 
     def tightened(self, window: _Window) -> _Window:
-        """Return the window from the first start on: fewer operations overlap it."""
+        """Move a window's beginning to its first operation's start, so that fewer overlap it."""
         return _Window(self._starts[window.inside[0]], window.end, window.inside)
 
     def until(self, end: int) -> _Window:
@@ -104,7 +104,7 @@ class _Windows:
         return outcome is SearchResult.NOT_LINEARIZABLE
 
     def failing_window(self, window: _Window, *, shortest: bool) -> FailingWindow:
-        """Return a window as a result."""
+        """Convert a window to a `FailingWindow`."""
         early, late = self._around(window)
         return FailingWindow(
             tuple(operation.number for operation in self._inside(window)),
@@ -117,8 +117,8 @@ class _Windows:
         return [self._timeline.ended[place] for place in window.inside]
 
     def _around(self, window: _Window) -> tuple[list[Placed], list[Placed]]:
-        """Return the operations that overlap a window: those that end, and those with an unknown
-        outcome.
+        """Return the operations that overlap a window and can change the value: those that end in
+        it, and those that end later or have an unknown outcome.
 
         Both are sorted by start.
         """
@@ -169,7 +169,7 @@ class _Windows:
 def shortest_window(timeline: Timeline, furthest: int, steps: int) -> FailingWindow:
     """Return the shortest failing window of a timeline that has no valid order.
 
-    The operations that end before `furthest` are known to have one.
+    The operations that end before `furthest` are known to have a valid order.
     """
     windows = _Windows(timeline, steps)
     first = _first_end(windows, furthest)
@@ -202,8 +202,8 @@ def _narrow(windows: _Windows, inside: list[int], end: int) -> int:
 
 
 def _first(count: int, fails: Callable[[int], bool]) -> int:
-    """Return the first place that fails; all later ones fail, too, and the last one is known to.
-    Small places are cheaper to try, so the place is found by doubling and then halving."""
+    """Return the first index below `count` that fails. All later ones must fail, and so must the
+    last. Small indexes are cheaper to try, so search by doubling and then halving."""
     passes, found = -1, 0
     while found < count - 1 and not fails(found):
         passes, found = found, 2 * found + 1

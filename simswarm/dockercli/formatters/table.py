@@ -1,4 +1,4 @@
-"""Lists of objects: a table, a template for each, or ids alone.
+"""Formats a list of objects as a table, as JSON, with a Go template, or as ids alone.
 
 Source: docker/cli cli/command/formatter (Context.Write, its tab writer), Go's text/tabwriter.
 """
@@ -18,7 +18,7 @@ LABELS = "_Labels"
 
 
 class Look(NamedTuple):
-    """The format of a list."""
+    """The `--format` and `--quiet` options of a list command."""
 
     format: str = ""
     """A template, `table TEMPLATE`, `json`, or nothing."""
@@ -81,7 +81,7 @@ def _for_templates(row: Mapping[str, Any], columns: Columns) -> Struct:
 
 
 def tabulated(lines: Sequence[Sequence[str]]) -> str:
-    """Align cells: each column is as wide as its widest cell and a gap."""
+    """Align cells: a column is as wide as its widest cell plus `GAP`, and at least `MIN_WIDTH`."""
     widths: dict[int, int] = {}
     for line in lines:
         for number, cell in enumerate(line[:-1]):
