@@ -238,7 +238,7 @@ _STATES = {
 def volume_json(volume: Volume) -> Json:
     """Convert a cluster volume; `Info` is missing until the plugin has created it."""
     spec, driver = volume.spec, volume.spec.driver
-    assert driver is not None, "no volume is without"
+    assert driver is not None, "every cluster volume has one"
     info = volume.info
     info_field = {} if info is None else {"Info": _info_json(info.volume_id, info.accessible)}
     published = [
@@ -263,7 +263,7 @@ def volume_json(volume: Volume) -> Json:
 
 
 def _spec_json(spec: VolumeSpec) -> Json:
-    assert spec.access is not None, "no volume is without"
+    assert spec.access is not None, "every cluster volume has one"
     needs = filled(
         Requisite=_topologies_json(spec.required), Preferred=_topologies_json(spec.preferred)
     )

@@ -104,11 +104,11 @@ def sample(lock: str, seeds: Sequence[int], pool: Executor) -> list[History]:
         pool: runs the jobs.
     """
     chunks = [seeds[at : at + SEEDS_PER_JOB] for at in range(0, len(seeds), SEEDS_PER_JOB)]
-    jobs = [pool.submit(play_some, lock, chunk) for chunk in chunks]
+    jobs = [pool.submit(run_seeds, lock, chunk) for chunk in chunks]
     return [history for job in jobs for history in result_of(job)]
 
 
-def play_some(lock: str, seeds: Sequence[int]) -> list[History]:
+def run_seeds(lock: str, seeds: Sequence[int]) -> list[History]:
     """Run a scenario once per seed, as one job of the pool."""
     scenario = load_locked(lock)
     return [_play(scenario, seed) for seed in seeds]

@@ -26,6 +26,6 @@ def violated(invariant: str, message: str) -> NoReturn:
     raise InvariantViolated(invariant, message)
 
 
-def announced(invariant: Invariant, violation: Violation) -> None:
+def raise_violation(invariant: Invariant, violation: Violation) -> None:
     """Raise a violation that an `Invariant` has found."""
     raise InvariantViolated(invariant.name, violation.message)

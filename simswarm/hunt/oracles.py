@@ -63,7 +63,7 @@ from simswarm.check.ballots import Ballots
 from simswarm.check.durability import PROMISES, DurableBeforeAcknowledged
 from simswarm.check.raft_rules import RaftRules, config_text, is_quorum, quorums_overlap
 from simswarm.check.raft_safety import EntryHead, RaftSafety, record_heads
-from simswarm.hunt.found import InvariantViolated, announced, violated
+from simswarm.hunt.found import InvariantViolated, raise_violation, violated
 from simswarm.hunt.member_checks import MemberState, ProbeChecker
 from simswarm.hunt.node import HuntNode
 from simswarm.hunt.plan import Plan
@@ -116,7 +116,7 @@ class Oracles:
         self.counters: dict[str, int] = {"elections": 0, "commits": 0}
         """Number of occurrences of each event that hunts should reach sometimes."""
         for invariant in (*self.safety.invariants, self.durability, *self.rules.invariants):
-            invariant.announce = announced
+            invariant.announce = raise_violation
 
     def count(self, probe: str) -> None:
         """Count an event that must happen sometimes, so that a hunt tests it at all."""

@@ -21,7 +21,7 @@ from simswarm.base.effects import Effect, Input, Send, Write, WriteMode
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.trace import TraceRecord
 from simswarm.check.raft_safety import WAL, EntryHead, LogBegins, RaftSafety
-from simswarm.hunt.found import InvariantViolated, announced
+from simswarm.hunt.found import InvariantViolated, raise_violation
 from simswarm.hunt.member_inspector import MemberInspector
 from simswarm.hunt.watchdog import MAX_PENDING
 from simswarm.lab.adapter import Adapter
@@ -40,7 +40,7 @@ class ViewChecker:
         self._world, self._step_limit = world, step_limit
         self._safety = RaftSafety(int)
         for invariant in self._safety.invariants:
-            invariant.announce = announced
+            invariant.announce = raise_violation
         self._contents: dict[Any, bytes] = {}
         """A number for each entry, in place of its record."""
         self._seen: dict[str, View] = {}

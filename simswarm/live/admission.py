@@ -69,7 +69,7 @@ def open_files_limit() -> int:
     return 1 << 20 if limit == resource.RLIM_INFINITY else limit
 
 
-def send_at_once(connection: socket.socket) -> None:
+def set_nodelay(connection: socket.socket) -> None:
     """Send small frames without waiting for acknowledgements of earlier ones (TCP_NODELAY).
 
     asyncio does this only for sockets that were created with an explicit protocol number.
@@ -219,7 +219,7 @@ class Admission:
                 return
             try:
                 connection.setblocking(False)
-                send_at_once(connection)
+                set_nodelay(connection)
                 connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
                 self._assign_group(Pending(connection, port, loop.time()))
             except OSError:

@@ -44,7 +44,7 @@ from simswarm.live.admission import (
     Pending,
     limits_for,
     open_files_limit,
-    send_at_once,
+    set_nodelay,
 )
 from simswarm.live.background import spawn
 from simswarm.live.faults import HEALTHY, LinkTable, datagram_copies, datagram_delay
@@ -260,7 +260,7 @@ class Transport:
             connection = socket.socket()
             try:
                 connection.setblocking(False)
-                send_at_once(connection)
+                set_nodelay(connection)
                 await loop.sock_connect(connection, (host, port))
                 name = connection_proof(self._key, connection.getsockname(), (host, port))
             except BaseException:

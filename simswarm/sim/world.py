@@ -40,7 +40,7 @@ from simswarm.sim.kernel import SimEnvironment
 from simswarm.sim.log_tap import LogTap
 from simswarm.sim.machine.clock import WALL_EPOCH, ClockModel
 from simswarm.sim.machine.disk import DiskFault, Lose
-from simswarm.sim.machine.diskfaults import SOUND
+from simswarm.sim.machine.diskfaults import NO_FAULT
 from simswarm.sim.machine.engine import Fate
 from simswarm.sim.machine.images import ImageBehaviour
 from simswarm.sim.machine.plugins import SecretDriver, VolumePlugin
@@ -277,7 +277,7 @@ class World(BaseWorld[Host]):
         fields: dict[str, Field] = {"slow": fault.slow, "full": fault.full, "error": fault.error}
         for field in fault.__struct_fields__[len(fields) :]:
             value = getattr(fault, field)
-            if value != getattr(SOUND, field):
+            if value != getattr(NO_FAULT, field):
                 fields[field] = in_words(value) if field == "slower" else value
         self._fault(name, "disk.fault", **fields)
 

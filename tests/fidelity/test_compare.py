@@ -14,7 +14,7 @@ from simswarm.cli.app import run
 from simswarm.fidelity.history import History
 from simswarm.fidelity.judging import Comparison, compare
 from simswarm.fidelity.recorded import read_recording
-from simswarm.fidelity.sides import play_some
+from simswarm.fidelity.sides import run_seeds
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 
@@ -27,7 +27,7 @@ Records = list[dict[str, Any]]
 
 def played(seeds: range = SEEDS, **settings: Any) -> list[History]:
     named = {path.replace("__", "."): value for path, value in settings.items()}
-    return play_some(lock(load_scenario(SCENARIO, named, runnable=True)), seeds)
+    return run_seeds(lock(load_scenario(SCENARIO, named, runnable=True)), seeds)
 
 
 @pytest.fixture(scope="module")

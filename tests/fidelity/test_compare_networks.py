@@ -11,7 +11,7 @@ from simswarm.fidelity.judging import compare
 from simswarm.fidelity.network_facts import network_facts
 from simswarm.fidelity.phases import Phase
 from simswarm.fidelity.recorded import read_recording
-from simswarm.fidelity.sides import play_some
+from simswarm.fidelity.sides import run_seeds
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 
@@ -24,7 +24,7 @@ SCALE_UP, SCALE_DOWN = 19.6, 28.3
 
 
 def simulate(seeds, settings=None):
-    return play_some(lock(load_scenario(SCENARIO, settings, runnable=True)), range(1, seeds + 1))
+    return run_seeds(lock(load_scenario(SCENARIO, settings, runnable=True)), range(1, seeds + 1))
 
 
 @pytest.fixture(scope="module")

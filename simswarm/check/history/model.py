@@ -4,12 +4,12 @@ A history is checked against a sequential register with read, write, compare-and
 `Operation` is a client's view; the matching `Action` says which value it requires and which it
 leaves. An operation with an unknown outcome also becomes an action: its effect if it takes place.
 
-    action         allowed if          value afterwards
-    Read v         the value is v      v
-    Write v        always              v
-    Swap old new   the value is old    new
-    NotSwap old    it is not old       unchanged
-    Append x       it can grow         text + x, or the list with one more element x
+    action            allowed if          value afterwards
+    Read v            the value is v      v
+    Write v           always              v
+    Swap old new      the value is old    new
+    FailedSwap old    it is not old       unchanged
+    Append x          it can grow         text + x, or the list with one more element x
 
 Values are JSON. They are frozen so that they compare and hash as in JSON: `true` is not `1`, `1.0`
 is `1`, and the order of an object's keys doesn't matter.
@@ -168,7 +168,7 @@ class Swap(Value, frozen=True):
     new: Frozen
 
 
-class NotSwap(Value, frozen=True):
+class FailedSwap(Value, frozen=True):
     """A compare-and-set that failed."""
 
     old: Frozen
@@ -180,13 +180,13 @@ class Append(Value, frozen=True):
     piece: Frozen
 
 
-Action: TypeAlias = Read | Write | Swap | NotSwap | Append
+Action: TypeAlias = Read | Write | Swap | FailedSwap | Append
 
 
 def changes(action: Action) -> bool:
     """Return True if the action can change the value."""
     match action:
-        case Read() | NotSwap():
+        case Read() | FailedSwap():
             return False
         case Swap(old=old, new=new):
             return old != new
@@ -224,7 +224,7 @@ class Register(Value, frozen=True):
                 return Write(settle(operation.input, empty))
             case "cas":
                 old, new = (settle(item, empty) for item in operation.input)
-                return Swap(old, new) if operation.output or not known else NotSwap(old)
+                return Swap(old, new) if operation.output or not known else FailedSwap(old)
             case "append":
                 return Append(freeze(operation.input))
         raise InvalidSpec(f"unknown op {operation.op!r}")
@@ -238,7 +238,7 @@ class Register(Value, frozen=True):
                 return new
             case Swap(old=old, new=new):
                 return new if _may_be(value, old) else REFUSED
-            case NotSwap(old=old):
+            case FailedSwap(old=old):
                 # a `Tail` always passes: its beginning is unknown, so it may differ from `old`
                 return value if value != old else REFUSED
             case Append(piece=piece):

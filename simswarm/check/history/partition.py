@@ -26,8 +26,8 @@ from simswarm.check.history.model import (
     OTHER,
     Action,
     Append,
+    FailedSwap,
     Frozen,
-    NotSwap,
     Operation,
     Read,
     Register,
@@ -145,7 +145,7 @@ def _merge_unread_values(actions: Sequence[Action | None]) -> list[Action | None
     seen: set[Frozen] = set()
     for action in actions:
         match action:
-            case Read(value=value) | Swap(old=value) | NotSwap(old=value):
+            case Read(value=value) | Swap(old=value) | FailedSwap(old=value):
                 seen.add(value)
     plain: list[Action | None] = []
     for action in actions:

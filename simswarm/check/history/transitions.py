@@ -8,8 +8,8 @@ from __future__ import annotations
 from simswarm.check.history.model import (
     REFUSED,
     Action,
+    FailedSwap,
     Frozen,
-    NotSwap,
     Read,
     Register,
     Swap,
@@ -83,7 +83,7 @@ class Transitions:
         match self.actions[kind]:
             case Write(value=value) | Swap(new=value):
                 return self.number(value)
-            case NotSwap() | Read():
+            case FailedSwap() | Read():
                 return NO_VALUE
             case _:
                 return ANY

@@ -33,7 +33,7 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from simswarm.base.values import Value
-from simswarm.check.history.model import Frozen, NotSwap, Read, Swap, Tail, changes
+from simswarm.check.history.model import FailedSwap, Frozen, Read, Swap, Tail, changes
 from simswarm.check.history.partition import Placed, Timeline, end_of
 from simswarm.check.history.search import Search, SearchResult
 
@@ -146,7 +146,7 @@ class _Windows:
         needed: dict[Frozen, None] = {}
         for operation in (*self._inside(window), *around):
             match operation.action:
-                case Read(value=value) | Swap(old=value) | NotSwap(old=value):
+                case Read(value=value) | Swap(old=value) | FailedSwap(old=value):
                     needed[value] = None
         return self._possible(needed, window.begin)
 

@@ -25,7 +25,7 @@ from simswarm.scenario.grammar.forms import Frozen
 from simswarm.scenario.grammar.quantities import AnyText, Text
 from simswarm.userfiles import open_file
 
-MOST_BYTES = 2_000_000
+MAX_BYTES = 2_000_000
 """More than the swarm takes: what is cut here is refused there."""
 _VALUE = re.compile(rb"^([^\r\n#][^\r\n=]*=)([^\r\n]+)", re.MULTILINE)
 _COMMENT = re.compile(rb"^[ \t]*#[^\n]*", re.MULTILINE)
@@ -125,7 +125,7 @@ def _read(kind: FileKind, path: str, files: Files) -> SecretOrConfigData:
         raise PermissionError(1, "this scenario stands alone")
     try:
         with open_file(files.folder / path) as stream:
-            data = stream.read(MOST_BYTES)
+            data = stream.read(MAX_BYTES)
     except ValueError:
         raise OSError(22, "Invalid argument") from None
     if kind == "config" and files.remarks is not None:

@@ -273,7 +273,7 @@ class Restart(OnNodes):
 
 
 class Pause(OnNodes):
-    """Stop the clock of nodes' processes; what is sent to them waits."""
+    """Suspend the processes of nodes; messages to them wait."""
 
 
 class Resume(OnNodes):

@@ -10,7 +10,7 @@ from simswarm.userfiles import read_file
 
 TEXT_NAME = "scenario"
 """The file name that messages show for a scenario that was given as text."""
-MOST_BYTES = 8_000_000
+MAX_BYTES = 8_000_000
 
 
 def read_text(source: str | FilePath) -> tuple[str, str]:
@@ -60,7 +60,7 @@ def file_text(path: FilePath) -> str:
         Unreadable: it is missing, not a file, too large, or not UTF-8.
     """
     try:
-        content = read_file(path, MOST_BYTES)
+        content = read_file(path, MAX_BYTES)
     except FileNotFoundError:
         raise Unreadable(f"there is no file {path}") from None
     except IsADirectoryError:

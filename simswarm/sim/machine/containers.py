@@ -64,7 +64,7 @@ class EngineSink(Protocol):
         ...
 
 
-class Remark(NamedTuple):
+class OutputLine(NamedTuple):
     """A line of a container's log, with its simulated time."""
 
     at: Instant
@@ -93,7 +93,7 @@ class Container:
         self.sigterm_at: Instant | None = None
         """The time at which it received SIGTERM."""
         self.ended: Instant | None = None
-        self.output: list[Remark] | None = None
+        self.output: list[OutputLine] | None = None
         """The lines that its command has printed; None if the command isn't interpreted."""
 
     @property
@@ -135,30 +135,30 @@ class Container:
             while isinstance(step := next(process), Output):
                 self.output = self.output or []
                 lines = step.data.decode(errors="replace").splitlines()
-                self.output += [Remark(now, line, step.is_error) for line in lines]
+                self.output += [OutputLine(now, line, step.is_error) for line in lines]
         except StopIteration:
             self.output = self.output or []
             raise
         self.output = self.output or []
         return step
 
-    def log(self) -> list[Remark]:
+    def log(self) -> list[OutputLine]:
         """Return the lines that it has printed so far, in order."""
         if self.output is not None:
             return self.output
         lines = []
         if self.started is not None:
-            lines.append(Remark(self.started, "started"))
+            lines.append(OutputLine(self.started, "started"))
         if self.checked_at is not None:
             result = "passed" if self.healthy else "failed"
-            lines.append(Remark(self.checked_at, f"health check {result}", not self.healthy))
+            lines.append(OutputLine(self.checked_at, f"health check {result}", not self.healthy))
         if self.sigterm_at is not None:
-            lines.append(Remark(self.sigterm_at, "SIGTERM received, stopping"))
+            lines.append(OutputLine(self.sigterm_at, "SIGTERM received, stopping"))
         if self.ended is not None and self.started is not None:
             if self.exit_code == 0:
-                lines.append(Remark(self.ended, "done"))
+                lines.append(OutputLine(self.ended, "done"))
             elif self.exit_code not in (KILLED, LOST):
-                lines.append(Remark(self.ended, f"fatal: exit code {self.exit_code}", True))
+                lines.append(OutputLine(self.ended, f"fatal: exit code {self.exit_code}", True))
         return sorted(lines, key=lambda remark: remark.at)
 
     def info(self) -> ContainerInfo:

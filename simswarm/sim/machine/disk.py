@@ -30,7 +30,7 @@ from simswarm.base.records import frame
 from simswarm.base.time import Duration
 from simswarm.sim.distributions import Draws, Sampler, sampler
 from simswarm.sim.kernel import SimEnvironment
-from simswarm.sim.machine.diskfaults import SOUND, DiskFault
+from simswarm.sim.machine.diskfaults import NO_FAULT, DiskFault
 from simswarm.sim.machine.files import File, split_appends
 from simswarm.sim.machine.spill_file import SpillFile
 
@@ -72,7 +72,7 @@ class Disk:
         self._spill_file = SpillFile()
         self._generation = 0
         """Number of crashes: the fsyncs of earlier generations never end."""
-        self._fault = SOUND
+        self._fault = NO_FAULT
         self._is_faulty = False
         """A fault is in force."""
         self._slower: Sampler | None = None
@@ -85,7 +85,7 @@ class Disk:
     @fault.setter
     def fault(self, fault: DiskFault) -> None:
         self._fault = fault
-        self._is_faulty = fault != SOUND
+        self._is_faulty = fault != NO_FAULT
         self._slower = None if fault.slower is None else sampler(fault.slower)
 
     def use(self, fsync: Sampler) -> None:

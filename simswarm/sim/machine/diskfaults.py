@@ -31,5 +31,5 @@ class DiskFault(Value, frozen=True):
     """A random time added to every fsync."""
 
 
-SOUND = DiskFault()
+NO_FAULT = DiskFault()
 """No fault."""
