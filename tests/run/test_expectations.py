@@ -233,6 +233,21 @@ def test_whoever_is_in_touch_with_the_leader_must_be_ready(stage):
     assert outcome.message.startswith(f"not converged ({lacking})")
 
 
+@pytest.mark.parametrize(("has_rejoined", "verdict"), [(False, "pass"), (True, "fail")])
+def test_a_node_that_has_left_need_not_be_ready(stage, has_rejoined, verdict):
+    stage.expect(converged={"within": "20s"})
+    description, down = NodeDescription("w2"), NodeStatus(NodeState.DOWN)
+    before = stage.view.committed.nodes["n2"].node
+    stage.record("w2", "node.left")
+    if has_rejoined:
+        stage.record("m1", "node.state", subject="w2", to="unknown")
+    stage.commit(Updated(Node("n2", NodeSpec(), description=description, status=down), before))
+    stage.deploy(1)
+    stage.up(1)
+    stage.look()
+    assert stage.end(30).verdict == verdict
+
+
 def leads(stage: Stage, node: str, term: int) -> None:
     stage.record(node, "raft.role", role="leader", term=term, leader=node)
 

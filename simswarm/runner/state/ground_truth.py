@@ -59,6 +59,8 @@ class GroundTruth:
     """Nodes whose process has crashed."""
     halted: dict[str, str] = field(default_factory=dict)
     """Nodes among them that stopped by themselves, and why."""
+    left: dict[str, None] = field(default_factory=dict)
+    """Nodes that have left the swarm and haven't joined again."""
     group: dict[int, str] = field(default_factory=dict)
     """The members of the Raft group, by Raft id."""
     lost_disks: dict[str, None] = field(default_factory=dict)
@@ -137,9 +139,12 @@ class GroundTruth:
             case "node.manager" if record.get("members") == ():
                 self.lost_disks.pop(record.node, None)  # it has created a swarm
             case "node.left":
+                self.left[record.node] = None
                 self._forget_gossip(record.node)
                 # a manager that left still counts for the Raft group
                 self.lost_disks[record.node] = None
+            case "node.state" if record.get("from") is None:  # a new node object
+                self.left.pop(record.get("subject", ""), None)
             case "raft.member":
                 self._on_member(record)
             case "process.crash":

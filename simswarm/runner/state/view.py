@@ -87,7 +87,8 @@ class ClusterView:
 
     def _reaches_leader(self, name: str) -> bool:
         leader = self.truth.leader
-        return bool(leader) and self.truth.is_up(name) and self.can_talk(leader, name)
+        is_member = self.truth.is_up(name) and name not in self.truth.left
+        return bool(leader) and is_member and self.can_talk(leader, name)
 
     def is_settled(self, service: ServiceFacts) -> bool:
         """True if a service has converged, both for the managers and in the engines."""
