@@ -59,6 +59,15 @@ def test_no_global_job_is_expected_to_end_when_a_node_is_removed():
     assert "expect" not in data
 
 
+def test_no_global_job_on_workers_is_expected_to_end_when_a_worker_is_promoted():
+    data = draw_scenario(3573)
+    deploy = data["stack"]["services"]["s2"]["deploy"]
+    assert deploy["mode"] == "global-job"
+    assert deploy["placement"]["constraints"] == ["node.role==worker"]
+    assert any("promote" in event for event in data["events"])
+    assert data["expect"][0]["converged"]["service"] == ["s3", "s0"]
+
+
 def test_no_update_of_a_global_service_is_expected_to_end_when_a_node_is_removed():
     data = draw_scenario(3003)
     assert data["stack"]["services"]["s5"]["deploy"]["mode"] == "global"

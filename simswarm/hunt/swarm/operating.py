@@ -314,6 +314,11 @@ def draw_scenario(seed: int) -> Data:
         endless.add("global-job")
         for service in draft.services:
             service.converges &= not (service.mode == "global" and service.is_updated)
+    if any("promote" in event for _, event in events):
+        # Swarm may refuse the demotion, and a global job waits for ever for its task on that node
+        for service in draft.services:
+            needs_worker = "node.role==worker" in service.placement.get("constraints", ())
+            service.converges &= not (service.mode == "global-job" and needs_worker)
     if converging := [
         service.name
         for service in draft.services
