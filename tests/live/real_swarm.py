@@ -90,6 +90,12 @@ class RealSwarms:
         finally:
             self._free.put(swarm)
 
+    def replace(self) -> None:
+        """Replace all swarms with new ones, which have other ids."""
+        self.close()
+        for _ in range(self._count):
+            self._free.put(self._start())
+
     def close(self) -> None:
         """End all engines."""
         for _ in range(self._count):

@@ -116,12 +116,27 @@ def _drawn(seeds: range) -> list[tuple[str, ...]]:
 def _compare(
     swarms: RealSwarms, cases: Sequence[tuple[str, ...]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Fail for the cases that differ on three real swarms in a row.
+
+    Docker takes a name as the prefix of an id, and its ids are random: on one swarm of 36, `x` is a
+    node. The simulation always answers the same, so its own mistakes differ every time.
+    """
     monkeypatch.chdir(swarms.folder)
-    wrong = []
-    for lines, answer in zip(cases, swarms.answers(cases), strict=True):
-        if found := list(_differences(lines, answer)):
-            wrong.append("\n".join((f"{' | '.join(lines)}", *found)))
-    assert not wrong, f"{len(wrong)} cases differ\n\n" + "\n\n".join(wrong)
+    wrong = _differing(swarms, cases)
+    for _ in range(2):
+        if wrong:
+            swarms.replace()
+            wrong = _differing(swarms, list(wrong))
+    assert not wrong, f"{len(wrong)} cases differ\n\n" + "\n\n".join(wrong.values())
+
+
+def _differing(swarms: RealSwarms, cases: Sequence[tuple[str, ...]]) -> dict[tuple[str, ...], str]:
+    """Return the cases that differ, each with a description."""
+    return {
+        lines: "\n".join((" | ".join(lines), *found))
+        for lines, answer in zip(cases, swarms.answers(cases), strict=True)
+        if (found := list(_differences(lines, answer)))
+    }
 
 
 def _differences(lines: tuple[str, ...], answer: Answer) -> Iterator[str]:
