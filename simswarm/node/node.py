@@ -27,6 +27,7 @@ from typing import Any, TypeAlias, cast, get_args
 
 from simswarm.agent import Agent
 from simswarm.agent.agent import AGENT_OWNERS
+from simswarm.agent.session import Phase as SessionPhase
 from simswarm.base.effects import (
     Address,
     Call,
@@ -76,6 +77,7 @@ _GOSSIP: frozenset[type] = frozenset(get_args(GossipMessage))
 _TO_AGENT: frozenset[type] = frozenset(get_args(ToAgent))
 _TO_CA: frozenset[type] = frozenset(get_args(ToCA))
 _FROM_CA: frozenset[type] = frozenset(get_args(FromCA))
+_REFUSALS = (SessionRefused, JoinRaftRefused, CertificateRefused)
 
 
 class Node:
@@ -164,9 +166,13 @@ class Node:
             self._out.observe("net.malformed", source=source, message=error.message)
             return
         own, kind = lifecycle.enrolment.credentials, type(message)
-        if not may_send(identity, kind, "" if own is None else own.cluster_id):
-            text = f"{kind.__name__} from {identity.name}"
-            self._out.observe("net.refused", source=source, message=text)
+        cluster_id = "" if own is None else own.cluster_id
+        if not may_send(identity, kind, cluster_id):
+            if kind in _REFUSALS and identity.node_id and identity.cluster_id == cluster_id:
+                self._on_refused_by_worker(source)
+            else:
+                text = f"{kind.__name__} from {identity.name}"
+                self._out.observe("net.refused", source=source, message=text)
         elif kind in _TO_AGENT:
             if lifecycle.agent is not None:
                 lifecycle.agent.deliver(source, cast("ToAgent", message))
@@ -194,6 +200,17 @@ class Node:
             self._out.send(source, JoinRaftRefused(code, text), Channel.CONTROL)
         elif type(message) in _TO_CA:
             self._out.send(source, CertificateRefused(code, text), Channel.CONTROL)
+
+    def _on_refused_by_worker(self, source: Address) -> None:
+        """End the attempts to reach a manager that was demoted, without waiting for a time-out.
+
+        Docker closes its port, so the connection is refused (seen on 20.10.24). A worker may use
+        any name, so the text of its refusal is ignored and an open session goes on.
+        """
+        self.lifecycle.enrolment.peer_lost(source)
+        self.lifecycle.membership.peer_lost(source)
+        if self.agent is not None and self.agent.session.phase is SessionPhase.OPENING:
+            self.agent.peer_lost(source, Channel.CONTROL)
 
     def _timer(self, timer: TimerFired) -> None:
         key = timer.key

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from simswarm.agent.session import Phase
 from simswarm.base.effects import (
     Call,
     CallCancelled,
@@ -249,6 +250,24 @@ def test_worker_tells_agents_and_joiners_that_it_is_no_manager():
     (send,) = deliver(node, "w9", GetRoot(), Identity("w9"))
     assert codec.decode(send.frame) == CertificateRefused("unavailable", NOT_A_MANAGER_TEXT)
     assert deliver(node, "m1", CertificateRefused("unavailable", "")) == []
+
+
+def test_agent_gives_up_a_demoted_manager_at_once():
+    node, _ = boot(IN)
+    refusal = SessionRefused("", "unavailable", NOT_A_MANAGER_TEXT)
+    for source, identity in (("m1", Identity("m1")), ("w2", replace(M1, role="worker"))):
+        deliver(node, source, refusal, identity)
+        assert node.agent.session.phase is Phase.OPENING
+    deliver(node, "m1", refusal, replace(M1, role="worker"))
+    assert node.agent.session.phase is Phase.WAITING
+
+
+def test_worker_cannot_end_an_open_session_in_the_name_of_its_manager(formed):
+    node, other = formed.node("w1"), formed.node("m1").lifecycle.enrolment.credentials
+    worker = Identity("m1", "n9", "worker", other.cluster_id)
+    frame = codec.encode(SessionRefused("", "unavailable", NOT_A_MANAGER_TEXT))
+    node.step(Deliver("m1", worker, frame), Now(formed.now, formed.now))
+    assert node.agent.session.phase is Phase.OPEN
 
 
 def test_call_on_a_worker_is_refused_as_docker_does():
