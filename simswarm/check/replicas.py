@@ -226,7 +226,7 @@ class _Wait:
     """Tasks in its slot that must stop first."""
     since: Instant
     leadership: int
-    """The number of elections won when the wait began."""
+    """The number of the election whose winner began the wait."""
     was_free: bool = False
     """True if nothing prevented its start at the last check."""
 

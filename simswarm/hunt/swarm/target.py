@@ -26,6 +26,7 @@ from simswarm.runner.faults import expand
 from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.expand import draw_faults, with_events
 from simswarm.scenario.grammar.durations import Quantiles, TimeRange, Uniform
+from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.loading.load import load_data, load_locked
 from simswarm.scenario.loading.write import in_words, written
 from simswarm.scenario.model import Event, Nemesis, Scenario, actions
@@ -183,13 +184,18 @@ def _loses_disk(event: Event) -> bool:
 
 
 def _may_forget_demotion(scenario: Scenario) -> bool:
-    """True if a machine crashes after one of two managers was demoted.
+    """True if the first manager may crash after the only other one was demoted.
 
     The remaining manager stores the commit index of the removal only with its next entry. If it
     crashes before that, it waits for ever for the other one's vote, as in Swarm.
     """
     demotions = [e.at or 0 for e in scenario.events if isinstance(e.action, actions.Demote)]
-    crashes = [e.at or 0 for e in scenario.events if isinstance(e.action, actions.Crash)]
+    crashes = [
+        e.at or 0
+        for e in scenario.events
+        if isinstance(e.action, actions.Crash)
+        and any(not isinstance(one, Named) or one.name == "m1" for one in e.action.target)
+    ]
     return scenario.cluster.managers == 1 and any(a <= b for a in demotions for b in crashes)
 
 
