@@ -60,7 +60,7 @@ class ProbeResult:
 
 
 def probe(
-    target: Target, *, first: int = 1, cpu_seconds: float = 60.0, most: int = 1 << 31
+    target: Target, *, first: int = 1, cpu_seconds: float = 60.0, max_seeds: int = 1 << 31
 ) -> ProbeResult:
     """Run seeds in this process until one violates an invariant or the budget is used up.
 
@@ -68,11 +68,11 @@ def probe(
         target: The system under test.
         first: The first seed.
         cpu_seconds: The budget of this process, checked after every run.
-        most: The maximum number of seeds.
+        max_seeds: The maximum number of seeds.
     """
     begun = time.process_time()
     tried = 0
-    for seed, outcome in target.outcomes(range(first, first + most)):
+    for seed, outcome in target.outcomes(range(first, first + max_seeds)):
         tried += 1
         spent = time.process_time() - begun
         if outcome.violated:
@@ -119,7 +119,7 @@ def _search(job: Job) -> Line:
         spent += tried.cpu_seconds
         if tried.found:
             # violations that the correct code shows, too, don't count
-            again = probe(right, first=tried.seed, most=1)
+            again = probe(right, first=tried.seed, max_seeds=1)
             spent += again.cpu_seconds
             if again.found:
                 alarms += 1

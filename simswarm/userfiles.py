@@ -61,16 +61,16 @@ def _is_generated(descriptor: int, size: int) -> bool:
         return True
 
 
-def read_file(path: Path, most: int) -> bytes:
+def read_file(path: Path, max_bytes: int) -> bytes:
     """Return the content of a regular file.
 
     Raises:
-        OSError: it can't be read, is no regular file, or has more than `most` bytes.
+        OSError: it can't be read, is no regular file, or has more than `max_bytes` bytes.
     """
     with open_file(path) as stream:
-        content = stream.read(most + 1)
-    if len(content) > most:
-        raise OSError(errno.EFBIG, f"larger than {most:,} bytes", str(path))
+        content = stream.read(max_bytes + 1)
+    if len(content) > max_bytes:
+        raise OSError(errno.EFBIG, f"larger than {max_bytes:,} bytes", str(path))
     return content
 
 

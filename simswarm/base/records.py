@@ -52,25 +52,25 @@ def frame_file(payloads: tuple[bytes, ...]) -> bytes:
     return HEADER + b"".join([frame(payload) for payload in payloads])
 
 
-def recover(image: bytes, name: str) -> Recovered:
+def recover(contents: bytes, name: str) -> Recovered:
     """Read a file's bytes back into records.
 
     Raises:
         StorageCorrupt: an unknown format version, or damage that is not at the end of the file.
     """
-    if not image:
+    if not contents:
         return Recovered((), 0)
-    if image[0] != FORMAT_VERSION:
-        raise StorageCorrupt(f"{name}: unknown format version {image[0]}")
+    if contents[0] != FORMAT_VERSION:
+        raise StorageCorrupt(f"{name}: unknown format version {contents[0]}")
     records: list[bytes] = []
-    position, end = len(HEADER), len(image)
+    position, end = len(HEADER), len(contents)
     while position < end:
-        payload = _payload_at(image, position)
+        payload = _payload_at(contents, position)
         if payload is None:
             break
         records.append(payload)
         position += _FRAME.size + len(payload)
-    if position < end and _has_valid_record_after(image, position):
+    if position < end and _has_valid_record_after(contents, position):
         raise StorageCorrupt(f"{name}: record {len(records) + 1} is damaged")
     return Recovered(tuple(records), end - position)
 
@@ -88,27 +88,27 @@ def newest_value(disk: Mapping[str, bytes], name: str, decode: Callable[[bytes],
         raise StorageCorrupt(f"{name}: unknown content: {error}") from None
 
 
-def _payload_at(image: bytes, position: int) -> bytes | None:
+def _payload_at(contents: bytes, position: int) -> bytes | None:
     """Return the payload of the record at this position; None if there is no valid one."""
     start = position + _FRAME.size
-    if start > len(image):
+    if start > len(contents):
         return None
-    length, checksum = _FRAME.unpack_from(image, position)
-    if start + length > len(image):
+    length, checksum = _FRAME.unpack_from(contents, position)
+    if start + length > len(contents):
         return None
-    payload = image[start : start + length]
-    if crc32(payload, crc32(image[position : position + _LENGTH.size])) != checksum:
+    payload = contents[start : start + length]
+    if crc32(payload, crc32(contents[position : position + _LENGTH.size])) != checksum:
         return None
     return payload
 
 
-def _has_valid_record_after(image: bytes, damaged: int) -> bool:
+def _has_valid_record_after(contents: bytes, damaged: int) -> bool:
     """True if there is a valid record after a damaged one.
 
     If the damaged record's length is wrong, the next record can begin at any byte, so all are
     tried. Random bytes pass as a record with a probability of one in four billion.
     """
     return any(
-        _payload_at(image, position) is not None
-        for position in range(damaged + 1, len(image) - _FRAME.size + 1)
+        _payload_at(contents, position) is not None
+        for position in range(damaged + 1, len(contents) - _FRAME.size + 1)
     )

@@ -99,7 +99,7 @@ class Journal:
             )
         return lines[1:]
 
-    def forget(self) -> None:
+    def delete(self) -> None:
         """Delete the journal."""
         self.path.unlink(missing_ok=True)
 

@@ -42,7 +42,7 @@ class FollowedDisk:
         """Start with a log that has these records."""
         self.floor: Index = 0
         """Last index that the log's snapshot covers."""
-        self.begins: Token = 0
+        self.snapshot_token: Token = 0
         """The write that started the log with this snapshot, after the snapshot was durable."""
         self.entries: list[Token] = []
         """For each entry after the snapshot, the last write that contained it; ascending."""
@@ -65,7 +65,7 @@ class FollowedDisk:
                     self.entries.append(token)
             else:
                 assert type(record) is LogBegins
-                self.floor, self.begins = record.index, token
+                self.floor, self.snapshot_token = record.index, token
                 self.entries.clear()
 
 
@@ -98,7 +98,7 @@ class DurableBeforeAcknowledged(Invariant):
         if disk is None or write.file != WAL:
             return
         if write.mode is not APPEND:
-            disk.floor, disk.begins, disk.entries = 0, 0, []
+            disk.floor, disk.snapshot_token, disk.entries = 0, 0, []
         disk.take(record_heads(write.records) if heads is None else heads, write.token)
         disk.pending.append(write.token)
 
@@ -124,7 +124,7 @@ class DurableBeforeAcknowledged(Invariant):
             place = index - disk.floor - 1
             if place >= len(disk.entries):
                 self._early(manager, f"entry {index}, which it never wrote")
-            elif (disk.entries[place] if place >= 0 else disk.begins) > reached:
+            elif (disk.entries[place] if place >= 0 else disk.snapshot_token) > reached:
                 self._early(manager, f"entry {index} before it was durable")
         elif type(message) is RequestVoteReply and message.granted:
             self._vote(manager, disk, (message.term, message.target), reached)

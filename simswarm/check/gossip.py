@@ -85,7 +85,7 @@ class GossipMonitor:
         self._world_time = world_time
         self._nodes: dict[str, _Followed] = {}
 
-    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Do nothing: a new gossip agent is noticed at its first step."""
 
     def on_record(self, record: TraceRecord) -> None:

@@ -163,8 +163,8 @@ class Monitor:
 
     # ── called by the world ──────────────────────────────────────────────────────────────────
 
-    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Follow a node that has booted from this disk image."""
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
+        """Follow a node that has booted from a disk with these contents."""
         if not self._is_stopped:
             self.trust.booted(host)
         self._attach(host, effects)
@@ -371,7 +371,7 @@ class Monitor:
         for effect in effects:
             if type(effect) is Send:
                 self.rules.sent(name, effect)
-            elif type(effect) is Write and (write := wal.in_clear(effect)):
+            elif type(effect) is Write and (write := wal.plaintext(effect)):
                 heads = record_heads(write.records)
                 self.rules.wrote(name, write, heads)
                 self.stalls.wrote(heads)

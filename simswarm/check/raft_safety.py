@@ -258,9 +258,9 @@ class RaftSafety:
                 f"{entry.index} of term {entry.term}"
             )
 
-    def _begin(self, log: FollowedLog, begins: LogBegins) -> None:
+    def _begin(self, log: FollowedLog, start: LogBegins) -> None:
         """Continue the log after a snapshot."""
-        index = begins.index
+        index = start.index
         log.chain.clear()
         log.floor = index
         log.known = index <= len(self._committed)
@@ -268,8 +268,8 @@ class RaftSafety:
         if not log.known:
             return
         self.machines.checked += 1
-        if self._seen.get((index, begins.term), log.base) != log.base:
-            message = f"{log.name} has a snapshot up to entry {index} of term {begins.term}"
+        if self._seen.get((index, start.term), log.base) != log.base:
+            message = f"{log.name} has a snapshot up to entry {index} of term {start.term}"
             self.machines.broken(f"{message}, and another entry is committed there")
 
     def _advance(self, log: FollowedLog, commit: Index, term: Term) -> None:

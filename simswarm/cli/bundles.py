@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.cli.exits import Refused
+from simswarm.cli.exits import InvalidUsage
 
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
@@ -37,7 +37,7 @@ def trusting(*bundles: Bundle) -> Iterator[None]:
         yield
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         names = " or ".join(str(bundle.path) for bundle in bundles)
-        raise Refused(f"{names} is damaged ({type(error).__name__}: {error})") from error
+        raise InvalidUsage(f"{names} is damaged ({type(error).__name__}: {error})") from error
 
 
 def newest(count: int) -> list[Bundle]:
@@ -46,5 +46,5 @@ def newest(count: int) -> list[Bundle]:
 
     paths = sorted(DEFAULT_FOLDER.glob(f"*{SUFFIX}"), key=lambda path: path.stat().st_mtime_ns)
     if len(paths) < count:
-        raise Refused(f"there are only {len(paths)} bundles in {DEFAULT_FOLDER}")
+        raise InvalidUsage(f"there are only {len(paths)} bundles in {DEFAULT_FOLDER}")
     return [Bundle(path) for path in paths[-count:]]

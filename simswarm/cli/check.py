@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import USAGE, Refused, guarded
+from simswarm.cli.exits import USAGE, InvalidUsage, guarded
 from simswarm.cli.show import plural
 from simswarm.cli.state import put, put_result, state
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings, variables
@@ -31,7 +31,7 @@ def check(
         _explain(explain)
         return
     if not files:
-        raise Refused("which file? simswarm check FILE…")
+        raise InvalidUsage("which file? simswarm check FILE…")
     given = variable_settings(variables(env, env_file))
     if client is not None:
         given["cluster.client"] = client
@@ -87,5 +87,5 @@ def _explain(code: str) -> None:
 
     text = explain(code)
     if text is None:
-        raise Refused(f"there is no code {code}")
+        raise InvalidUsage(f"there is no code {code}")
     put_result({"code": code.upper(), "text": text}, lambda: put(f"{code.upper()}: {text}"))

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from simswarm.cli.exits import VERDICTS, Refused, guarded
+from simswarm.cli.exits import VERDICTS, InvalidUsage, guarded
 from simswarm.cli.run import PREDICT, Stopped, perform, report
 from simswarm.cli.state import put, put_result, say
 
@@ -30,7 +30,7 @@ def demo(
         return
     chosen = name or DEMO
     if chosen not in shipped:
-        raise Refused(f"there is no demo '{chosen}'; there are: {', '.join(shipped)}")
+        raise InvalidUsage(f"there is no demo '{chosen}'; there are: {', '.join(shipped)}")
     scenario = load_scenario(shipped[chosen], runnable=True)
     try:
         done = perform(scenario, seed, None, predict=predict)

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 import typer
 
 from simswarm.cli.bundles import newest, open_bundle, trusting
-from simswarm.cli.exits import Refused, guarded
+from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.state import put, put_json, state
 
 
@@ -24,7 +24,7 @@ def diff(
     elif bundles is not None and len(bundles) == 2:
         a, b = (open_bundle(text) for text in bundles)
     else:
-        raise Refused("diff compares two bundles: simswarm diff A B, or --last")
+        raise InvalidUsage("diff compares two bundles: simswarm diff A B, or --last")
     with trusting(a, b):
         found = compare(a, b)
         if state.format == "text":

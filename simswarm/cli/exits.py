@@ -31,7 +31,7 @@ VERDICTS = {"pass": OK, "fail": FAILED, "undecided": UNDECIDED}
 P = ParamSpec("P")
 
 
-class Refused(Exception):
+class InvalidUsage(Exception):
     """A command got invalid arguments or files; the exit code is 2."""
 
 
@@ -99,7 +99,7 @@ def _exit_with_error(error: Exception) -> NoReturn:
     from simswarm.cli.state import state
 
     match error:
-        case Refused():
+        case InvalidUsage():
             _end(USAGE, f"error: {error}")
         case ScenarioError() | Unsupported():
             _end(USAGE, error.message, getattr(error, "problems", ()))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle, trusting
-from simswarm.cli.exits import Refused, guarded
+from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import span_of
 from simswarm.cli.state import put, put_result
 
@@ -42,12 +42,14 @@ def explain(
         _explain_request(bundle, name)
         return
     if what != "task":
-        raise Refused(f"simswarm explain explains a task or a request, not '{what}': … task web.3")
+        raise InvalidUsage(
+            f"simswarm explain explains a task or a request, not '{what}': … task web.3"
+        )
     opened = open_bundle(bundle)
     if is_hunt(opened.lock):
-        raise Refused("a hunt of managers alone has no tasks")
+        raise InvalidUsage("a hunt of managers alone has no tasks")
     if "live" in opened.result:
-        raise Refused("a live run can't be repeated: explain a simulated one")
+        raise InvalidUsage("a live run can't be repeated: explain a simulated one")
     end = round(float(opened.result["simulated_seconds"]) * 1e9)
     moment = end if at is None else min(end, span_of(at, "--at"))
     found = explain_task(load_locked(opened.lock), name, moment)
@@ -63,9 +65,9 @@ def _explain_request(bundle: str, number: str) -> None:
     with trusting(opened):
         sent = sum(flow["requests"] for flow in opened.result.get("traffic", ()))
     if not sent:
-        raise Refused("this run has no requests: they need `traffic` in the scenario")
+        raise InvalidUsage("this run has no requests: they need `traffic` in the scenario")
     if not number.isdecimal() or not 1 <= int(number) <= sent:
-        raise Refused(f"there is no request {number}: this run has the numbers 1 to {sent}")
+        raise InvalidUsage(f"there is no request {number}: this run has the numbers 1 to {sent}")
     with trusting(opened):
         lines = explain_request(list(opened.records()), int(number))
     if lines is None and "live" not in opened.result:
@@ -74,7 +76,7 @@ def _explain_request(bundle: str, number: str) -> None:
         lines = explain_request(records, int(number))
     if lines is None:
         reason = "it succeeded in a live run, or was under way at the end"
-        raise Refused(f"request {number} left no record: {reason}")
+        raise InvalidUsage(f"request {number} left no record: {reason}")
     put_result({"request": int(number), "explanation": lines}, lambda: put("\n  ".join(lines)))
 
 

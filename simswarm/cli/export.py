@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
-from simswarm.cli.exits import NOT_DETERMINISTIC, OK, Refused, guarded
+from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, guarded
 from simswarm.cli.run import span_of
 from simswarm.cli.state import put, put_json, say, state
 
@@ -33,10 +33,10 @@ def export(
     from simswarm.scenario.loading.load import load_locked
 
     if to not in FORMATS:
-        raise Refused(f"no format '{to}': there is {', '.join(FORMATS)}")
+        raise InvalidUsage(f"no format '{to}': there is {', '.join(FORMATS)}")
     opened = open_bundle(bundle)
     if is_hunt(opened.lock):
-        raise Refused("a hunt's bundle can't be exported yet: only runs of whole swarms can")
+        raise InvalidUsage("a hunt's bundle can't be exported yet: only runs of whole swarms can")
     end = None if until is None else span_of(until, "--until")
     found = traced(load_locked(opened.lock), end)
     if until is None and found.digest != opened.result.get("digest"):

@@ -21,7 +21,7 @@ from simswarm.cli.exits import (
     NOT_DETERMINISTIC,
     OK,
     UNDECIDED,
-    Refused,
+    InvalidUsage,
     answer_failure,
     guarded,
     sigterm_interrupts,
@@ -126,11 +126,11 @@ def hunt(
     if file is None:
         for flag, value in for_files.items():
             if value:
-                raise Refused(f"{flag} goes with a FILE")
+                raise InvalidUsage(f"{flag} goes with a FILE")
         target = _managers(profile, mutant)
     else:
         if mutant and not _needs_whole_swarm(mutant):
-            raise Refused(f"--mutant {mutant} is for managers alone: leave FILE out")
+            raise InvalidUsage(f"--mutant {mutant} is for managers alone: leave FILE out")
         given = overrides(set, env, env_file)
         target = _swarm(file, profile, given, between, keep_quorum, mutant.upper())
     limit = _budget(budget)
@@ -182,13 +182,15 @@ def _swarm(
 
     path = find_scenario(file)
     if is_hunt(path):
-        raise Refused(f"{file} is what a hunt has found: simswarm run {file} plays it")
+        raise InvalidUsage(f"{file} is what a hunt has found: simswarm run {file} plays it")
     _require_known("--profile", profile, PROFILES)
     scenario = load_scenario(path, given, runnable=True)
     window = _window(between)
     if (failure := run_scenario(scenario).failure) is not None:
         why = f"{failure.name}: {failure.message}"
-        raise Refused(f"{file} fails without any fault drawn ({why}): run and shrink are for that")
+        raise InvalidUsage(
+            f"{file} fails without any fault drawn ({why}): run and shrink are for that"
+        )
     if mutant:
         scenario = scenario.model_copy(update={"x_mutant": mutant})
     return Swarm(lock(scenario), profile, keep_quorum, window)
@@ -199,7 +201,7 @@ def _require_known(flag: str, word: str, known: Any, where: str = "") -> None:
 
     if word not in known:
         hint = did_you_mean(word, known) or where or f"there are {', '.join(known)}"
-        raise Refused(f"{flag}: there is no '{word}'; {hint}")
+        raise InvalidUsage(f"{flag}: there is no '{word}'; {hint}")
 
 
 def _window(text: str | None) -> tuple[int, int] | None:
@@ -209,10 +211,10 @@ def _window(text: str | None) -> tuple[int, int] | None:
 
     first, dots, last = text.partition("..")
     if not dots:
-        raise Refused(f"--between {text}: such as 20s..2m")
+        raise InvalidUsage(f"--between {text}: such as 20s..2m")
     start, end = span_of(first, "--between"), span_of(last, "--between")
     if not start < end:
-        raise Refused(f"--between {text}: it ends before it begins")
+        raise InvalidUsage(f"--between {text}: it ends before it begins")
     return start, end
 
 
@@ -231,9 +233,9 @@ def _range(seeds: str | None, *, endless: bool) -> tuple[int, int]:
     try:
         low, high = (int(first), int(last)) if dots else (1, int(first))
     except ValueError:
-        raise Refused(f"--seeds {seeds}: a number, or such as 1001..2000") from None
+        raise InvalidUsage(f"--seeds {seeds}: a number, or such as 1001..2000") from None
     if not 0 <= low <= high:
-        raise Refused(f"--seeds {seeds}: the first seed must not be above the last")
+        raise InvalidUsage(f"--seeds {seeds}: the first seed must not be above the last")
     return low, high
 
 
@@ -260,7 +262,7 @@ def _replay(path: Path) -> None:
     from simswarm.hunt.api import is_hunt
 
     if not is_hunt(path):
-        raise Refused(f"{path}: no hunt's scenario; simswarm run plays every other")
+        raise InvalidUsage(f"{path}: no hunt's scenario; simswarm run plays every other")
     hunt_file.run(path, None, {}, None, None, verify=False, asked=[str(path)])
 
 

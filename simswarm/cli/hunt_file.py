@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
-from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, Refused
+from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, InvalidUsage
 from simswarm.cli.state import put, say, state
 
 if TYPE_CHECKING:
@@ -98,4 +98,4 @@ def refuse_flags(**flags: object) -> None:
     for name, value in flags.items():
         if value:
             flag = "--" + name.rstrip("_").replace("_", "-")
-            raise Refused(f"{flag} has no meaning for a hunt: change its file instead")
+            raise InvalidUsage(f"{flag} has no meaning for a hunt: change its file instead")

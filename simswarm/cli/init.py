@@ -10,7 +10,7 @@ import typer
 
 from simswarm.base.errors import Unavailable
 from simswarm.base.printable import printable
-from simswarm.cli.exits import LIVE, Refused, answer_failure, guarded
+from simswarm.cli.exits import LIVE, InvalidUsage, answer_failure, guarded
 from simswarm.cli.state import put, put_json, say, state
 
 EXAMPLE = {
@@ -67,11 +67,11 @@ def init(
             "commands and labels are copied as they are: check them for passwords",
         ]
     elif context or with_env or with_configs:
-        raise Refused("--context, --with-env and --with-configs need --from-swarm")
+        raise InvalidUsage("--context, --with-env and --with-configs need --from-swarm")
     paths = {folder / name: content for name, content in files.items()}
     for path in paths:
         if path.exists() and not force:
-            raise Refused(f"{path} exists: name another folder, or overwrite it with --force")
+            raise InvalidUsage(f"{path} exists: name another folder, or overwrite it with --force")
     for path, content in paths.items():
         path.parent.mkdir(parents=True, exist_ok=True)
         if with_env or with_configs:

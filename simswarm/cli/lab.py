@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.caught import write
-from simswarm.cli.exits import FAILED, OK, Refused, guarded, sigterm_interrupts
+from simswarm.cli.exits import FAILED, OK, InvalidUsage, guarded, sigterm_interrupts
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_result, say
 
@@ -56,9 +56,9 @@ def grade(
     from simswarm.lab.grading.stages import Stage, read_stages
 
     if os.name != "posix":
-        raise Refused("grading needs Linux, or macOS with --trust; on Windows use WSL")
+        raise InvalidUsage("grading needs Linux, or macOS with --trust; on Windows use WSL")
     if results.suffix != ".json":
-        raise Refused(f"--results names a file that ends in .json, found {results}")
+        raise InvalidUsage(f"--results names a file that ends in .json, found {results}")
     results.parent.mkdir(parents=True, exist_ok=True)
     results.unlink(missing_ok=True)  # an old or handed-in file must not pass for this grade
     overrides = {name: value for name, value in (("members", members), ("seeds", seeds)) if value}
@@ -71,7 +71,7 @@ def grade(
             hint = (
                 "grade as root or with user namespaces, or pass --trust to run it with your rights"
             )
-            raise Refused(f"no grade, because the hand-in isn't isolated: {exposed}\n{hint}")
+            raise InvalidUsage(f"no grade, because the hand-in isn't isolated: {exposed}\n{hint}")
         if exposed:
             say(f"  note  the hand-in isn't isolated: {exposed}", style="yellow")
         if not salt:

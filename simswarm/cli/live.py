@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 
 import typer
 
-from simswarm.cli.exits import LIVE, VERDICTS, Refused, guarded, sigterm_interrupts
+from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, guarded, sigterm_interrupts
 from simswarm.cli.run import FILE, SET, overrides, repeating, span_of
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
@@ -151,8 +151,8 @@ def _load_and_check(
     from simswarm.scenario.shipped import find_scenario
 
     if is_hunt(find_scenario(file)):
-        raise Refused("this file describes a hunt, which can't run live: use simswarm run")
-    reading = usable(*read(find_scenario(file), given, in_clear=True))
+        raise InvalidUsage("this file describes a hunt, which can't run live: use simswarm run")
+    reading = usable(*read(find_scenario(file), given, keep_secrets=True))
     return reading.scenario, check_live(reading, has_image)
 
 
@@ -177,7 +177,7 @@ def up(
 
     _require_engine(engine)
     if span_of(tick, "--tick") < MILLISECOND:
-        raise Refused("--tick: at least 1ms")
+        raise InvalidUsage("--tick: at least 1ms")
     raft = RaftTuning.model_validate({"tick": tick})
     cluster = Cluster(managers=managers, workers=workers, raft=raft)
     folder = _folder(name, dir)
@@ -399,7 +399,7 @@ def _folder(name: str, dir: Path | None) -> StateFolder:
     try:
         return StateFolder(name, dir or DEFAULT_ROOT)
     except InvalidSpec as error:
-        raise Refused(error.message) from None
+        raise InvalidUsage(error.message) from None
 
 
 def _require_engine(engine: EngineName) -> None:

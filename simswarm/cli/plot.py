@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import Refused, guarded
+from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.state import put, put_result, say
 
 if TYPE_CHECKING:
@@ -50,9 +50,9 @@ def plot(
     chosen = kind or known[0]
     if chosen not in known:
         what = "a sweep" if of_sweep else "one run"
-        raise Refused(f"--kind {chosen}: of {what} there are {', '.join(known)}")
+        raise InvalidUsage(f"--kind {chosen}: of {what} there are {', '.join(known)}")
     if at is not None and chosen not in ("spread", "views"):
-        raise Refused("--at goes with --kind spread or --kind views")
+        raise InvalidUsage("--at goes with --kind spread or --kind views")
     if of_sweep:
         metric, drawing = _ecdf(source, metric, by)
         target = out or source / f"{metric}-ecdf"
@@ -77,13 +77,15 @@ def _ecdf(folder: Path, metric: str | None, by: str | None) -> tuple[str, Drawin
 
     path = folder / "runs.csv"
     if not path.exists():
-        raise Refused(f"{folder}: no runs.csv here, so this is no sweep")
+        raise InvalidUsage(f"{folder}: no runs.csv here, so this is no sweep")
     rows = read_csv(path)
     columns = list(rows[0]) if rows else []
     measures = [name.removesuffix(".waited") for name in columns if name.endswith(".waited")]
     name = metric or next(iter(measures), "")
     if name not in measures:
-        raise Refused(f"--metric {name}: this sweep measured {', '.join(measures) or 'nothing'}")
+        raise InvalidUsage(
+            f"--metric {name}: this sweep measured {', '.join(measures) or 'nothing'}"
+        )
     groups: dict[str, list[dict[str, Any]]] = {}
     for row in rows:
         groups.setdefault(_group(row, columns, by), []).append(
@@ -117,7 +119,7 @@ def _group(row: dict[str, str], columns: list[str], by: str | None) -> str:
     """Return the label of the curve that a run belongs to."""
     grid = columns[1 : columns.index("seed")]
     if by is not None and by not in grid:
-        raise Refused(f"--by {by}: the grid varies {', '.join(grid) or 'nothing'}")
+        raise InvalidUsage(f"--by {by}: the grid varies {', '.join(grid) or 'nothing'}")
     return ", ".join(f"{path}={row[path]}" for path in ([by] if by else grid)) or "all"
 
 
@@ -149,7 +151,7 @@ def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
         end = float(kept.result["simulated_seconds"])
         seconds = None if at is None else span_of(at, "--at") / 1e9
         if seconds is not None and seconds > end:
-            raise Refused(f"--at {at}: the run ends at {end:g} s")
+            raise InvalidUsage(f"--at {at}: the run ends at {end:g} s")
         if kind in OF_GOSSIP and all(record["kind"] != "overlay.network" for record in records):
             records = _with_gossip(kept, end)
         if seconds is None:
@@ -163,7 +165,7 @@ def _with_gossip(bundle: Bundle, end: float) -> list[dict[str, Any]]:
     from simswarm.scenario.loading.load import load_locked
 
     if "live" in bundle.result or is_hunt(bundle.lock):
-        raise Refused(f"{bundle.path}: only simulated runs of a whole swarm have gossip")
+        raise InvalidUsage(f"{bundle.path}: only simulated runs of a whole swarm have gossip")
     say("this run had no gossip: repeating it with gossip")
     scenario = load_locked(bundle.lock)
     cluster = scenario.cluster.model_copy(update={"gossip": True})

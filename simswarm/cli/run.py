@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, Refused, RunCrashed, guarded
+from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, InvalidUsage, RunCrashed, guarded
 from simswarm.cli.state import say, state
 from simswarm.cli.variables import (
     ENV,
@@ -83,7 +83,7 @@ def run(
         scenario = forked(scenario, span_of(fork_at, "--fork-at"), with_ or [], seed)
         meta["fork"] = {"at": fork_at, "with": with_ or []}
     elif with_:
-        raise Refused("--with needs --fork-at, the time at which it happens")
+        raise InvalidUsage("--with needs --fork-at, the time at which it happens")
     end = None if until is None else span_of(until, "--until")
     _prepare_output(out, trace)
     options = {"--until": until, "--fork-at": fork_at, "--with": with_}
@@ -141,7 +141,7 @@ def _prepare_output(out: Path | None, trace: Path | None) -> None:
     (out or DEFAULT_FOLDER).mkdir(parents=True, exist_ok=True)
     if trace is not None:
         if trace.is_dir():
-            raise Refused(f"--trace {trace} is a folder")
+            raise InvalidUsage(f"--trace {trace} is a folder")
         trace.parent.mkdir(parents=True, exist_ok=True)
 
 
@@ -270,7 +270,7 @@ def settings(words: list[str]) -> dict[str, Any]:
         try:
             path, value = parse_setting(word)
         except BadPath as error:
-            raise Refused(f"--set: {error.message} ({error.hint})") from None
+            raise InvalidUsage(f"--set: {error.message} ({error.hint})") from None
         found[path] = value
     return found
 
@@ -282,4 +282,4 @@ def span_of(text: str, flag: str) -> int:
     try:
         return parse_duration(text)
     except ValueError as error:
-        raise Refused(f"{flag} {text}: {error}") from None
+        raise InvalidUsage(f"{flag} {text}: {error}") from None

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import Refused, guarded
+from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import SET, settings
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, variables
@@ -48,13 +48,13 @@ def serve(
 ) -> None:
     """Serve the Docker Engine API of a simulated swarm, for docker and other clients."""
     if sys.platform == "win32":
-        raise Refused("simswarm serve needs Unix sockets: use WSL")
+        raise InvalidUsage("simswarm serve needs Unix sockets: use WSL")
     from simswarm.engineapi.server import Addresses, Server, Tls
     from simswarm.engineapi.session import Session
 
     tls = Tls(tls_cert, tls_key, tls_ca) if tcp and tls_cert and tls_key and tls_ca else None
     if tls is None and (tls_cert or tls_key or tls_ca):
-        raise Refused("TLS needs all of --tcp, --tls-cert, --tls-key and --tls-ca")
+        raise InvalidUsage("TLS needs all of --tcp, --tls-cert, --tls-key and --tls-ca")
     if socket is None:
         socket_dir = socket_dir or DEFAULT_FOLDER
         socket = socket_dir / "docker.sock"
@@ -85,7 +85,7 @@ def _load(file: str | None, given: dict[str, Any]) -> Scenario:
     source = DEFAULT_SCENARIO if file is None else find_scenario(file)
     scenario = load_scenario(source, given, runnable=True)
     if scenario.x_mutant is not None:
-        raise Refused("a scenario with a planted bug (x-mutant) can't be served")
+        raise InvalidUsage("a scenario with a planted bug (x-mutant) can't be served")
     if "commands" in scenario.cluster.model_fields_set:
         return scenario
     cluster = scenario.cluster.model_copy(update={"commands": True})
@@ -98,7 +98,7 @@ def _speed(text: str) -> float:
     with suppress(ValueError):
         if 0 < (factor := float(text.removesuffix("x"))) <= FASTEST:
             return factor
-    raise Refused(
+    raise InvalidUsage(
         f"--speed: expected 'max' or a factor above 0, up to {FASTEST:,.0f}, found '{text}'"
     )
 
@@ -106,7 +106,7 @@ def _speed(text: str) -> float:
 def _tcp_address(text: str) -> tuple[str, int]:
     found = re.fullmatch(r"(?:(.*):)?([0-9]{1,5})", text.removeprefix("tcp://"))
     if found is None or int(found[2]) > 65535:
-        raise Refused(f"--tcp: expected HOST:PORT, such as 127.0.0.1:2375, found '{text}'")
+        raise InvalidUsage(f"--tcp: expected HOST:PORT, such as 127.0.0.1:2375, found '{text}'")
     return (found[1] or "127.0.0.1").strip("[]"), int(found[2])
 
 
@@ -128,7 +128,7 @@ def _announce(addresses: Addresses, port: int) -> None:
 def _check_writable(path: Path, scenario_file: str) -> None:
     """Fail now if the recording couldn't be saved at the end."""
     if scenario_file and path.exists() and path.samefile(scenario_file):
-        raise Refused("--record would overwrite the scenario: name another file")
+        raise InvalidUsage("--record would overwrite the scenario: name another file")
     path.touch(0o600)
     path.open("a").close()
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.bundles import open_bundle
-from simswarm.cli.exits import OK, Refused, guarded
+from simswarm.cli.exits import OK, InvalidUsage, guarded
 from simswarm.cli.state import put, put_json, say, state
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ def _failed(opened: Bundle) -> bool:
     return opened.result.get("verdict") == "fail"
 
 
-def _nothing(opened: Bundle) -> Refused:
+def _nothing(opened: Bundle) -> InvalidUsage:
     before = opened.result.get("verdict")
     again = "it passed" if before == "pass" else f"it was '{before}', and nothing fails this time"
-    return Refused(f"{opened.path}: {again}: there is nothing to make smaller")
+    return InvalidUsage(f"{opened.path}: {again}: there is nothing to make smaller")

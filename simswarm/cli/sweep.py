@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, Refused, guarded
+from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeating
 from simswarm.cli.show import plural, run_command
@@ -57,7 +57,9 @@ def sweep(
     from simswarm.scenario.shipped import find_scenario
 
     if is_hunt(find_scenario(file)):
-        raise Refused("a hunt's file is one run: simswarm run plays it, simswarm hunt makes more")
+        raise InvalidUsage(
+            "a hunt's file is one run: simswarm run plays it, simswarm hunt makes more"
+        )
     given = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), given, runnable=True)
     planned = plan(scenario, read_seeds(seeds))
@@ -90,7 +92,7 @@ def read_seeds(text: str | None) -> list[int] | None:
     try:
         return list(quantities.seeds(text))
     except ValueError as error:
-        raise Refused(f"--seeds {text}: such as 1..200") from error
+        raise InvalidUsage(f"--seeds {text}: such as 1..200") from error
 
 
 def _show_plan(running: Sweep) -> None:

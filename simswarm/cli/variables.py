@@ -13,7 +13,7 @@ from typing import Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import Refused
+from simswarm.cli.exits import InvalidUsage
 
 ENV = Annotated[
     list[str] | None,
@@ -35,15 +35,15 @@ def variables(given: Sequence[str] | None, files: Sequence[Path] | None) -> dict
         try:
             found |= parse_env_file(file_text(file))
         except Unreadable as error:
-            raise Refused(f"--env-file: {error.reason}") from None
+            raise InvalidUsage(f"--env-file: {error.reason}") from None
         except BadLine as error:
-            raise Refused(f"--env-file {file}: {error}") from None
+            raise InvalidUsage(f"--env-file {file}: {error}") from None
     for word in given or ():
         name, equals, value = word.partition("=")
         if _NAME.fullmatch(name) is None:
-            raise Refused(f"--env: '{name}' is no name of a variable; say NAME=VALUE, or NAME")
+            raise InvalidUsage(f"--env: '{name}' is no name of a variable; say NAME=VALUE, or NAME")
         if not equals and name not in os.environ:
-            raise Refused(f"--env {name}: there is no such variable here; say {name}=VALUE")
+            raise InvalidUsage(f"--env {name}: there is no such variable here; say {name}=VALUE")
         found[name] = value if equals else os.environ[name]
     return found
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.bundles import open_bundle, trusting
-from simswarm.cli.exits import Refused, guarded
+from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import SET, perform, repeating, settings, span_of
 from simswarm.cli.state import put, put_result, say
 
@@ -48,17 +48,17 @@ def view(
     window = None if between is None else _window(between)
     names = [source] if other is None else [source, other]
     if (seed is not None or set) and all(map(_is_bundle, names)):
-        raise Refused("--seed and --set change a scenario; a bundle's run is fixed")
+        raise InvalidUsage("--seed and --set change a scenario; a bundle's run is fixed")
     if save is not None and (save.is_dir() or save.suffix in (".swrun", ".yaml", ".yml")):
-        raise Refused(f"--save {save}: name a file for the page, such as run.html")
+        raise InvalidUsage(f"--save {save}: name a file for the page, such as run.html")
     bundles = [
         open_bundle(name if _is_bundle(name) else str(_run(name, seed, set))) for name in names
     ]
     raft = raft or any("hunt" in bundle.result for bundle in bundles)
     if raft and (other is not None or predict):
-        raise Refused("the steps of Raft are shown for one run, and without --predict")
+        raise InvalidUsage("the steps of Raft are shown for one run, and without --predict")
     if window is not None and not raft:
-        raise Refused("--between selects steps of Raft: add --raft, or use --at")
+        raise InvalidUsage("--between selects steps of Raft: add --raft, or use --at")
     recordings = [_with_full_trace(bundle) if raft else _read(bundle) for bundle in bundles]
     try:
         with trusting(*bundles):
@@ -67,7 +67,7 @@ def view(
             else:
                 page = swarm_page(*recordings, at=moment, predict=predict)
     except InvalidSpec as error:
-        raise Refused(error.message) from None
+        raise InvalidUsage(error.message) from None
     stem = "-vs-".join(bundle.path.stem for bundle in bundles) + ("-raft" if raft else "")
     path = page.save(save or bundles[0].path.with_name(f"{stem}.html"))
     put_result({"page": str(path)}, lambda: put(str(path)))
@@ -80,10 +80,12 @@ def view(
 def _window(text: str) -> tuple[int, int]:
     first, dots, last = text.partition("..")
     if not dots:
-        raise Refused(f"--between {text}: expected two times, such as 20s..32s")
+        raise InvalidUsage(f"--between {text}: expected two times, such as 20s..32s")
     start, end = span_of(first, "--between"), span_of(last, "--between")
     if end < start:
-        raise Refused(f"--between {text}: it ends before it starts; did you mean {last}..{first}?")
+        raise InvalidUsage(
+            f"--between {text}: it ends before it starts; did you mean {last}..{first}?"
+        )
     return start, end
 
 
@@ -126,12 +128,14 @@ def _with_full_trace(bundle: Bundle) -> Recording:
     """Read a bundle; run its scenario again if the trace lacks the steps of Raft.
 
     Raises:
-        Refused: that doesn't give the same run.
+        InvalidUsage: that doesn't give the same run.
     """
     from simswarm.hunt.api import run_hunt
 
     if bundle.meta.get("live"):
-        raise Refused(f"{bundle.path} is a live run, which can't be repeated to record its steps")
+        raise InvalidUsage(
+            f"{bundle.path} is a live run, which can't be repeated to record its steps"
+        )
     if "hunt" in bundle.result:
         again: Run = run_hunt(bundle.lock)
     elif (recording := _read(bundle)).has_raft_steps:
@@ -141,7 +145,7 @@ def _with_full_trace(bundle: Bundle) -> Recording:
         again = perform(recording.scenario.model_copy(update={"x_trace": "full"}), None, None)
     if again.digest != bundle.result.get("digest"):
         version = bundle.meta.get("simswarm")
-        raise Refused(
+        raise InvalidUsage(
             f"{bundle.path} was made by simswarm {version} and runs differently now: "
             "view its scenario instead"
         )

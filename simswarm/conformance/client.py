@@ -24,9 +24,9 @@ from simswarm.conformance.objects import Json
 from simswarm.dockercli import Command, Done, UsageError, parse
 from simswarm.dockercli.api_json import (
     cluster_spec_json,
-    filled,
     mapping,
     node_json,
+    omit_empty,
     secret_or_config_json,
 )
 from simswarm.dockercli.api_service_json import spec_json
@@ -148,12 +148,12 @@ class Swarm:
         printed = "\n".join(filter(None, (done.warnings, done.error)))
         outcome = {
             "exit": 1 if done.error else 0,
-            **filled(stdout=done.output, stderr=printed, objects=shown),
+            **omit_empty(stdout=done.output, stderr=printed, objects=shown),
         }
         return dict(self._without_ids(outcome))
 
     def _converse(self, command: Command) -> Done:
-        conversation = command.converse(self._context)
+        conversation = command.start(self._context)
         step = conversation.start()
         while not isinstance(step, Done):
             assert step is not None, "no command here waits for further results"
@@ -242,7 +242,7 @@ def _shown(item: StoredObject) -> Json:
             return cluster_spec_json(settings)
         case Secret(spec=payload) | Config(spec=payload):
             data = base64.b64encode(payload.data).decode()
-            return {**secret_or_config_json(item)["Spec"], **filled(Data=data)}
+            return {**secret_or_config_json(item)["Spec"], **omit_empty(Data=data)}
         case Network(spec=network):
             return _network(network)
     raise Unsupported(f"a {type(item).__name__} is not shown yet")
@@ -259,7 +259,7 @@ def _network(spec: NetworkSpec) -> Json:
             "Driver": source.name or "default",
             "Options": mapping(source.options),
             "Config": [
-                filled(Subnet=subnet.subnet, IPRange=subnet.range, Gateway=subnet.gateway)
+                omit_empty(Subnet=subnet.subnet, IPRange=subnet.range, Gateway=subnet.gateway)
                 for subnet in plan.subnets
             ],
         },
@@ -269,7 +269,7 @@ def _network(spec: NetworkSpec) -> Json:
         "EnableIPv6": spec.ipv6,
         "Options": mapping(spec.driver.options) if spec.driver is not None else {},
         "Labels": {} if spec.config_from else mapping(spec.labels),
-        **filled(ConfigFrom=filled(Network=spec.config_from)),
+        **omit_empty(ConfigFrom=omit_empty(Network=spec.config_from)),
     }
 
 

@@ -266,7 +266,7 @@ def networkdb(case: Json) -> Json:
         try:
             _run_step(node, step, sent)
             refused = False
-        except db.Refused:
+        except db.InvalidOperation:
             refused = True
         answer = {"events": recorder.events, "sent": sent, "state": _network_facts(node)}
         steps.append({**answer, "refused": True} if refused else answer)

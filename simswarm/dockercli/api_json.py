@@ -64,7 +64,7 @@ def dashed(state: IntEnum) -> str:
     return word(state).replace("_", "-")
 
 
-def filled(**fields: Any) -> Json:
+def omit_empty(**fields: Any) -> Json:
     """Drop empty fields, like Go's `omitempty`. Keep `Init` if false: that differs from unset."""
     return {
         key: value
@@ -113,7 +113,7 @@ def _options(pairs: Labels) -> Json | None:
 
 
 def _subnet_json(subnet: Subnet) -> Json:
-    return filled(Subnet=subnet.subnet, IPRange=subnet.range, Gateway=subnet.gateway)
+    return omit_empty(Subnet=subnet.subnet, IPRange=subnet.range, Gateway=subnet.gateway)
 
 
 def with_port(address: str) -> str:
@@ -126,7 +126,7 @@ def node_json(node: Node, manager: ManagerStatus | None = None) -> Json:
     spec = node.spec
     shown = head(node.id, node.meta)
     shown["Spec"] = {
-        **filled(Name=spec.name if node.name != spec.name else ""),
+        **omit_empty(Name=spec.name if node.name != spec.name else ""),
         "Labels": mapping(spec.labels),
         "Role": word(spec.role),
         "Availability": word(spec.availability),
@@ -134,11 +134,11 @@ def node_json(node: Node, manager: ManagerStatus | None = None) -> Json:
     shown["Description"] = _description(node.description or NodeDescription())
     shown["Status"] = {
         "State": word(node.status.state),
-        **filled(Message=node.status.message, Addr=node.status.address),
+        **omit_empty(Message=node.status.message, Addr=node.status.address),
     }
     if manager is not None:
         shown["ManagerStatus"] = {
-            **filled(Leader=manager.leader),
+            **omit_empty(Leader=manager.leader),
             "Reachability": "reachable" if manager.reachable else "unreachable",
             "Addr": with_port(manager.address),
         }
@@ -148,14 +148,14 @@ def node_json(node: Node, manager: ManagerStatus | None = None) -> Json:
 def _description(description: NodeDescription) -> Json:
     resources = description.resources
     return {
-        **filled(Hostname=description.hostname),
+        **omit_empty(Hostname=description.hostname),
         "Platform": {"Architecture": description.architecture, "OS": description.os},
-        "Resources": filled(
+        "Resources": omit_empty(
             NanoCPUs=resources.nano_cpus,
             MemoryBytes=resources.memory_bytes,
             GenericResources=[generic_json(resource) for resource in resources.generic],
         ),
-        "Engine": filled(
+        "Engine": omit_empty(
             EngineVersion=description.engine_version,
             Labels=mapping(description.engine_labels),
             Plugins=[{"Type": kind, "Name": name} for kind, name in description.plugins],
@@ -180,14 +180,14 @@ def cluster_spec_json(spec: ClusterSpec) -> Json:
         "Dispatcher": {"HeartbeatPeriod": spec.dispatcher_heartbeat},
         "CAConfig": {
             "NodeCertExpiry": spec.certificate_lifetime,
-            **filled(
+            **omit_empty(
                 ExternalCAs=[
                     {"Protocol": "cfssl", "URL": ca.url, "CACert": ca.certificate.decode()}
                     for ca in spec.external_cas
                 ]
             ),
         },
-        "TaskDefaults": filled(LogDriver={"Name": spec.log_driver} if spec.log_driver else {}),
+        "TaskDefaults": omit_empty(LogDriver={"Name": spec.log_driver} if spec.log_driver else {}),
         "EncryptionConfig": {"AutoLockManagers": spec.autolock},
     }
 
@@ -195,7 +195,7 @@ def cluster_spec_json(spec: ClusterSpec) -> Json:
 def trust_json(trust: TLSInfo) -> Json:
     """Convert a node's trusted root and the issuer of its certificate."""
     subject, key = issuer_in(trust.trust, trust.issuer_key)
-    return filled(
+    return omit_empty(
         TrustRoot=trust.trust.decode(),
         CertIssuerSubject=base64.b64encode(subject).decode(),
         CertIssuerPublicKey=base64.b64encode(key).decode(),
@@ -209,8 +209,8 @@ def secret_or_config_json(item: SecretOrConfig) -> Json:
     shown["Spec"] = {"Name": spec.name, "Labels": mapping(spec.labels)}
     if isinstance(item, Config):
         shown["Spec"]["Data"] = base64.b64encode(spec.data).decode()
-    shown["Spec"] |= filled(Driver={"Name": spec.driver} if spec.driver else {})
-    shown["Spec"] |= filled(Templating={"Name": spec.templating} if spec.templating else {})
+    shown["Spec"] |= omit_empty(Driver={"Name": spec.driver} if spec.driver else {})
+    shown["Spec"] |= omit_empty(Templating={"Name": spec.templating} if spec.templating else {})
     return shown
 
 
@@ -218,7 +218,7 @@ def generic_json(resource: GenericResource) -> Json:
     """Convert a generic resource, counted or named."""
     if resource.value:
         return {"NamedResourceSpec": {"Kind": resource.kind, "Value": resource.value}}
-    return {"DiscreteResourceSpec": {"Kind": resource.kind, **filled(Value=resource.count)}}
+    return {"DiscreteResourceSpec": {"Kind": resource.kind, **omit_empty(Value=resource.count)}}
 
 
 _SHARING = {
@@ -249,7 +249,7 @@ def volume_json(volume: Volume) -> Json:
         "ClusterVolume": {
             **head(volume.id, volume.meta),
             "Spec": _spec_json(spec),
-            **filled(PublishStatus=published),
+            **omit_empty(PublishStatus=published),
             **info_field,
         },
         "CreatedAt": created,
@@ -264,15 +264,15 @@ def volume_json(volume: Volume) -> Json:
 
 def _spec_json(spec: VolumeSpec) -> Json:
     assert spec.access is not None, "every cluster volume has one"
-    needs = filled(
+    needs = omit_empty(
         Requisite=_topologies_json(spec.required), Preferred=_topologies_json(spec.preferred)
     )
     return {
-        **filled(Group=spec.group),
+        **omit_empty(Group=spec.group),
         "AccessMode": _access_json(spec.access),
         "AccessibilityRequirements": needs,
         "CapacityRange": {"RequiredBytes": spec.required_bytes, "LimitBytes": spec.limit_bytes},
-        **filled(
+        **omit_empty(
             Secrets=[{"Key": secret.key, "Secret": secret.secret_id} for secret in spec.secrets]
         ),
         "Availability": word(spec.availability),
@@ -285,7 +285,7 @@ def _access_json(access: AccessMode) -> Json:
 
 
 def _info_json(id: str, accessible: Sequence[Topology]) -> Json:
-    return filled(VolumeID=id, AccessibleTopology=_topologies_json(accessible))
+    return omit_empty(VolumeID=id, AccessibleTopology=_topologies_json(accessible))
 
 
 def _topologies_json(topologies: Sequence[Topology]) -> list[Json]:

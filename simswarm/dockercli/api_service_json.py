@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from simswarm.base.engine import HealthCheck, OpenStdin, Windows
-from simswarm.dockercli.api_json import Json, dashed, filled, generic_json, head, mapping, word
+from simswarm.dockercli.api_json import Json, dashed, generic_json, head, mapping, omit_empty, word
 from simswarm.dockercli.formatters.units import moment
 from simswarm.dockercli.spec_changes import default_settings
 from simswarm.dockercli.values import size
@@ -65,7 +65,7 @@ def service_json(
         shown["ServiceStatus"] = status_json(service, tasks)
     if service.job is not None:
         shown["JobStatus"] = {
-            "JobIteration": filled(Index=service.job.iteration),
+            "JobIteration": omit_empty(Index=service.job.iteration),
             "LastExecution": moment(service.job.last_execution),
         }
     return shown
@@ -118,7 +118,7 @@ def task_spec_json(task: TaskSpec) -> Json:
     shown: Json = {
         "ContainerSpec": _container(task.container),
         "Resources": {
-            "Limits": {**_amount(task.limits), **filled(Pids=task.container.options.pids)},
+            "Limits": {**_amount(task.limits), **omit_empty(Pids=task.container.options.pids)},
             "Reservations": _amount(task.reservations),
         },
     }
@@ -129,7 +129,7 @@ def task_spec_json(task: TaskSpec) -> Json:
         shown["Networks"] = [reference_json(one) for one in task.networks]
     options = mapping(task.container.options.log_options)
     if task.log_driver or options:
-        shown["LogDriver"] = {"Name": task.log_driver, **filled(Options=options)}
+        shown["LogDriver"] = {"Name": task.log_driver, **omit_empty(Options=options)}
     shown["ForceUpdate"] = task.force_update
     return shown
 
@@ -149,7 +149,7 @@ def _mode(mode: ServiceMode) -> Json:
 def _container(container: ContainerSpec) -> Json:
     options = container.options
     shown: Json = {"Image": container.image}
-    shown |= filled(
+    shown |= omit_empty(
         Labels=mapping(container.labels),
         Command=list(container.command),
         Args=list(container.args),
@@ -170,8 +170,8 @@ def _container(container: ContainerSpec) -> Json:
         shown["StopGracePeriod"] = container.stop_grace
     if container.health is not None:
         shown["Healthcheck"] = _health(container.health)
-    shown |= filled(Hosts=list(options.hosts))
-    shown["DNSConfig"] = filled(
+    shown |= omit_empty(Hosts=list(options.hosts))
+    shown["DNSConfig"] = omit_empty(
         Nameservers=list(options.nameservers),
         Search=list(options.dns_search),
         Options=list(options.dns_options),
@@ -187,7 +187,7 @@ def _container(container: ContainerSpec) -> Json:
             shown.setdefault("Configs", []).append(used)
         isolation = isolation.isolation
     shown["Isolation"] = isolation or "default"
-    shown |= filled(
+    shown |= omit_empty(
         Sysctls=mapping(options.sysctls),
         CapabilityAdd=list(options.capabilities_add),
         CapabilityDrop=list(options.capabilities_drop),
@@ -213,22 +213,26 @@ def _mount(mount: Mount) -> Json:
         given = options.items()
         return {key.removeprefix(prefix): one for key, one in given if key.startswith(prefix)}
 
-    shown = {"Type": mount.kind, **filled(Source=mount.source, Target=mount.target)}
-    shown |= filled(ReadOnly=mount.read_only, Consistency=options.get("consistency"))
+    shown = {"Type": mount.kind, **omit_empty(Source=mount.source, Target=mount.target)}
+    shown |= omit_empty(ReadOnly=mount.read_only, Consistency=options.get("consistency"))
     spread, nested = options.get("bind.propagation"), options.get("bind.nonrecursive")
-    driver = filled(Name=mount.driver or options.get("driver", ""), Options=below("driver_opts."))
+    driver = omit_empty(
+        Name=mount.driver or options.get("driver", ""), Options=below("driver_opts.")
+    )
     if spread or nested:
-        shown["BindOptions"] = filled(Propagation=spread or "rprivate", NonRecursive=bool(nested))
-    volume = filled(
+        shown["BindOptions"] = omit_empty(
+            Propagation=spread or "rprivate", NonRecursive=bool(nested)
+        )
+    volume = omit_empty(
         NoCopy=bool(options.get("volume.nocopy")),
         Labels=below("labels."),
         Subpath=options.get("volume.subpath"),
         DriverConfig=driver,
     )
-    tmpfs = filled(
+    tmpfs = omit_empty(
         SizeBytes=size(options.get("tmpfs.size", "0")), Mode=int(options.get("tmpfs.mode", "0"))
     )
-    return shown | filled(VolumeOptions=volume, TmpfsOptions=tmpfs)
+    return shown | omit_empty(VolumeOptions=volume, TmpfsOptions=tmpfs)
 
 
 def _file(kind: str, wanted: Reference) -> Json:
@@ -237,7 +241,7 @@ def _file(kind: str, wanted: Reference) -> Json:
 
 
 def _health(check: HealthCheck) -> Json:
-    return filled(
+    return omit_empty(
         Test=list(check.test),
         Interval=check.interval,
         Timeout=check.timeout,
@@ -248,7 +252,7 @@ def _health(check: HealthCheck) -> Json:
 
 
 def _amount(amount: Resources) -> Json:
-    return filled(
+    return omit_empty(
         NanoCPUs=amount.nano_cpus,
         MemoryBytes=amount.memory_bytes,
         GenericResources=[generic_json(one) for one in amount.generic],
@@ -265,7 +269,7 @@ def _restart(policy: RestartPolicy) -> Json:
 
 
 def _placement(placement: Placement) -> Json:
-    return filled(
+    return omit_empty(
         Constraints=list(placement.constraints),
         Preferences=[{"Spread": {"SpreadDescriptor": one}} for one in placement.preferences],
         MaxReplicas=placement.max_replicas,
@@ -277,9 +281,9 @@ def _policy(policy: UpdateConfig) -> Json:
     ratio = policy.max_failure_ratio
     return {
         "Parallelism": policy.parallelism,
-        **filled(Delay=policy.delay),
+        **omit_empty(Delay=policy.delay),
         "FailureAction": word(policy.failure_action),
-        **filled(Monitor=policy.monitor),
+        **omit_empty(Monitor=policy.monitor),
         "MaxFailureRatio": int(ratio) if ratio == int(ratio) else ratio,
         "Order": dashed(policy.order),
     }
@@ -287,7 +291,7 @@ def _policy(policy: UpdateConfig) -> Json:
 
 def _endpoint_spec(endpoint: EndpointSpec) -> Json:
     mode = "dnsrr" if endpoint.mode is EndpointMode.DNSRR else "vip"
-    return {"Mode": mode, **filled(Ports=[port_json(one) for one in endpoint.ports])}
+    return {"Mode": mode, **omit_empty(Ports=[port_json(one) for one in endpoint.ports])}
 
 
 def _endpoint(service: Service) -> Json:
@@ -297,7 +301,7 @@ def _endpoint(service: Service) -> Json:
         return {"Spec": {}}
     return {
         "Spec": {} if given.spec is None else _endpoint_spec(given.spec),
-        **filled(Ports=[port_json(one) for one in given.ports]),
+        **omit_empty(Ports=[port_json(one) for one in given.ports]),
         **virtual_json(given),
     }
 
@@ -305,10 +309,10 @@ def _endpoint(service: Service) -> Json:
 def port_json(port: Port) -> Json:
     """Convert a published port."""
     return {
-        **filled(Name=port.name),
+        **omit_empty(Name=port.name),
         "Protocol": port.protocol,
         "TargetPort": port.target,
-        **filled(PublishedPort=port.published),
+        **omit_empty(PublishedPort=port.published),
         "PublishMode": port.mode,
     }
 
@@ -329,11 +333,11 @@ def task_json(task: Task) -> Json:
     shown["Labels"] = {}
     shown["Spec"] = task_spec_json(task.spec)
     shown["ServiceID"] = task.service_id
-    shown |= filled(Slot=task.slot, NodeID=task.node_id)
+    shown |= omit_empty(Slot=task.slot, NodeID=task.node_id)
     shown["Status"] = {
         "Timestamp": moment(status.timestamp),
         "State": STATE_NAMES[status.state],
-        **filled(Message=status.message, Err=status.error),
+        **omit_empty(Message=status.message, Err=status.error),
     }
     if status.container is not None:
         shown["Status"]["ContainerStatus"] = {
@@ -346,7 +350,7 @@ def task_json(task: Task) -> Json:
     if task.generic:
         shown["GenericResources"] = [generic_json(one) for one in task.generic]
     if task.job_iteration is not None:
-        shown["JobIteration"] = filled(Index=task.job_iteration)
+        shown["JobIteration"] = omit_empty(Index=task.job_iteration)
     return shown | attachments_json(task)
 
 
@@ -354,23 +358,25 @@ def reference_json(reference: NetworkReference) -> Json:
     """Convert a reference to a network in a task's spec."""
     return {
         "Target": reference.target,
-        **filled(Aliases=list(reference.aliases), DriverOpts=mapping(reference.driver_options)),
+        **omit_empty(Aliases=list(reference.aliases), DriverOpts=mapping(reference.driver_options)),
     }
 
 
 def virtual_json(endpoint: Endpoint | None) -> Json:
     """Convert a service's virtual addresses, if it has any."""
     given = () if endpoint is None else endpoint.virtual
-    return filled(VirtualIPs=[filled(NetworkID=one.network_id, Addr=one.address) for one in given])
+    return omit_empty(
+        VirtualIPs=[omit_empty(NetworkID=one.network_id, Addr=one.address) for one in given]
+    )
 
 
 def attachments_json(task: Task) -> Json:
     """Convert the networks that a task is attached to, if any."""
-    return filled(
+    return omit_empty(
         NetworksAttachments=[
             {
                 "Network": {"ID": one.network_id, "Spec": {"Name": one.name, "Scope": "swarm"}},
-                **filled(Addresses=list(one.addresses)),
+                **omit_empty(Addresses=list(one.addresses)),
             }
             for one in task.networks
         ]

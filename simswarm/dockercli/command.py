@@ -1,6 +1,6 @@
 """Defines the types that parse a docker command line and run the command.
 
-    words ──Syntax──> Command ──converse(context)──> Conversation ──> requests to a manager … Done
+    words ──Syntax──> Command ──start(context)──> Conversation ──> requests to a manager … Done
 
 A script is a generator that yields requests to a manager and receives their results (`script.py`).
 
@@ -72,7 +72,7 @@ class CommandContext(Protocol):
 class Command(Protocol):
     """A command line that was parsed."""
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         ...
 
@@ -113,7 +113,7 @@ class Scripted(NamedTuple):
     parsed: Parsed
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Start the command's script."""
         return (yield from self.play(self.parsed, context))
 
@@ -124,13 +124,13 @@ def scripted(play: Play) -> Callable[[Parsed], Command]:
 
 
 class Syntax(NamedTuple):
-    """A command's flags, and its minimum (`least`) and maximum (`most`) number of arguments."""
+    """A command's flags, and its number of arguments; `max_args` is None for no limit."""
 
     make: Callable[[Parsed], Command]
     """Raises `UsageError` or `Unsupported`."""
     flags: FlagSet = FlagSet()
-    least: int = 0
-    most: int | None = 0
+    min_args: int = 0
+    max_args: int | None = 0
 
     def parse(self, name: str, words: Sequence[str]) -> Command:
         """Parse the words after the command's name.
@@ -147,18 +147,18 @@ class Syntax(NamedTuple):
         return self.make(parsed)
 
     def _check_count(self, name: str, count: int) -> None:
-        least, most = self.least, self.most
-        if least <= count and (most is None or count <= most):
+        min_args, max_args = self.min_args, self.max_args
+        if min_args <= count and (max_args is None or count <= max_args):
             return
-        if most == 0:
+        if max_args == 0:
             raise UsageError(
                 f'"docker {name}" accepts no arguments.',
                 since_28=f"docker: 'docker {name}' accepts no arguments",
             )
-        how = "exactly" if least == most else "at least"
-        number = f"{least} argument{'' if least == 1 else 's'}"
-        if most is not None and most != least:
-            number = f"{least} and at most {most} arguments"
+        how = "exactly" if min_args == max_args else "at least"
+        number = f"{min_args} argument{'' if min_args == 1 else 's'}"
+        if max_args is not None and max_args != min_args:
+            number = f"{min_args} and at most {max_args} arguments"
         raise UsageError(
             f'"docker {name}" requires {how} {number}.',
             since_28=f"docker: 'docker {name}' requires {how} {number}".replace(" exactly", ""),
@@ -181,7 +181,7 @@ class Group(NamedTuple):
         return (*self.commands, *self.not_yet, *self.aliases)
 
 
-def near(name: str, known: Sequence[str]) -> str:
+def suggestion(name: str, known: Sequence[str]) -> str:
     """Return a "Did you mean" hint with the closest known name; empty if no name is similar."""
     found = difflib.get_close_matches(name, known, n=1)
     return f" Did you mean '{found[0]}'?" if found else ""

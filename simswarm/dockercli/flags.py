@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Literal, NamedTuple, TypeAlias, TypeVar
 
 from simswarm.base.errors import SimswarmError, Unsupported
-from simswarm.dockercli.formatters.table import Look
+from simswarm.dockercli.formatters.table import ListFormat
 from simswarm.model.versions import version
 
 T = TypeVar("T")
@@ -100,9 +100,9 @@ class Parsed(NamedTuple):
         return tuple((key.strip().lower(), value.strip()) for key, _, value in pairs)
 
     @property
-    def look(self) -> Look:
+    def list_format(self) -> ListFormat:
         """The format of a list."""
-        return Look(self.last("format") or "", self.is_set("quiet"))
+        return ListFormat(self.last("format") or "", self.is_set("quiet"))
 
     def last(self, name: str) -> str | None:
         """The value of a flag, None if it wasn't given."""

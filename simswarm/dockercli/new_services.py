@@ -68,7 +68,7 @@ class NewService(Value, frozen=True):
             spec = edited(spec, HEALTH, _new, HealthCheck(("NONE",)))
         spec = with_settings(spec, settings)
         for path, items in settings.lists.items():
-            spec = edited(spec, path, _FIRST.get(path, _as_given), items)
+            spec = edited(spec, path, _LIST_BUILDERS.get(path, _as_given), items)
         return spec
 
 
@@ -148,7 +148,7 @@ def _capabilities(old: ContainerOptions, items: ListChange) -> ContainerOptions:
     return replace(old, capabilities_add=added, capabilities_drop=dropped)
 
 
-_FIRST: Mapping[str, Callable[[Any, ListChange], Any]] = {
+_LIST_BUILDERS: Mapping[str, Callable[[Any, ListChange], Any]] = {
     "labels": _pairs,
     "task.container.labels": _pairs,
     ENV: _latest,

@@ -23,8 +23,8 @@ Json = Mapping[str, Any]
 def list_syntax(
     play: Play,
     *flags: Flag,
-    least: int = 0,
-    most: int | None = 0,
+    min_args: int = 0,
+    max_args: int | None = 0,
     usual: Sequence[Flag] = (FILTER, FORMAT, QUIET),
 ) -> Syntax:
     """Return the syntax of a command that prints a list; it has the `usual` flags and `flags`."""
@@ -33,7 +33,7 @@ def list_syntax(
         _check_template(parsed, template_error)
         return Scripted(play, parsed)
 
-    return Syntax(make, FlagSet(*usual, *flags), least, most)
+    return Syntax(make, FlagSet(*usual, *flags), min_args, max_args)
 
 
 def inspect_syntax(kind: str, play: Play, *flags: Flag) -> Syntax:
@@ -125,7 +125,7 @@ class RemoveCommand(Value, frozen=True):
     names: tuple[str, ...]
     force: bool = False
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         return operations.remove(self.kind, self.names, force=self.force)
 

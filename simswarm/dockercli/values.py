@@ -121,9 +121,9 @@ def unsigned(text: str, base: int = 0) -> int:
     return _whole(text, "Uint", 0, UINT_MAX, base)
 
 
-def _whole(text: str, kind: str, least: int, most: int, base: int = 0) -> int:
+def _whole(text: str, kind: str, minimum: int, maximum: int, base: int = 0) -> int:
     refused = f"strconv.Parse{kind}: parsing {quoted(text)}"
-    sign, letters = "[-+]?" if least < 0 else "", r"\w" if base == 0 else "[0-9]"
+    sign, letters = "[-+]?" if minimum < 0 else "", r"\w" if base == 0 else "[0-9]"
     digits = text if base else re.sub(r"^([-+]?)0(?=_?[0-7])", r"\g<1>0o", text)
     try:
         found = int(
@@ -131,7 +131,7 @@ def _whole(text: str, kind: str, least: int, most: int, base: int = 0) -> int:
         )
     except ValueError:
         raise BadValue(f"{refused}: invalid syntax") from None
-    if not least <= found <= most:
+    if not minimum <= found <= maximum:
         raise BadValue(f"{refused}: value out of range")
     return found
 

@@ -157,7 +157,7 @@ class Engines:
         address, port = self.address(name), self.state.daemons[name].port
         return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
-    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Give a new node its daemon, and match a known one's containers with the engine's."""
         daemons = self.state.daemons
         daemon = daemons.setdefault(host.name, Daemon(str(FIRST_ADDRESS + len(daemons))))

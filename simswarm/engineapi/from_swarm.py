@@ -21,7 +21,7 @@ from docker.context.config import get_current_context_name
 
 from simswarm.base.errors import Unavailable
 from simswarm.base.time import format_duration
-from simswarm.dockercli.api_json import Json, filled
+from simswarm.dockercli.api_json import Json, omit_empty
 from simswarm.dockercli.formatters.units import natural, plain_image
 from simswarm.live.docker import connect
 from simswarm.model.defaults import ADDRESS_POOL
@@ -157,14 +157,14 @@ class SwarmCopy:
         engine = ".".join(engine.split(".")[:2])
         heartbeat = spec["Dispatcher"].get("HeartbeatPeriod")
         history = spec["Orchestration"].get("TaskHistoryRetentionLimit", 0)
-        cluster = {"managers": managers, "workers": len(self._nodes) - managers} | filled(
+        cluster = {"managers": managers, "workers": len(self._nodes) - managers} | omit_empty(
             engine=(version(engine) or OLDEST) > OLDEST and engine,
             client="28",  # older ones don't read jobs
             dispatcher_heartbeat=heartbeat and format_duration(heartbeat),
             address_pool=next(iter(swarm.get("DefaultAddrPool") or ()), None),
             subnet_size=swarm.get("SubnetSize") != 24 and swarm.get("SubnetSize"),
             nodes={name: self._node(node) for name, node in self._nodes.items()},
-            existing=filled(
+            existing=omit_empty(
                 secrets=_names(self._snapshot.secrets),
                 configs=not self._with_configs and _names(self._snapshot.configs),
                 networks=sorted(
@@ -178,9 +178,9 @@ class SwarmCopy:
             "simswarm": 1,
             "name": "my-swarm",
             "title": "A copy of a running swarm",
-            **filled(stack=bool(stack["services"]) and f"./{STACK_FILE}"),
+            **omit_empty(stack=bool(stack["services"]) and f"./{STACK_FILE}"),
             "cluster": cluster | {"task_history": history if history >= 0 else 1_000_000},
-            **filled(events=list(self._events())),
+            **omit_empty(events=list(self._events())),
             "x-hostnames": {name: _hostname(node) for name, node in self._nodes.items()},
         }
 
@@ -202,7 +202,7 @@ class SwarmCopy:
             elif counted := item.get("DiscreteResourceSpec"):
                 generic[counted["Kind"]] = counted.get("Value", 0)
         labels = (node["Spec"].get("Labels") or {}) | used
-        return filled(labels=labels, **_amount(resources), generic=generic)
+        return omit_empty(labels=labels, **_amount(resources), generic=generic)
 
     def _events(self) -> Iterator[Json]:
         for name, node in self._nodes.items():
@@ -227,7 +227,7 @@ class SwarmCopy:
             for item in self._networks.values()
             if item["Name"] in used - {"host", "bridge"} and item["Driver"] != "overlay"
         ]
-        return {"version": "3.9", "services": services} | filled(
+        return {"version": "3.9", "services": services} | omit_empty(
             networks={
                 item["Name"]: _network(item, self._snapshot.swarm)
                 for item in self._networks.values()
@@ -247,7 +247,10 @@ class SwarmCopy:
         mounts = container.get("Mounts") or ()
         if any(mount["Type"] == "cluster" for mount in mounts):
             self.notes.append(f"{spec['Name']}: cluster volumes are left out")
-        return {"image": plain_image(container["Image"]), **_pick(container, _CONTAINER)} | filled(
+        return {
+            "image": plain_image(container["Image"]),
+            **_pick(container, _CONTAINER),
+        } | omit_empty(
             environment={name: value if self._with_env else "" for name, _, value in variables},
             labels=_own_labels(container),
             healthcheck=_pick(
@@ -273,7 +276,7 @@ class SwarmCopy:
         entry = _pick(mount, "Type Source Target ReadOnly")
         if mount["Type"] == "volume" and (name := mount.get("Source")):
             key = entry["source"] = re.sub(r"[^A-Za-z0-9_.-]", "_", name)
-            self._volumes[key] = filled(name=key != name and name)
+            self._volumes[key] = omit_empty(name=key != name and name)
         return entry
 
     def _deploy(self, spec: Json) -> Json:
@@ -292,15 +295,15 @@ class SwarmCopy:
         return {
             "mode": _snake(mode).replace("_", "-"),
             **({} if replicas is None else {"replicas": replicas}),
-        } | filled(
+        } | omit_empty(
             labels=_own_labels(spec),
             endpoint_mode=spec.get("EndpointSpec", {}).get("Mode") == "dnsrr" and "dnsrr",
-            resources=filled(
+            resources=omit_empty(
                 limits=_amount(resources.get("Limits") or {})
                 | _pick(resources.get("Limits"), "Pids"),
-                reservations=_amount(reserved) | filled(generic_resources=generic),
+                reservations=_amount(reserved) | omit_empty(generic_resources=generic),
             ),
-            placement=filled(
+            placement=omit_empty(
                 constraints=[self._constraint(text) for text in placement.get("Constraints") or ()],
                 preferences=[{"spread": self._attribute(key)} for key in spread],
                 **_pick(placement, "MaxReplicas"),
@@ -369,7 +372,7 @@ def _own_labels(item: Json) -> Json:
 def _amount(resources: Json) -> Json:
     cpus, memory = resources.get("NanoCPUs"), resources.get("MemoryBytes")
     units = (("g", 2**30), ("m", 2**20), ("k", 2**10), ("b", 1))
-    return filled(
+    return omit_empty(
         cpus=cpus and f"{cpus / 1e9:.9f}".rstrip("0").rstrip("."),
         memory=memory
         and next(f"{memory // size}{unit}" for unit, size in units if not memory % size),
@@ -391,11 +394,11 @@ def _network(network: Json, swarm: Json) -> Json:
         return {"driver": "overlay"}
     options = network.get("Options") or {}
     subnets = [item["Subnet"] for item in network["IPAM"].get("Config") or ()]
-    return _pick(network, "Driver Attachable Internal") | filled(
+    return _pick(network, "Driver Attachable Internal") | omit_empty(
         driver_opts={key: value for key, value in options.items() if key != VXLAN_IDS},
         labels=_own_labels(network),
         # Subnets from the pool are chosen again: as given ones, they could be taken by then.
-        ipam=filled(
+        ipam=omit_empty(
             config=[{"subnet": text} for text in subnets if not _is_from_pool(text, swarm)]
         ),
     )

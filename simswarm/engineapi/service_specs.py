@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from simswarm.base.engine import ContainerOptions, HealthCheck, OpenStdin, Ulimit, Windows
 from simswarm.base.values import labels
-from simswarm.dockercli.api_json import Json, dashed, filled
+from simswarm.dockercli.api_json import Json, dashed, omit_empty
 from simswarm.dockercli.errors import rpc_error
 from simswarm.dockercli.values import MOST_REPLICAS
 from simswarm.engineapi.bodies import decode
@@ -191,9 +191,9 @@ def _isolation(container: Json) -> str | Windows:
 
 def _credential_source(credentials: Json) -> str:
     """Return the key of the one source that a credential spec must have."""
-    match [f'"{source.lower()}"' for source in filled(**credentials)]:
+    match [f'"{source.lower()}"' for source in omit_empty(**credentials)]:
         case [_]:
-            return next(iter(filled(**credentials)))
+            return next(iter(omit_empty(**credentials)))
         case []:
             reason = 'must either provide "file", "registry", or "config" for credential spec'
         case [first, second]:
@@ -226,7 +226,9 @@ def _mount(body: Json) -> specs.Mount:
         "tmpfs.mode": tmpfs.get("Mode"),
     }
     options = {key: str(value).lower() for key, value in settings.items() if value}
-    options |= filled(driver=driver.get("Name"))  # as in stacks, the plugin is taken to be there
+    options |= omit_empty(
+        driver=driver.get("Name")
+    )  # as in stacks, the plugin is taken to be there
     options |= {f"labels.{key}": value for key, value in volume.get("Labels", {}).items()}
     options |= {f"driver_opts.{key}": value for key, value in driver.get("Options", {}).items()}
     source, target = body.get("Source", ""), body.get("Target", "")

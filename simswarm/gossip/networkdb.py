@@ -164,7 +164,7 @@ class TableObserver(Protocol):
         """Handle a node that came, or one that is gone."""
 
 
-class Refused(Exception):
+class InvalidOperation(Exception):
     """The operation isn't possible in this state."""
 
 
@@ -416,8 +416,8 @@ class NetworkDB:
         """Leave a network, and forget its entries.
 
         Raises:
-            Refused: this node never took part. Docker counts the clock up and tells the others all
-                the same.
+            InvalidOperation: this node never took part. Docker counts the clock up and tells the
+                others all the same.
         """
         time = self.network_clock.tick()
         self._queue_network_event(NetworkEvent(self.name, network, True, time))
@@ -428,7 +428,7 @@ class NetworkDB:
         self._bury(network, self.name)
         attachment = self.attachments.get(self.name, {}).get(network)
         if attachment is None:
-            raise Refused(f"{self.name} doesn't take part in network {network}")
+            raise InvalidOperation(f"{self.name} doesn't take part in network {network}")
         attachment.time, attachment.leaves, attachment.remaining = time, True, ATTACHMENT_LIFE
         self.needs_sweep = True
 
@@ -436,31 +436,31 @@ class NetworkDB:
         """Create an entry.
 
         Raises:
-            Refused: it exists, if only as a tombstone.
+            InvalidOperation: it exists, if only as a tombstone.
         """
         if place in self.entries:
-            raise Refused(f"{place} exists")
+            raise InvalidOperation(f"{place} exists")
         self._write(Change.CREATE, place, value)
 
     def update(self, place: Key, value: str) -> None:
         """Change an entry, whoever owns it; a tombstone comes back to life.
 
         Raises:
-            Refused: it doesn't exist.
+            InvalidOperation: it doesn't exist.
         """
         if place not in self.entries:
-            raise Refused(f"{place} doesn't exist")
+            raise InvalidOperation(f"{place} doesn't exist")
         self._write(Change.UPDATE, place, value)
 
     def delete(self, place: Key) -> None:
         """Delete an entry, whoever owns it.
 
         Raises:
-            Refused: it doesn't exist, or is already deleted.
+            InvalidOperation: it doesn't exist, or is already deleted.
         """
         entry = self.entries.get(place)
         if entry is None or entry.is_deleted:
-            raise Refused(f"{place} doesn't exist")
+            raise InvalidOperation(f"{place} doesn't exist")
         self._write(Change.DELETE, place, entry.value)
 
     def _write(self, change: Change, place: Key, value: str) -> None:

@@ -26,7 +26,7 @@ from simswarm.base.time import MILLISECOND
 from simswarm.base.trace import TraceRecord
 from simswarm.base.values import replace
 from simswarm.hunt.member_inspector import MemberInspector
-from simswarm.hunt.node import MemberBooter, OperatorRequests, Refused
+from simswarm.hunt.node import HaltedMember, MemberBooter, OperatorRequests
 from simswarm.hunt.operator import Operator
 from simswarm.hunt.plan import (
     ANY,
@@ -313,9 +313,9 @@ class Nemesis:
 
     # ── crashes at an event ──────────────────────────────────────────────────────────────────
 
-    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Note which members refuse to start."""
-        if isinstance(host.node, Refused):
+        if isinstance(host.node, HaltedMember):
             self.lost[host.name] = None
         else:
             self._inspector.booted(host)

@@ -312,7 +312,7 @@ class HuntNode:
         ]
 
 
-class Refused:
+class HaltedMember:
     """A member whose disk can't be read: it stops as soon as it has started."""
 
     def step(self, input: Input, now: Now) -> list[Effect]:
@@ -332,7 +332,7 @@ class MemberBooter:
 
     def boot(
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
-    ) -> tuple[HuntNode | Refused, list[Effect]]:
+    ) -> tuple[HuntNode | HaltedMember, list[Effect]]:
         """Create a member from its disk, and return it with its first effects."""
         out = Outbox(codec.encode, now)
         plan, name = self._plan, config.name
@@ -352,7 +352,7 @@ class MemberBooter:
             if name not in self.damaged:
                 raise
             out.halt(f"refused: {error.message}")
-            return Refused(), out.drain()
+            return HaltedMember(), out.drain()
         node.consensus.boot(campaign=False)
         node.consensus.process_ready()
         return node, out.drain()

@@ -124,8 +124,8 @@ class Oracles:
 
     # ── called by the world ──────────────────────────────────────────────────────────────────
 
-    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """A member has booted from this disk image."""
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
+        """A member has booted from a disk with these contents."""
         node = host.node
         if not isinstance(node, HuntNode):
             self.count("disk refused")
@@ -253,7 +253,7 @@ class Oracles:
                     self.count("keys written anew")
                 elif effect.mode is _REPLACE and is_segment(effect.file):
                     self.count("segment begun")
-                if write := state.node.wal.in_clear(effect):
+                if write := state.node.wal.plaintext(effect):
                     self._on_log_write(state, write)
 
     def _on_log_write(self, state: MemberState, write: Write) -> None:

@@ -161,7 +161,7 @@ class Recovery:
             probe, world.now + self.bound, world.now + self.clients.timeout, "the last write"
         )
 
-    def settle(self) -> None:
+    def await_leader(self) -> None:
         """Wait until earlier faults have no effect, and the core follows one leader.
 
         Raises:

@@ -178,7 +178,7 @@ class MembershipTracker:
         self.reference = Reference(founders, plan.session_life, snapshots=False)
         self.counters: dict[str, int] = {"elections": 0, "commits": 0}
 
-    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Do nothing."""
 
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:

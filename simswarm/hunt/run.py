@@ -236,9 +236,9 @@ class _Hunt(Trial):
         if plan.stable and inside and plan.network != LOSSY:
             self.nemesis.reconnect()
             back = self.nemesis.reconnect_outsiders()
-            recovery.settle()
+            recovery.await_leader()
             if back and not self.nemesis.isolate_from_leader():
-                recovery.settle()
+                recovery.await_leader()
             recovery.stay_stable()
         return HELD if clients.judge() else UNKNOWN
 

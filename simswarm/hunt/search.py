@@ -103,11 +103,11 @@ class FinishedSeeds:
         if self._journal is None:
             return
         if fresh:
-            self._journal.forget()
+            self._journal.delete()
         rows = self._journal.open(parameters)
         if rows and "end" in rows[-1]:
             # that search was complete, so this one starts again
-            self._journal.forget()
+            self._journal.delete()
             rows = self._journal.open(parameters)
         for row in rows:
             self._take(row)
@@ -133,14 +133,14 @@ class FinishedSeeds:
         if self._journal is not None:
             self._journal.add([{"end": reason}])
 
-    def left(self, first: int, last: int, most: int = 1) -> Iterator[tuple[int, int]]:
-        """Remaining chunks of at most `most` seeds, as (first seed, count)."""
+    def left(self, first: int, last: int, chunk_size: int = 1) -> Iterator[tuple[int, int]]:
+        """Remaining chunks of at most `chunk_size` seeds, as (first seed, count)."""
         at = first
         while at <= last:
             if at in self._chunks:
                 at += self._chunks[at]
                 continue
-            size = min(most, last - at + 1)
+            size = min(chunk_size, last - at + 1)
             yield at, size
             at += size
 

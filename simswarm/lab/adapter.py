@@ -186,7 +186,7 @@ class NodeBooter:
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
     ) -> tuple[Adapter, list[effects.Effect]]:
         """Create a member from its disk, and return it with the effects of its first input."""
-        files = {name: recover(image, name).records for name, image in disk.items()}
+        files = {name: recover(contents, name).records for name, contents in disk.items()}
         plan, seed = self._plan, entropy.fork("node").integer(0, (1 << 64) - 1)
         setup = Setup(config.name, plan.names, files, Random(seed), plan.max_election_timeout, seed)
         out = effects.Outbox(codec.encode, now)

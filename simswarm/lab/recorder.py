@@ -129,7 +129,7 @@ class _RecordedTrial(LabTrial):
             self.add(record.node, text, fault=True)
 
     def on_boot(
-        self, host: Host, image: Mapping[str, bytes], effects: list[effects.Effect]
+        self, host: Host, contents: Mapping[str, bytes], effects: list[effects.Effect]
     ) -> None:
         pass
 

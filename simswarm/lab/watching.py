@@ -46,7 +46,7 @@ class ViewChecker:
         self._seen: dict[str, View] = {}
         self.counters = dict.fromkeys(("elections", "commits", "views", "entries replaced"), 0)
 
-    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """A member has booted."""
         had_view = self._seen.get(host.name, NOTHING) is not NOTHING
         self._seen[host.name] = NOTHING

@@ -97,7 +97,7 @@ class LiveDisk:
 
         The tail is cut off afterwards, so that the next append follows a complete record.
         """
-        image: dict[str, bytes] = {}
+        contents: dict[str, bytes] = {}
         for path in sorted(self._folder.iterdir()):
             if path.name == _LOCK:
                 continue
@@ -108,9 +108,9 @@ class LiveDisk:
             if name in _OLD_NAMES:
                 name = _OLD_NAMES[name]
                 path = path.rename(self._folder / name)
-            image[name] = path.read_bytes()
-            self._cut_tail(path, image[name])
-        return image
+            contents[name] = path.read_bytes()
+            self._cut_tail(path, contents[name])
+        return contents
 
     def _cut_tail(self, path: Path, content: bytes) -> None:
         try:

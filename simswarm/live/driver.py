@@ -136,9 +136,9 @@ class Driver:
     def boot(self, entropy: Entropy) -> None:
         """Boot the node from its disk."""
         assert self.node is None, "a driver boots its node once"
-        image = self.disk.load()
+        contents = self.disk.load()
         now = self._world.clock.now()
-        self.node, effects = self._boot(self.config, image, entropy, now)
+        self.node, effects = self._boot(self.config, contents, entropy, now)
         self._perform(effects, now)
         self._pump_soon()
 

@@ -81,7 +81,7 @@ class WatchedNode:
             return
         for effect in effects:
             if isinstance(effect, Write):
-                write = manager.replica.consensus.wal.in_clear(effect)
+                write = manager.replica.consensus.wal.plaintext(effect)
                 if write is not None:
                     self._sink(RaftWrote(write.mode, write.records))
         if manager.replica.consensus.wal.is_deferring:

@@ -179,7 +179,7 @@ class ApiProxy:
                 if opened.has_begun and channel is Channel.CONTROL:
                     self._finish(opened, _failed(Unavailable(CUT_OFF_TEXT)))
                 elif not opened.has_begun and channel is Channel.CALLS:
-                    self._wait(opened, begins=True)
+                    self._wait(opened, may_refuse=True)
             elif opened.caller.via == target and channel is Channel.CALLS:
                 self._forget(opened.caller)
 
@@ -238,11 +238,11 @@ class ApiProxy:
         if not self._deadline_set:
             self._deadline_set = True
             self._out.set_timer(_DEADLINE, CALL_TIMEOUT)
-        self._dispatch(opened, begins=True)
+        self._dispatch(opened, may_refuse=True)
 
-    def _dispatch(self, opened: _OpenCall, *, begins: bool) -> None:
-        """Serve a call, pass it to the leader, or let it wait. `begins` is True on the first try
-        and after a lost connection; only then may the call be refused for lack of a leader."""
+    def _dispatch(self, opened: _OpenCall, *, may_refuse: bool) -> None:
+        """Serve a call, pass it to the leader, or let it wait. `may_refuse` is True on the first
+        try and after a lost connection; only then may the call be refused for lack of a leader."""
         caller, leader = opened.caller, self._replica.consensus.remote_leader
         if self._replica.is_leading:
             opened.state = _CallState.LOCAL
@@ -256,14 +256,14 @@ class ApiProxy:
             opened.state, opened.leader = _CallState.SENT, leader
             forward = ForwardCall(caller.id, opened.identity, opened.frame)
             self._out.send(leader, forward, Channel.CALLS)
-        elif begins and self._replica.consensus.ticks_without_leader > LOST_QUORUM_TICKS:
+        elif may_refuse and self._replica.consensus.ticks_without_leader > LOST_QUORUM_TICKS:
             self._finish(opened, _failed(NoQuorum(NO_LEADER_TEXT)))
         else:
-            self._wait(opened, begins=False)
+            self._wait(opened, may_refuse=False)
 
-    def _wait(self, opened: _OpenCall, *, begins: bool) -> None:
+    def _wait(self, opened: _OpenCall, *, may_refuse: bool) -> None:
         opened.state = _CallState.WAITING
-        self._waiting[opened.caller] = begins
+        self._waiting[opened.caller] = may_refuse
         if not self._poll_set:
             self._poll_set = True
             self._out.set_timer(_POLL, POLL_INTERVAL)
@@ -271,8 +271,8 @@ class ApiProxy:
     def _poll(self) -> None:
         self._poll_set = False
         waiting, self._waiting = self._waiting, {}
-        for caller, begins in waiting.items():
-            self._dispatch(self._open[caller], begins=begins)
+        for caller, may_refuse in waiting.items():
+            self._dispatch(self._open[caller], may_refuse=may_refuse)
 
     def _expire(self) -> None:
         now = self._out.now.mono

@@ -11,7 +11,7 @@
         ^                 │                      │                                        │
         └─────────────────┴──────── lost ────────┴────────────────────────────────────────┘
 
-Every input ends with `Replica.settle`, which carries out what Raft has decided.
+Every input ends with `Consensus.process_ready`, which carries out what Raft has decided.
 
 Invariants:
     I1. Control loops exist only while this manager leads. Timers never reach a loop of a later

@@ -163,14 +163,16 @@ class Consensus:
         """The log's records at boot, for checkers; empty from the first tick on."""
         continues = snapshot is None or _continues(on_disk, snapshot)
         if snapshot is not None:
-            begins = codec.encode_beginning(snapshot.index, snapshot.term)
+            log_start = codec.encode_beginning(snapshot.index, snapshot.term)
             if continues:
-                self.recovered = (begins, *self.recovered)
+                self.recovered = (log_start, *self.recovered)
             else:
                 # The snapshot came from a leader and replaces a different log, but the member
                 # crashed before it restarted its log.
                 entries, hard = (), on_disk.hard_state
-                self.recovered = (begins,) if hard is None else (begins, codec.encode_record(hard))
+                self.recovered = (
+                    (log_start,) if hard is None else (log_start, codec.encode_record(hard))
+                )
             self._load(snapshot)
         self.wal.repair(on_disk if continues else replace(on_disk, torn_bytes=0))
         if snapshot is not None and not continues:

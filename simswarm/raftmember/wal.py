@@ -157,7 +157,7 @@ def read(disk: Mapping[str, bytes], encrypter: Encrypter = PLAIN, covered: Index
     for segment in needed:
         reader.take(segment, encrypter)
     obsolete = tuple(segment_name(number) for number in numbers if number < head.number)
-    return reader.image(needed, obsolete)
+    return reader.result(needed, obsolete)
 
 
 def _number(file: str) -> SegmentNumber:
@@ -258,7 +258,7 @@ class _Reader:
             raise StorageCorrupt(f"{self._name}: the term falls to {record.term}")
         self._hard = record
 
-    def image(self, needed: list[_Segment], obsolete: tuple[str, ...]) -> StoredLog:
+    def result(self, needed: list[_Segment], obsolete: tuple[str, ...]) -> StoredLog:
         """Return the log. Call this after the last segment is read."""
         last = needed[-1]
         return StoredLog(
@@ -376,23 +376,23 @@ class WriteAheadLog:
         """True if this write or an earlier one isn't durable yet."""
         return bool(self._under_way) and self._under_way[0].token <= token
 
-    def repair(self, image: StoredLog) -> None:
+    def repair(self, stored: StoredLog) -> None:
         """Continue the log that was read from the disk.
 
         A torn tail is removed, because records appended after it could not be read again. Files
         that are not needed are deleted.
         """
-        self._heads = list(image.segments)
-        self._chain, self._next, self._hard = image.chain, image.next_index, image.hard_state
+        self._heads = list(stored.segments)
+        self._chain, self._next, self._hard = stored.chain, stored.next_index, stored.hard_state
         if self._heads:
             self._number = self._heads[-1].number
             self._file = segment_name(self._number)
-            self._count = len(image.last)
-            self._size = sum(map(len, image.last))
-        if image.torn_bytes:
-            token = self._out.write(self._file, _REPLACE, image.last, LOG_OWNER)
+            self._count = len(stored.last)
+            self._size = sum(map(len, stored.last))
+        if stored.torn_bytes:
+            token = self._out.write(self._file, _REPLACE, stored.last, LOG_OWNER)
             self._under_way.append(Batch(token, None))
-        self.remove(image.obsolete)
+        self.remove(stored.obsolete)
 
     def append(self, entries: Sequence[Entry], hard_state: HardState | None) -> None:
         """Write a batch. An empty one is ignored."""
@@ -493,7 +493,7 @@ class WriteAheadLog:
         for file in files:
             self._out.write(file, WriteMode.REMOVE, ())
 
-    def in_clear(self, write: Write) -> Write | None:
+    def plaintext(self, write: Write) -> Write | None:
         """Return a write in progress as checkers see it, unencrypted; None if it is not one of this
         log's."""
         if is_segment(write.file):

@@ -249,7 +249,7 @@ def docker_request(
     line = parse(action.command)
     return ClientRequest(
         action.command.removeprefix("docker ").strip(),
-        partial(line.command.converse, ScenarioContext(world, view, action, variables)),
+        partial(line.command.start, ScenarioContext(world, view, action, variables)),
         host=line.host,
         retry=action.retry,
         client="docker",

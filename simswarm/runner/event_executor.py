@@ -103,15 +103,15 @@ class EventExecutor:
             done.end()
         self._world.observe_routes()
 
-    def nemesis(self, *, begins: bool) -> None:
+    def nemesis(self, *, active: bool) -> None:
         """Record that the period of random faults (`nemesis`) begins or ends."""
         kinds = dict.fromkeys(event.verb for event in self._random_faults)
         count = len(self._random_faults)
         what = f"{count} fault{'' if count == 1 else 's'}: {', '.join(kinds)}"
-        text = f"the nemesis begins: {what}" if begins else "the nemesis is over"
-        if begins and not count:
+        text = f"the nemesis begins: {what}" if active else "the nemesis is over"
+        if active and not count:
             text = "the nemesis begins, and finds nothing that it may do"
-        id = None if begins else NEMESIS
+        id = None if active else NEMESIS
         self._observe(id=id, action=NEMESIS, targets=(), text=text, remark=None)
 
     # ── targets and records ──────────────────────────────────────────────────────────────────

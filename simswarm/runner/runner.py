@@ -212,18 +212,18 @@ class ScenarioRunner:
         self.play(progress)
         return self.finish()
 
-    def settle(self, limit: Instant, progress: Progress | None = None) -> str:
+    def run_until_converged(self, limit: Instant, progress: Progress | None = None) -> str:
         """Run in whole seconds until the swarm has converged, or up to `limit`. Return the reason
         why it hasn't converged, or an empty text."""
         convergence = self.simulation.convergence
         self.advance(self.end + SECOND)
-        while self.end < limit and not self._is_settled():
+        while self.end < limit and not self._is_converged():
             if progress is not None:
                 progress(self.end, limit)
             self.advance(self.end + SECOND)
         return "" if convergence.is_stable(self.end) else convergence.what_lacks()
 
-    def _is_settled(self) -> bool:
+    def _is_converged(self) -> bool:
         return self.simulation.convergence.is_stable(self.end) and not self.simulation.clients.open
 
     @property
@@ -250,7 +250,7 @@ class ScenarioRunner:
             return True
         # the last event needs time to take effect
         lasted = self.end - known_end >= self.simulation.convergence.monitor
-        return lasted and self._is_settled()
+        return lasted and self._is_converged()
 
     def interrupt(self, why: str = "the run was interrupted") -> None:
         """End the run now; expectations without a verdict become undecided."""

@@ -136,7 +136,7 @@ class Simulation:
         if truth.revision != before or record.kind.startswith(_RELEVANT_KINDS):
             self._schedule_evaluation()
 
-    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Do nothing: only the monitor needs it."""
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:

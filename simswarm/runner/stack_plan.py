@@ -143,7 +143,7 @@ def plan_change(
     runner = ScenarioRunner(both, seed=seed)
     runner.form()
     runner.advance(start)
-    unsettled = _settle(runner, progress)
+    unsettled = _converge(runner, progress)
     specs = [*first.services, *deployed_later(both)]
     services = _read(runner.world.trace, start, runner.end, specs)
     shape = f"{both.cluster.managers} managers, {both.cluster.workers} workers"
@@ -165,10 +165,10 @@ def plan_change(
     )
 
 
-def _settle(runner: ScenarioRunner, progress: Progress | None) -> str:
+def _converge(runner: ScenarioRunner, progress: Progress | None) -> str:
     """Run until the swarm has converged. If it doesn't, say what it lacks, with errors of tasks."""
     start = runner.end
-    lacks = runner.settle(start + SETTLING, progress)
+    lacks = runner.run_until_converged(start + SETTLING, progress)
     if not lacks:
         return ""
     errors = {
@@ -183,7 +183,7 @@ def _settled_at(scenario: Scenario, seed: int, progress: Progress | None, file: 
     """Return the time at which the old stack has converged."""
     runner = ScenarioRunner(scenario, seed=seed)
     runner.form()
-    if lacks := _settle(runner, progress):
+    if lacks := _converge(runner, progress):
         raise ScenarioError(
             f"{file}: the old stack itself doesn't settle: {lacks}"
             " (--on SCENARIO says what the cluster is like)"

@@ -149,11 +149,11 @@ class Timeline:
         times = self._event_times
         if times.began is None:
             times.began = now
-            self._executor.nemesis(begins=True)
+            self._executor.nemesis(active=True)
             return
         times.fire(NEMESIS, now)
         times.undo(NEMESIS, now)
-        self._executor.nemesis(begins=False)
+        self._executor.nemesis(active=False)
         self._schedule_followers(NEMESIS, now)
 
     def _schedule_followers(self, id: str, now: Instant) -> None:

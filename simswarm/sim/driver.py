@@ -88,8 +88,8 @@ Boot = Callable[[NodeConfig, Mapping[str, bytes], Entropy, Now], tuple[SteppedNo
 class Observer(Protocol):
     """Observes a world without changing it."""
 
-    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Called after a node has booted from this disk image."""
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
+        """Called after a node has booted from a disk with these contents."""
         ...
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
@@ -216,13 +216,13 @@ class Host:
         self.boot_number += 1
         shared.network.booted(self.port)
         self.engine.boot()
-        image = self.disk.load()
+        contents = self.disk.load()
         entropy = shared.entropy.fork(f"node/{self.name}/boot{self.boot_number}")
         now = self.clock.now(shared.env.now)
-        self.node, effects = shared.boot(self.config, image, entropy, now)
+        self.node, effects = shared.boot(self.config, contents, entropy, now)
         self._add_to_digest("boot", effects)
         for observer in shared.observers:
-            observer.on_boot(self, image, effects)
+            observer.on_boot(self, contents, effects)
         self._perform(effects)
 
     def crash(self, lose: Lose, *, silent: bool, fate: Fate = "die") -> None:

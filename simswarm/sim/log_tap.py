@@ -36,7 +36,7 @@ class LogTap:
         self._recorder = recorder
         self._logs: dict[str, _RecordedLog] = {}
 
-    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         self._record_changes(host, "Boot")
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:

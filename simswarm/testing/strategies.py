@@ -147,15 +147,17 @@ faults = Faults()
 
 
 @st.composite
-def _events(draw: Draw, nodes: tuple[str, ...], kinds: tuple[Kind, ...], most: int) -> list[Event]:
+def _events(
+    draw: Draw, nodes: tuple[str, ...], kinds: tuple[Kind, ...], maximum: int
+) -> list[Event]:
     exist = [kind for kind in kinds if draw(st.booleans())]
-    return _draw_events(Chooser(draw, nodes), tuple(exist), most)
+    return _draw_events(Chooser(draw, nodes), tuple(exist), maximum)
 
 
-def _draw_events(choose: Chooser, kinds: tuple[Kind, ...], most: int) -> list[Event]:
+def _draw_events(choose: Chooser, kinds: tuple[Kind, ...], maximum: int) -> list[Event]:
     """Draw events of these kinds, each of them at some time or not at all."""
     found = []
-    for _ in range(choose.number(0, most)) if kinds else ():
+    for _ in range(choose.number(0, maximum)) if kinds else ():
         off = not choose.draw(st.booleans())
         slot, kind = choose.number(0, SLOTS), choose.among(*kinds)
         event = kind(choose)

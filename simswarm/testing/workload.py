@@ -42,9 +42,9 @@ class Chooser(NamedTuple):
     draw: Draw
     nodes: tuple[str, ...]
 
-    def number(self, least: int, most: int) -> int:
+    def number(self, minimum: int, maximum: int) -> int:
         """Draw a number; the lowest is the simplest."""
-        return int(self.draw(st.integers(least, most)))
+        return int(self.draw(st.integers(minimum, maximum)))
 
     def among(self, *options: Any) -> Any:
         """Draw one of these options; the first is the simplest."""
@@ -121,10 +121,10 @@ def _changed_services(event: Event) -> tuple[str, ...]:
     return tuple(event.get("scale", ()))
 
 
-def draw_services(choose: Chooser, most: int) -> dict[str, Any]:
+def draw_services(choose: Chooser, maximum: int) -> dict[str, Any]:
     """Draw services, up to this number."""
     services: dict[str, Any] = {}
-    for number in range(1, choose.number(0, most) + 1):
+    for number in range(1, choose.number(0, maximum) + 1):
         kind = choose.among("replicated", "global", "job")
         if kind == "job":
             deploy: dict[str, Any] = {"mode": "replicated-job", "replicas": choose.number(1, 4)}

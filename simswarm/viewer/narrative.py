@@ -103,9 +103,9 @@ def _entry_in(state: NodeState, index: int) -> tuple[bool, bool]:
     return state.last_index >= index, state.commit >= index
 
 
-def _ends(numbers: list[int], most: int) -> list[int]:
-    """Return at most `most` numbers, from the beginning and from the end."""
-    return numbers[: most - most // 3] + numbers[-(most // 3) :]
+def _ends(numbers: list[int], limit: int) -> list[int]:
+    """Return at most `limit` numbers, from the beginning and from the end."""
+    return numbers[: limit - limit // 3] + numbers[-(limit // 3) :]
 
 
 def _final_lines(transcript: Transcript) -> Iterator[str]:

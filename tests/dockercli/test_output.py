@@ -29,19 +29,19 @@ RECORDED = [
 def printed(case) -> str:
     command = parse(case["command"]).command
     assert isinstance(command, Scripted)
-    look = command.parsed.look
+    list_format = command.parsed.list_format
     objects, now, names = case["objects"], case["now"], case["names"]
     match case["kind"]:
         case "service ls" | "stack services":
-            return services.service_list(objects, look)
+            return services.service_list(objects, list_format)
         case "service ps" | "node ps" | "stack ps":
             whole = command.parsed.is_set("no-trunc")
             known = tasks.Names(names["sv"], names["nd"])
-            return tasks.task_list(objects, known, look, now, whole=whole)
+            return tasks.task_list(objects, known, list_format, now, whole=whole)
         case "node ls":
-            return nodes.node_list(objects, names["own"], look, root=names["root"])
+            return nodes.node_list(objects, names["own"], list_format, root=names["root"])
         case "secret ls" | "config ls":
-            return secrets.secret_or_config_list(case["kind"].split()[0], objects, look, now)
+            return secrets.secret_or_config_list(case["kind"].split()[0], objects, list_format, now)
         case "service inspect":
             return service_details.described(objects[0], names["nets"], now)
         case "node inspect":

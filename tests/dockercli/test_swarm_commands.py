@@ -23,7 +23,7 @@ def docker(world, line: str, **files: bytes) -> Done:
     """Type a command line on m1."""
     command = commands.parse(line).command
     there = {name.replace("stdin", "-"): text for name, text in files.items()}
-    talk = command.converse(FixedContext(there))
+    talk = command.start(FixedContext(there))
     step = talk.start()
     while not isinstance(step, Done):
         step = talk.on_result(ask(world, step))
@@ -125,7 +125,7 @@ def test_signers_are_named_in_the_settings_or_with_the_new_root(world):
     assert docker(world, f"swarm update {signer}").output == "Swarm updated."
     assert cluster(world).spec.external_cas == (ExternalCA("https://ca.example"),)
     rotate = commands.parse(f"swarm ca --rotate --ca-cert root.pem {signer}").command
-    talk = rotate.converse(FixedContext({"root.pem": b"PEM"}))
+    talk = rotate.start(FixedContext({"root.pem": b"PEM"}))
     update = talk.on_result(ask(world, talk.start()))
     assert isinstance(update, UpdateCluster)
     assert update.spec.external_cas == (ExternalCA("https://ca.example", b"PEM"),)

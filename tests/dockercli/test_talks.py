@@ -113,7 +113,7 @@ def talk(manager: Manager, conversation: Conversation) -> Done:
 
 
 def run(manager, line):
-    return talk(manager, parse(line).command.converse(CONTEXT))
+    return talk(manager, parse(line).command.start(CONTEXT))
 
 
 def test_scale_looks_up_then_updates_with_the_version_it_read():
@@ -206,7 +206,7 @@ def test_refusals_are_printed_in_dockers_words(refusal, printed):
 
 
 def test_a_refused_look_up_ends_it():
-    conversation = parse("node update --availability drain w1").command.converse(CONTEXT)
+    conversation = parse("node update --availability drain w1").command.start(CONTEXT)
     conversation.start()
     done = conversation.on_result(CallFailed("deadline exceeded", "context deadline exceeded"))
     assert isinstance(done, Done)

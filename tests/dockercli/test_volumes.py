@@ -10,7 +10,7 @@ from simswarm.base.errors import Unsupported
 from simswarm.dockercli import UsageError, parse
 from simswarm.dockercli.api_json import volume_json
 from simswarm.dockercli.commands.volume import CreateVolumeCommand, volume_list
-from simswarm.dockercli.formatters.table import Look
+from simswarm.dockercli.formatters.table import ListFormat
 from simswarm.model.networks import Driver
 from simswarm.model.objects import Volume
 from simswarm.model.specs import Availability
@@ -89,7 +89,7 @@ def test_a_list_of_cluster_volumes_is_docker_own():
         made("volume2", "group1", "driver1", availability=Availability.PAUSE),
         made("volume3", "group2", "driver2", "n1"),
     ]
-    said = volume_list([volume_json(one) for one in volumes], Look(), cluster=True)
+    said = volume_list([volume_json(one) for one in volumes], ListFormat(), cluster=True)
     assert said.splitlines() == [
         "VOLUME NAME   GROUP     DRIVER    AVAILABILITY   STATUS",
         "volume1       group1    driver1   active         pending creation",

@@ -58,7 +58,7 @@ def docker(data: bytes) -> None:
     leader = Leader()
     for line in data.decode(errors="replace").splitlines():
         with suppress(SimswarmError):  # refused
-            _carry_out(leader, parse(line).command.converse(Context()))
+            _carry_out(leader, parse(line).command.start(Context()))
     leader.carry_out()
 
 

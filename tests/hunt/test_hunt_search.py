@@ -166,7 +166,7 @@ def test_a_probe_says_how_long_finding_took():
 
 def test_a_probe_gives_up_when_its_budget_or_its_seeds_are_used_up():
     assert probe(Managers("calm"), cpu_seconds=0.0).seeds == 1
-    nothing = probe(Managers("calm"), first=5, most=7)
+    nothing = probe(Managers("calm"), first=5, max_seeds=7)
     assert (nothing.found, nothing.seeds) == (False, 7)
 
 

@@ -88,7 +88,7 @@ class Anomaly(Trio):
     def _watch(self, name: str, replica, effects: list[Effect]) -> None:
         for effect in effects:
             if isinstance(effect, Write):
-                write = replica.consensus.wal.in_clear(effect)
+                write = replica.consensus.wal.plaintext(effect)
                 if write is not None:
                     heads = record_heads(write.records)
                     self.safety.wrote(name, write, heads)

@@ -163,10 +163,10 @@ def test_one_write_a_batch_entries_first_behind_the_segments_head():
         HardState,
     ]
     assert clear[1] == encode_batch(payloads)
-    assert log.wal.in_clear(write) == Write(WAL, WriteMode.APPEND, payloads, write.token)
+    assert log.wal.plaintext(write) == Write(WAL, WriteMode.APPEND, payloads, write.token)
     (write,) = log.append(entry(1, 3))
     assert (write.file, write.mode, len(write.records)) == (FIRST, WriteMode.APPEND, 1)
-    assert log.wal.in_clear(write) is None, "it is not under way any more"
+    assert log.wal.plaintext(write) is None, "it is not under way any more"
 
 
 def test_an_empty_batch_writes_nothing():
@@ -322,7 +322,7 @@ def test_a_rewritten_log_starts_anew_and_the_old_segments_go():
     token = log.wal.rewrite(entries)
     (write,) = log.platter.take(log.out.drain())
     assert (write.token, write.file, write.mode) == (token, segment_name(4), WriteMode.REPLACE)
-    assert log.wal.in_clear(write) == Write(WAL, WriteMode.APPEND, (), token)
+    assert log.wal.plaintext(write) == Write(WAL, WriteMode.APPEND, (), token)
     log.append(entry(1, 4), end=False)
     assert log.platter.end() == write
     both = read(log.image)

@@ -17,9 +17,9 @@ def events(
     *,
     orders_until: int,
     faults_until: int,
-    most: int,
+    max_events: int,
 ) -> st.SearchStrategy[list[dict[str, Any]]]:
-    """Three to `most` events: orders, and faults that end; `cut`: who may be cut off, too. Times in
+    """Draw 3 to `max_events` orders and faults that end. `cut`: nodes to cut off, too. Times in
     seconds."""
     faults = st.one_of(
         st.builds(
@@ -45,5 +45,5 @@ def events(
             ),
         ),
         min_size=3,
-        max_size=most,
+        max_size=max_events,
     )

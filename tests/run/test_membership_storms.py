@@ -42,7 +42,7 @@ ORDERS = st.one_of(
         st.integers(1, 9),
     ),
 )
-EVENTS = events(NODES, ORDERS, ["m3", "w2"], orders_until=80, faults_until=60, most=12)
+EVENTS = events(NODES, ORDERS, ["m3", "w2"], orders_until=80, faults_until=60, max_events=12)
 LEADS = "raft.leader != '' || raft.members_reachable * 2 <= raft.members"
 
 

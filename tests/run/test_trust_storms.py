@@ -45,7 +45,7 @@ ORDERS = st.one_of(
         st.sampled_from(["manager", "worker"]),
     ),
 )
-EVENTS = events(NODES, ORDERS, ["w1", "w2"], orders_until=50, faults_until=40, most=10)
+EVENTS = events(NODES, ORDERS, ["w1", "w2"], orders_until=50, faults_until=40, max_events=10)
 
 
 def played(seed: int, events: list[dict[str, Any]]) -> ScenarioRunner:

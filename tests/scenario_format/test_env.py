@@ -53,7 +53,7 @@ def test_a_locked_run_is_the_same_run_and_holds_no_secret():
 
 
 def test_live_runs_use_the_value_of_a_secret_and_lock_its_fingerprint():
-    reading, _ = read(f"simswarm: 1\nenv: {{DB_PASSWORD: hunter2}}{STACK}", {}, in_clear=True)
+    reading, _ = read(f"simswarm: 1\nenv: {{DB_PASSWORD: hunter2}}{STACK}", {}, keep_secrets=True)
     assert reading is not None
     assert reading.scenario.services[0].task.container.env == ("DB=hunter2",)
     assert "hunter2" not in lock(reading.scenario)
@@ -65,7 +65,7 @@ def test_live_runs_lock_no_value_of_a_service_env_file(tmp_path):
     scenario.write_text(
         "simswarm: 1\nstack: {services: {web: {image: 'x:1', env_file: web.env}}}\n"
     )
-    reading, _ = read(scenario, {}, in_clear=True)
+    reading, _ = read(scenario, {}, keep_secrets=True)
     assert reading is not None
     assert reading.scenario.services[0].task.container.env == ("DB_PASSWORD=hunter2",)
     (again,) = load_locked(lock(reading.scenario)).services

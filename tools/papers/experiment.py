@@ -22,7 +22,7 @@ class Runs:
     def __init__(self, folder: Path, *, fresh: bool = False) -> None:
         self._journal = Journal(folder / short_id(run_parameters()))
         if fresh:
-            self._journal.forget()
+            self._journal.delete()
         self._done = {row["call"]: row for row in self._journal.open(run_parameters())}
         self.cpu = 0.0
         """CPU seconds of all results that were used, also those from the journal."""

@@ -168,8 +168,8 @@ class FormalTrace:
 
     # ── called by the world ──────────────────────────────────────────────────────────────────
 
-    def on_boot(self, host: Host, image: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Follow a node that has booted from this disk image."""
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
+        """Follow a node that has booted from a disk with these contents."""
         if not self._begun:
             return
         manager = getattr(host.node, "manager", None)
@@ -298,7 +298,7 @@ class FormalTrace:
         for effect in effects:
             if type(effect) is Write:
                 seen.barrier.writing(effect.token)
-                write = seen.consensus.wal.in_clear(effect)
+                write = seen.consensus.wal.plaintext(effect)
                 if write is not None and write.records:
                     seen.writes[write.token] = None
                     self._record(seen, "give", ("w", self._write(write)))

@@ -153,7 +153,7 @@ class Growth:
         low, bits, value, _ = node
         for place in range(bisect_left(self._reads, low), len(self._reads)):
             if not bits >> (self._reads[place] - low) & 1:
-                return not self._transitions.begins(value, self._seen[place])
+                return not self._transitions.is_prefix(value, self._seen[place])
         return False
 
 

@@ -200,11 +200,11 @@ class Tail(Value, frozen=True):
     pieces: tuple[Frozen, ...] = ()
 
 
-class Refused(Value, frozen=True):
+class Impossible(Value, frozen=True):
     """No value: the action is impossible here."""
 
 
-REFUSED: Frozen = Refused()
+IMPOSSIBLE: Frozen = Impossible()
 
 
 class Register(Value, frozen=True):
@@ -219,35 +219,35 @@ class Register(Value, frozen=True):
         known = operation.end is not None
         match operation.op:
             case "read":
-                return Read(settle(operation.output, empty)) if known else None
+                return Read(freeze_or_empty(operation.output, empty)) if known else None
             case "write":
-                return Write(settle(operation.input, empty))
+                return Write(freeze_or_empty(operation.input, empty))
             case "cas":
-                old, new = (settle(item, empty) for item in operation.input)
+                old, new = (freeze_or_empty(item, empty) for item in operation.input)
                 return Swap(old, new) if operation.output or not known else FailedSwap(old)
             case "append":
                 return Append(freeze(operation.input))
         raise InvalidSpec(f"unknown op {operation.op!r}")
 
     def apply(self, action: Action, value: Frozen) -> Frozen:
-        """Return the value after an action, or `REFUSED` if the action is impossible."""
+        """Return the value after an action, or `IMPOSSIBLE` if the action is impossible."""
         match action:
             case Read(value=seen):
-                return seen if _may_be(value, seen) else REFUSED
+                return seen if _may_be(value, seen) else IMPOSSIBLE
             case Write(value=new):
                 return new
             case Swap(old=old, new=new):
-                return new if _may_be(value, old) else REFUSED
+                return new if _may_be(value, old) else IMPOSSIBLE
             case FailedSwap(old=old):
                 # a `Tail` always passes: its beginning is unknown, so it may differ from `old`
-                return value if value != old else REFUSED
+                return value if value != old else IMPOSSIBLE
             case Append(piece=piece):
                 if isinstance(value, Tail):
                     return Tail((*value.pieces, piece))
                 return _longer(value, piece)
 
 
-def settle(value: Json, empty: Frozen) -> Frozen:
+def freeze_or_empty(value: Json, empty: Frozen) -> Frozen:
     """Freeze a value; null becomes `empty` (see `empty_of`)."""
     return empty if value is None else freeze(value)
 
@@ -277,7 +277,7 @@ def _may_be(value: Frozen, seen: Frozen) -> bool:
     return items is not None and items[-len(pieces) :] == pieces
 
 
-def begins(value: Frozen, longer: Frozen) -> bool:
+def is_prefix(value: Frozen, longer: Frozen) -> bool:
     """Return True if appends alone can turn the first value into the second."""
     if isinstance(value, Tail):
         return _contains(longer, value.pieces)
@@ -304,9 +304,9 @@ def _contains(value: Frozen, pieces: tuple[Frozen, ...]) -> bool:
 
 def _longer(value: Frozen, piece: Frozen) -> Frozen:
     if isinstance(value, str):
-        return value + piece if isinstance(piece, str) else REFUSED
+        return value + piece if isinstance(piece, str) else IMPOSSIBLE
     items = _items(value)
-    return REFUSED if items is None else ("list", (*items, piece))
+    return IMPOSSIBLE if items is None else ("list", (*items, piece))
 
 
 def _items(value: Frozen) -> tuple[Frozen, ...] | None:

@@ -35,8 +35,8 @@ from simswarm.check.history.model import (
     Write,
     empty_of,
     freeze,
+    freeze_or_empty,
     mistake,
-    settle,
     too_deep,
 )
 
@@ -108,7 +108,7 @@ def _timeline(
     if empty is None:
         # other keys have appends and this one has none: use the same empty value
         empty = default
-    initial = settle(register.initial, empty)
+    initial = freeze_or_empty(register.initial, empty)
     actions = [register.action(operation, empty) for operation in own]
     if not any(isinstance(action, Append) for action in actions):
         actions = _merge_unread_values(actions)

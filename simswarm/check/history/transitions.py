@@ -6,7 +6,7 @@ The search asks for it millions of times, so a request must cost no more than a 
 from __future__ import annotations
 
 from simswarm.check.history.model import (
-    REFUSED,
+    IMPOSSIBLE,
     Action,
     FailedSwap,
     Frozen,
@@ -14,7 +14,7 @@ from simswarm.check.history.model import (
     Register,
     Swap,
     Write,
-    begins,
+    is_prefix,
 )
 
 NO_VALUE = -1
@@ -56,15 +56,15 @@ class Transitions:
         if known is not None:
             return known
         found = self._register.apply(self.actions[kind], self._values[value])
-        after = NO_VALUE if found == REFUSED else self.number(found)
+        after = NO_VALUE if found == IMPOSSIBLE else self.number(found)
         self._after[kind][value] = after
         return after
 
-    def begins(self, value: int, longer: int) -> bool:
+    def is_prefix(self, value: int, longer: int) -> bool:
         """Return True if one value is a prefix of another, or equal to it."""
         known = self._begins.get((value, longer))
         if known is None:
-            known = begins(self._values[value], self._values[longer])
+            known = is_prefix(self._values[value], self._values[longer])
             self._begins[value, longer] = known
         return known
 

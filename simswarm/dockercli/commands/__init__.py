@@ -20,7 +20,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from simswarm.base.errors import Unsupported
-from simswarm.dockercli.command import Command, Group, near
+from simswarm.dockercli.command import Command, Group, suggestion
 from simswarm.dockercli.commands import network, node, secrets, service, stack, swarm, volume
 from simswarm.dockercli.commands.events import EVENTS
 from simswarm.dockercli.flags import Flag, FlagSet, UsageError
@@ -97,7 +97,7 @@ def _command(words: Sequence[str]) -> Command:
         raise Unsupported(f"docker {first} is not supported yet")
     group = GROUPS.get(first)
     if group is None:
-        hint = near(first, [*GROUPS, *_ALONE, *_NOT_YET_ALONE])
+        hint = suggestion(first, [*GROUPS, *_ALONE, *_NOT_YET_ALONE])
         raise UsageError(f"'{first}' is not a docker command.{hint}", first)
     name = group.aliases.get(name, name)
     full = f"{first} {name}".strip()
@@ -105,4 +105,6 @@ def _command(words: Sequence[str]) -> Command:
         return group.commands[name].parse(full, words[2:])
     if name in group.not_yet:
         raise Unsupported(f"docker {full} is not supported yet")
-    raise UsageError(f"'docker {full}' is not a docker command.{near(name, group.known)}", name)
+    raise UsageError(
+        f"'docker {full}' is not a docker command.{suggestion(name, group.known)}", name
+    )

@@ -47,7 +47,7 @@ class EventsCommand(Value, frozen=True):
         """None if it ends by itself."""
         return None if self.parsed.last("until") else _ENDLESS
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         return self.follow(context.now, [])
 

@@ -22,7 +22,7 @@ from simswarm.dockercli.dates import moment_of
 from simswarm.dockercli.errors import FROM_DAEMON, NotNamed, Refusal
 from simswarm.dockercli.filters import NETWORKS, Test, select
 from simswarm.dockercli.flags import FORCE, BadValue, Flag, FlagSet, Parsed, UsageError
-from simswarm.dockercli.formatters.table import LABELS, Columns, Look, listed
+from simswarm.dockercli.formatters.table import LABELS, Columns, ListFormat, format_list
 from simswarm.dockercli.formatters.units import SHORT_ID, instant_of, natural
 from simswarm.dockercli.local_networks import (
     LOCAL_DRIVERS,
@@ -61,7 +61,7 @@ class CreateNetworkCommand(Value, frozen=True):
     is_local: bool = False
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Create it, unless its name is taken."""
         check_network(self.spec)
         if self.spec.name in ("default", "none"):
@@ -84,7 +84,7 @@ class RemoveNetworksCommand(Value, frozen=True):
     force: bool = False
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Remove networks of the node or of the swarm; go on after one that fails."""
         scripts = (self._remove(name, context.local_networks) for name in self.names)
         return run_all(*scripts, keep_going=True)
@@ -110,7 +110,7 @@ def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
     shown = [network_json(one) for one in found if not one.spec.is_predefined]
     shown += map(local_network_json, context.local_networks.values())
     kept = select(shown, parsed.filters, NETWORKS)
-    return network_list(kept, parsed.look, whole_ids=parsed.is_set("no-trunc"))
+    return network_list(kept, parsed.list_format, whole_ids=parsed.is_set("no-trunc"))
 
 
 def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
@@ -195,7 +195,9 @@ COLUMNS = Columns(
 )
 
 
-def network_list(networks: Sequence[Mapping[str, Any]], look: Look, *, whole_ids: bool) -> str:
+def network_list(
+    networks: Sequence[Mapping[str, Any]], list_format: ListFormat, *, whole_ids: bool
+) -> str:
     """Print networks in natural order of their names."""
     rows = [
         {
@@ -211,7 +213,7 @@ def network_list(networks: Sequence[Mapping[str, Any]], look: Look, *, whole_ids
         }
         for one in sorted(networks, key=lambda one: natural(one["Name"]))
     ]
-    return listed(COLUMNS, rows, look)
+    return format_list(COLUMNS, rows, list_format)
 
 
 _SWITCHES = ("attachable", "internal", "ingress", "ipv6")

@@ -32,7 +32,7 @@ class NodeUpdateCommand(Value, frozen=True):
     node: str
     change: NodeChange
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         return operations.change_nodes([self.node], self.change)
 
@@ -41,11 +41,11 @@ def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
     nodes = yield from ask(ListNodes(), NodeList)
     kept = select(_shown(nodes), parsed.filters, NODES)
     if parsed.is_set("quiet"):  # docker then skips the info request, even if a template needs it
-        return node_list(kept, "", parsed.look)
+        return node_list(kept, "", parsed.list_format)
     info = yield from ask(GetInfo(), Info)
     root_ca = (yield from ask(GetCluster(), ClusterResult)).cluster.root_ca
     root = "" if root_ca is None else root_ca.trust.decode()
-    return node_list(kept, info.node_id, parsed.look, root=root)
+    return node_list(kept, info.node_id, parsed.list_format, root=root)
 
 
 SELF = "self"
@@ -103,7 +103,7 @@ def _update(parsed: Parsed) -> Command:
 
 def _role_syntax(role: NodeRole) -> Syntax:
     change = scripted(lambda parsed, context: operations.change_role(parsed.rest, role))
-    return Syntax(change, least=1, most=None)
+    return Syntax(change, min_args=1, max_args=None)
 
 
 GROUP = Group(

@@ -18,7 +18,7 @@ from simswarm.dockercli.command import Command, CommandContext, Group, Syntax
 from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.filters import SECRETS_AND_CONFIGS, select
 from simswarm.dockercli.flags import PRETTY, Flag, FlagSet, Parsed, UsageError
-from simswarm.dockercli.formatters.table import LABELS, Columns, Look, listed
+from simswarm.dockercli.formatters.table import LABELS, Columns, ListFormat, format_list
 from simswarm.dockercli.formatters.units import ago, natural, pretty_time, titled
 from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick, secrets_and_configs
@@ -41,7 +41,7 @@ class CreateSecretOrConfigCommand(Value, frozen=True):
     templating: str = ""
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Read the file and send what it holds."""
         try:
             data = context.read(self.file) if self.file else b""
@@ -66,7 +66,10 @@ COLUMNS: Mapping[SecretOrConfigKind, Columns] = {
 
 
 def secret_or_config_list(
-    kind: SecretOrConfigKind, secrets_and_configs: Sequence[Json], look: Look, now: Instant
+    kind: SecretOrConfigKind,
+    secrets_and_configs: Sequence[Json],
+    list_format: ListFormat,
+    now: Instant,
 ) -> str:
     """Print secrets or configs in natural order of their names."""
     rows = []
@@ -83,7 +86,7 @@ def secret_or_config_list(
         if kind == "secret":
             row["Driver"] = spec.get("Driver", {}).get("Name", "")
         rows.append(row)
-    return listed(COLUMNS[kind], rows, look)
+    return format_list(COLUMNS[kind], rows, list_format)
 
 
 def described_secret(secret: Json) -> str:
@@ -137,7 +140,7 @@ def group(kind: SecretOrConfigKind) -> Group:
     def ls(parsed: Parsed, context: CommandContext) -> Script[str]:
         shown = [secret_or_config_json(one) for one in (yield from secrets_and_configs(kind))]
         kept = select(shown, parsed.filters, SECRETS_AND_CONFIGS)
-        return secret_or_config_list(kind, kept, parsed.look, context.now)
+        return secret_or_config_list(kind, kept, parsed.list_format, context.now)
 
     def inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         known = yield from secrets_and_configs(kind)

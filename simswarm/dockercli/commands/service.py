@@ -55,7 +55,7 @@ class CreateCommand(Value, frozen=True):
         return self.service.spec
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Start the command's script."""
         read = self._read(context) if self.env_files else ()
         settings = self.service.settings.in_environment(context.variable)
@@ -79,7 +79,7 @@ class UpdateCommand(Value, frozen=True):
     change: ServiceChange = ServiceChange()
     rollback: bool = False
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         if self.rollback:
             return operations.rollback([self.service])
@@ -104,7 +104,7 @@ class ScaleCommand(Value, frozen=True):
 
     services: tuple[tuple[str, int | str], ...]
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         return operations.scale(self.services)
 
@@ -112,7 +112,7 @@ class ScaleCommand(Value, frozen=True):
 def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
     services = yield from operations.services()
     shown = services_with_numbers(services, (yield from operations.tasks()))
-    return service_list(select(shown, parsed.filters, SERVICES), parsed.look)
+    return service_list(select(shown, parsed.filters, SERVICES), parsed.list_format)
 
 
 def task_table(
@@ -142,7 +142,7 @@ def task_table(
         for one in tasks
     ]
     kept, whole = select(shown, filters, TASKS), parsed.is_set("no-trunc")
-    return task_list(kept, names, parsed.look, context.now, whole=whole)
+    return task_list(kept, names, parsed.list_format, context.now, whole=whole)
 
 
 def _node_id(nodes: Sequence[Node], name: str) -> str:
@@ -233,10 +233,10 @@ def _scale(parsed: Parsed) -> Command:
     return ScaleCommand(tuple(services))
 
 
-def task_list_syntax(play: Play, least: int, most: int | None) -> Syntax:
+def task_list_syntax(play: Play, min_args: int, max_args: int | None) -> Syntax:
     """Return the syntax of `ps`."""
     flags = Flag("no-trunc", "switch"), Flag("no-resolve", "switch")
-    return list_syntax(play, *flags, least=least, most=most)
+    return list_syntax(play, *flags, min_args=min_args, max_args=max_args)
 
 
 GROUP = Group(

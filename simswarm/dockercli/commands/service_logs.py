@@ -47,7 +47,7 @@ class LogsCommand(Value, frozen=True):
         """None if it ends by itself."""
         return _ENDLESS if self.follows else None
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         return self._print(context.now, [])
 

@@ -44,7 +44,7 @@ class DeployCommand(Value, frozen=True):
     """True if `--detach` is given, not assumed."""
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Read the files, then create or update what they declare."""
         config = yield from _read(self.files, context)
         if not self.is_detached and (version(config.client) or _DETACHES) >= _DETACHES:
@@ -67,7 +67,7 @@ class ConfigCommand(Value, frozen=True):
     purpose: Purpose
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Read the files and print the result; no node is asked."""
         return stack_config((yield from _read(self.files, context)))
 
@@ -96,14 +96,14 @@ def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
         stack = label(service.spec.labels, NAMESPACE_LABEL)
         if stack is not None:
             counts[stack] = counts.get(stack, 0) + 1
-    return stack_list(counts, parsed.look)
+    return stack_list(counts, parsed.list_format)
 
 
 def _services(parsed: Parsed, context: CommandContext) -> Script[str]:
     services = _of_stack((yield from operations.services()), parsed.rest[0])
     shown = services_with_numbers(services, (yield from operations.tasks()))
     kept = select(shown, parsed.filters, SERVICES)
-    return service_list(kept, parsed.look) if kept else _NOTHING.format(parsed.rest[0])
+    return service_list(kept, parsed.list_format) if kept else _NOTHING.format(parsed.rest[0])
 
 
 def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
@@ -210,7 +210,7 @@ GROUP = Group(
         "config": Syntax(_config, FlagSet(_FILE, Flag("skip-interpolation", "switch"))),
         "deploy": _checked(Syntax(_deploy, _DEPLOY, 1, 1)),
         "ls": _checked(list_syntax(_list, usual=(FORMAT,))),
-        "services": _checked(list_syntax(_services, least=1, most=1)),
+        "services": _checked(list_syntax(_services, min_args=1, max_args=1)),
         "ps": _checked(task_list_syntax(_tasks, 1, 1)),
         "rm": _checked(Syntax(scripted(_remove), FlagSet(DETACH), 1, None)),
     },

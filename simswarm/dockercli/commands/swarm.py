@@ -145,7 +145,7 @@ class UnlockCommand(Value, frozen=True):
     """`docker swarm unlock`: the key comes from stdin."""
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Send the key to the manager that is asked."""
         try:
             key = context.read("-").decode(errors="replace").strip()
@@ -268,7 +268,7 @@ class JoinCommand(Value, frozen=True):
     manager: str
     availability: Availability = Availability.ACTIVE
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         asked = self.token.startswith("@")
         token = context.token(self.token[1:]) if asked else self.token

@@ -18,7 +18,7 @@ from simswarm.dockercli import values
 from simswarm.dockercli.api_json import volume_json
 from simswarm.dockercli.command import Command, CommandContext, Group, Syntax, scripted
 from simswarm.dockercli.flags import FORCE, FORMAT, QUIET, Flag, FlagSet, Parsed, UsageError
-from simswarm.dockercli.formatters.table import Columns, Look, listed
+from simswarm.dockercli.formatters.table import Columns, ListFormat, format_list
 from simswarm.dockercli.formatters.units import natural
 from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick, volumes
@@ -35,14 +35,14 @@ class CreateVolumeCommand(Value, frozen=True):
     spec: VolumeSpec
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Request the volume; docker doesn't wait until the plugin has created it."""
         return (yield from ask(CreateVolume(self.spec), VolumeResult)).volume.spec.name
 
 
 def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
     shown = [volume_json(one) for one in (yield from volumes())]
-    return volume_list(shown, parsed.look, cluster=parsed.is_set("cluster"))
+    return volume_list(shown, parsed.list_format, cluster=parsed.is_set("cluster"))
 
 
 def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
@@ -71,7 +71,7 @@ COLUMNS = Columns(
 CLUSTER_COLUMNS = Columns("Name Group Driver Availability Status", "", _HEADINGS, "Name")
 
 
-def volume_list(volumes: Sequence[Json], look: Look, *, cluster: bool) -> str:
+def volume_list(volumes: Sequence[Json], list_format: ListFormat, *, cluster: bool) -> str:
     """Print volumes in natural order of their names. `cluster`: show the columns for cluster
     volumes, which no template can change."""
     rows = [
@@ -90,9 +90,9 @@ def volume_list(volumes: Sequence[Json], look: Look, *, cluster: bool) -> str:
         for one in sorted(volumes, key=lambda one: natural(one["Name"]))
     ]
     return (
-        listed(CLUSTER_COLUMNS, rows, Look("", look.quiet))
+        format_list(CLUSTER_COLUMNS, rows, ListFormat("", list_format.quiet))
         if cluster
-        else listed(COLUMNS, rows, look)
+        else format_list(COLUMNS, rows, list_format)
     )
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simswarm.dockercli.formatters.table import Columns, Look, listed
+from simswarm.dockercli.formatters.table import Columns, ListFormat, format_list
 from simswarm.dockercli.formatters.units import natural, optional, pretty_time, size, titled
 
 Json = Mapping[str, Any]
@@ -21,18 +21,18 @@ NODES = Columns(
 )
 
 
-def node_list(nodes: Sequence[Json], own: str, look: Look, *, root: str = "") -> str:
+def node_list(nodes: Sequence[Json], own: str, list_format: ListFormat, *, root: str = "") -> str:
     """Print nodes in natural order of their host names.
 
     Args:
         nodes: The nodes.
         own: The id of the node that was asked.
-        look: The format.
+        list_format: The format.
         root: The swarm's root certificate.
     """
     ordered = sorted(nodes, key=lambda one: natural(one["Description"].get("Hostname", "")))
     rows = [_row(one, own, root) for one in ordered]
-    return listed(NODES, rows, look)
+    return format_list(NODES, rows, list_format)
 
 
 def _row(node: Json, own: str, root: str) -> Json:

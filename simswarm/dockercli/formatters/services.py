@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simswarm.dockercli.formatters.table import Columns, Look, listed
+from simswarm.dockercli.formatters.table import Columns, ListFormat, format_list
 from simswarm.dockercli.formatters.units import SHORT_ID, natural, plain_image
 
 Json = Mapping[str, Any]
@@ -17,19 +17,19 @@ SERVICES = Columns("ID Name Mode Replicas Image Ports", type="*service.serviceCo
 STACKS = Columns("Name Services Orchestrator")
 
 
-def service_list(services: Sequence[Json], look: Look) -> str:
+def service_list(services: Sequence[Json], list_format: ListFormat) -> str:
     """Print services in natural order of their names."""
     ordered = sorted(services, key=lambda one: natural(one["Spec"]["Name"]))
-    return listed(SERVICES, [_row(one) for one in ordered], look)
+    return format_list(SERVICES, [_row(one) for one in ordered], list_format)
 
 
-def stack_list(services: Mapping[str, int], look: Look) -> str:
+def stack_list(services: Mapping[str, int], list_format: ListFormat) -> str:
     """Print stacks with their numbers of services."""
     rows = [
         {"Name": name, "Services": str(services[name]), "Orchestrator": "Swarm", "Namespace": ""}
         for name in sorted(services, key=natural)
     ]
-    return listed(STACKS, rows, look)
+    return format_list(STACKS, rows, list_format)
 
 
 def _row(service: Json) -> Json:

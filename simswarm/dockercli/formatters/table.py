@@ -17,7 +17,7 @@ LABELS = "_Labels"
 """The key of a row's labels as a mapping; templates read one with `{{.Label "a"}}`."""
 
 
-class Look(NamedTuple):
+class ListFormat(NamedTuple):
     """The `--format` and `--quiet` options of a list command."""
 
     format: str = ""
@@ -44,14 +44,16 @@ class Columns(NamedTuple):
         return self.headings.get(field, words)
 
 
-def listed(columns: Columns, rows: Sequence[Mapping[str, Any]], look: Look) -> str:
-    """Write a list as docker does.
+def format_list(
+    columns: Columns, rows: Sequence[Mapping[str, Any]], list_format: ListFormat
+) -> str:
+    """Format a list as docker does.
 
     Raises:
         BadTemplate: the template is wrong.
     """
-    form = look.format
-    if look.quiet and form in ("", "table"):
+    form = list_format.format
+    if list_format.quiet and form in ("", "table"):
         return "\n".join(str(row[columns.id]) for row in rows)
     if form in ("", "table"):
         fields = columns.shown.split()

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from simswarm.base.time import Instant
-from simswarm.dockercli.formatters.table import Columns, Look, listed
+from simswarm.dockercli.formatters.table import Columns, ListFormat, format_list
 from simswarm.dockercli.formatters.units import (
     SHORT_ID,
     ago,
@@ -35,7 +35,12 @@ class Names(NamedTuple):
 
 
 def task_list(
-    tasks: Sequence[Json], names: Names, look: Look, now: Instant, *, whole: bool = False
+    tasks: Sequence[Json],
+    names: Names,
+    list_format: ListFormat,
+    now: Instant,
+    *,
+    whole: bool = False,
 ) -> str:
     """Print tasks by name, the newest of each first. `whole`: don't truncate anything."""
     named = [(_name(task, names), task) for task in tasks]
@@ -44,10 +49,10 @@ def task_list(
     rows, before = [], ""
     for name, task in named:
         row = _row(task, names, now, whole=whole)
-        shown = f" \\_ {name}" if name == before and not look.format else name
+        shown = f" \\_ {name}" if name == before and not list_format.format else name
         rows.append({**row, "Name": shown})
         before = name
-    return listed(TASKS, rows, look)
+    return format_list(TASKS, rows, list_format)
 
 
 def _name(task: Json, names: Names) -> str:

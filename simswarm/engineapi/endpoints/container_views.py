@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simswarm.base.time import SECOND, Instant
-from simswarm.dockercli.api_json import Json, filled
+from simswarm.dockercli.api_json import Json, omit_empty
 from simswarm.dockercli.formatters.units import span
 from simswarm.engineapi.daemons import LocalContainer, long_id
 from simswarm.engineapi.endpoints.images import IMAGE_CONFIG, image_id, volume_path
@@ -148,7 +148,7 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
             "Error": "",
             "StartedAt": timestamp(state.started),
             "FinishedAt": timestamp(state.ended),
-            **filled(Health=state.healthy is not None and health),
+            **omit_empty(Health=state.healthy is not None and health),
         },
         "Image": image_id(config.image),
         "ResolvConfPath": f"{folder}/resolv.conf",
@@ -233,7 +233,7 @@ def _host_config(request: ApiRequest, container: LocalContainer) -> Json:
             {"Name": limit.name, "Hard": limit.hard, "Soft": limit.soft}
             for limit in options.ulimits
         ],
-        **filled(Init=options.init, Sysctls=dict(options.sysctls)),
+        **omit_empty(Init=options.init, Sysctls=dict(options.sysctls)),
         **container.settings,
     }
 

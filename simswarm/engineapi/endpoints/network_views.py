@@ -9,7 +9,7 @@ from contextlib import suppress
 from ipaddress import ip_interface, ip_network
 
 from simswarm.base.values import replace
-from simswarm.dockercli.api_json import Json, filled, network_json
+from simswarm.dockercli.api_json import Json, network_json, omit_empty
 from simswarm.dockercli.errors import Refusal
 from simswarm.engineapi.bodies import decode
 from simswarm.engineapi.daemons import LocalContainer, long_id
@@ -124,23 +124,24 @@ def attached_network_json(request: ApiRequest, network: Network) -> Json:
     plan = spec.addresses or (AddressPlan() if spec.ingress else None)
     if plan is not None and plan.subnets:
         plan = replace(plan, subnets=network.subnets)  # the allocator adds gateways in place
-    shown |= filled(IPv6Enabled=spec.ipv6, Internal=spec.internal, Attachable=spec.attachable)
-    shown |= filled(Ingress=spec.ingress, IPAMOptions=_plan(plan), Scope="swarm")
+    shown |= omit_empty(IPv6Enabled=spec.ipv6, Internal=spec.internal, Attachable=spec.attachable)
+    shown |= omit_empty(Ingress=spec.ingress, IPAMOptions=_plan(plan), Scope="swarm")
     allocated = {"Spec": shown, "DriverState": _driver(network.state or Driver())}
-    return request.head(network) | allocated | filled(IPAMOptions=_plan(network.addresses))
+    return request.head(network) | allocated | omit_empty(IPAMOptions=_plan(network.addresses))
 
 
 def _driver(driver: Driver) -> Json:
-    return filled(Name=driver.name, Options=dict(driver.options))
+    return omit_empty(Name=driver.name, Options=dict(driver.options))
 
 
 def _plan(plan: AddressPlan | None) -> Json:
     if plan is None:
         return {}
     subnets = [
-        filled(Subnet=item.subnet, Range=item.range, Gateway=item.gateway) for item in plan.subnets
+        omit_empty(Subnet=item.subnet, Range=item.range, Gateway=item.gateway)
+        for item in plan.subnets
     ]
-    return {"Driver": _driver(plan.driver or Driver()), **filled(Configs=subnets)}
+    return {"Driver": _driver(plan.driver or Driver()), **omit_empty(Configs=subnets)}
 
 
 # ── endpoints ────────────────────────────────────────────────────────────────────────────────
@@ -220,11 +221,11 @@ def connect(request: ApiRequest, container: LocalContainer, network: Json, setti
             break
     endpoint = endpoint_json(network["Id"], container.state.config.name, address) | settings
     wanted = settings.get("IPAMConfig", {}).get("IPv4Address")
-    endpoint |= filled(Gateway=gateway, IPAddress=wanted)
+    endpoint |= omit_empty(Gateway=gateway, IPAddress=wanted)
     if network["Name"] not in PREDEFINED:
         endpoint["Aliases"] = [*settings.get("Aliases", ()), container.state.id[:12]]
     if network["Scope"] == "swarm" and "IPAMConfig" not in settings:
-        endpoint["IPAMConfig"] = filled(IPv4Address=endpoint["IPAddress"])
+        endpoint["IPAMConfig"] = omit_empty(IPv4Address=endpoint["IPAddress"])
     container.endpoints[network["Name"]] = endpoint
 
 
@@ -266,7 +267,7 @@ def detailed(request: ApiRequest, network: Json, *, verbose: bool) -> Json:
         gateway = endpoint_json(id, request.name, "172.18.0.2/16")
         members["ingress-sbox"] = _member("gateway_ingress-sbox", gateway)
     if own is None or store is None:
-        return network | filled(Containers=members)
+        return network | omit_empty(Containers=members)
     balancer = _member(f"{name}-endpoint", endpoint_json(id, request.name, own))
     members[f"{name}-sbox" if network["Ingress"] else f"lb-{name}"] = balancer
     peers = [
@@ -284,7 +285,7 @@ def detailed(request: ApiRequest, network: Json, *, verbose: bool) -> Json:
             if node.description and item.network_id == id
         ]
         services[""] = {"VIP": "<nil>", "Ports": [], "LocalLBIndex": 0, "Tasks": tasks}
-    return shown | filled(Services=services)
+    return shown | omit_empty(Services=services)
 
 
 def _services(request: ApiRequest, store: Store, network_id: str) -> Json:

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from starlette.responses import Response
 
 from simswarm.base.values import replace
-from simswarm.dockercli.api_json import Json, filled
+from simswarm.dockercli.api_json import Json, omit_empty
 from simswarm.dockercli.api_service_json import port_json, service_json, task_json
 from simswarm.dockercli.errors import rpc_error
 from simswarm.dockercli.filters import SERVICES, TASKS, Test, select
@@ -65,7 +65,7 @@ def _json(request: ApiRequest, service: Service, tasks: Sequence[Task] | None = 
         if key in shown:
             shown[key] = request.engines.state.specs.get((service.id, version), shown[key])
     if (status := service.update_status) is not None:
-        times = filled(StartedAt=status.started_at, CompletedAt=status.completed_at)
+        times = omit_empty(StartedAt=status.started_at, CompletedAt=status.completed_at)
         shown["UpdateStatus"] |= {key: request.timestamp(at) for key, at in times.items()}
     if service.job is not None:
         shown["JobStatus"]["LastExecution"] = request.timestamp(service.job.last_execution)
@@ -150,7 +150,7 @@ async def _create(request: ApiRequest) -> Response:
     spec, warnings = await _prepare(request, body)
     created = await request.ask(control.CreateService(spec, name_it=True), control.ServiceResult)
     _remember(request, created.service, body)
-    return json_response(filled(ID=created.service.id, Warnings=warnings), 201)
+    return json_response(omit_empty(ID=created.service.id, Warnings=warnings), 201)
 
 
 async def _update(request: ApiRequest) -> Json:
@@ -211,7 +211,7 @@ def _task_json(request: ApiRequest, task: Task, networks: Json) -> Json:
     for attachment in shown.get("NetworksAttachments", ()):
         attachment["Network"] = networks.get(attachment["Network"]["ID"], attachment["Network"])
     ports = [port_json(port) for port in host_ports(task) for _ in ("IPv4", "IPv6")]
-    shown["Status"]["PortStatus"] = filled(Ports=ports)
+    shown["Status"]["PortStatus"] = omit_empty(Ports=ports)
     return shown
 
 

@@ -11,7 +11,7 @@ from ipaddress import IPv4Network, ip_address
 from simswarm.base.time import MILLISECOND, Duration
 from simswarm.base.values import replace
 from simswarm.dockercli import Conversation, Done, NodeChange, operations
-from simswarm.dockercli.api_json import SWARM_PORT, Json, cluster_spec_json, filled, trust_json
+from simswarm.dockercli.api_json import SWARM_PORT, Json, cluster_spec_json, omit_empty, trust_json
 from simswarm.dockercli.errors import Refusal, rpc_error
 from simswarm.dockercli.new_networks import parse_subnet
 from simswarm.engineapi.bodies import decode
@@ -82,7 +82,7 @@ async def swarm_info(request: ApiRequest) -> Json:
         found = await request.ask(control.ListNodes(), control.NodeList)
     except Refusal as refusal:
         return info | {"Error": api_error(refusal.error).message, "Cluster": _UNKNOWN_CLUSTER}
-    return info | filled(
+    return info | omit_empty(
         Nodes=len(found.nodes),
         Managers=len(found.managers),
         Cluster=_json(request, cluster),
@@ -255,7 +255,7 @@ async def _init(request: ApiRequest) -> str:
     spec = _first_spec(request, body)
     node_id = (await request.ask(control.InitSwarm(spec), control.Info)).node_id
     request.daemon.address, request.daemon.port = address
-    extras = filled(**_extras(body["Spec"]), DataPathPort=body.get("DataPathPort"))
+    extras = omit_empty(**_extras(body["Spec"]), DataPathPort=body.get("DataPathPort"))
     extras["DefaultAddrPool"] = body.get("DefaultAddrPool", [spec.address_pool]) or None
     request.engines.state.extras[(await _cluster(request)).id] = extras
     await request.session.spend(WATCH_DELAY)  # dockerd answers when it watches its manager

@@ -191,16 +191,16 @@ def _commit_index_goes_first(
     rule="damage in the middle of a log is refused",
     report="https://github.com/eBay/NuRaft/issues/185",
 )
-def _damage_ends_the_log(_: Any, image: bytes, name: str) -> Recovered:
+def _damage_ends_the_log(_: Any, contents: bytes, name: str) -> Recovered:
     try:
-        return recover(image, name)
+        return recover(contents, name)
     except StorageCorrupt:
         good: list[bytes] = []
         position = len(HEADER)
-        while (payload := records._payload_at(image, position)) is not None:
+        while (payload := records._payload_at(contents, position)) is not None:
             good.append(payload)
             position += records._FRAME.size + len(payload)
-        return Recovered(tuple(good), len(image) - position)
+        return Recovered(tuple(good), len(contents) - position)
 
 
 @bug(
@@ -211,8 +211,8 @@ def _damage_ends_the_log(_: Any, image: bytes, name: str) -> Recovered:
     rule="an incomplete record at the end of a log is cut off",
     report="https://github.com/moby/swarmkit/pull/2959",
 )
-def _torn_tail_stops_the_boot(_: Any, image: bytes, name: str) -> Recovered:
-    found = recover(image, name)
+def _torn_tail_stops_the_boot(_: Any, contents: bytes, name: str) -> Recovered:
+    found = recover(contents, name)
     if found.torn_bytes:
         raise StorageCorrupt(f"{name}: short record")
     return found

@@ -104,10 +104,10 @@ class StateFolder:
         return record
 
     def _socket_folder(self) -> str:
-        near = self.path / "sockets"
-        if len(os.fsencode(near)) + 50 < SOCKET_PATH_LIMIT:
-            near.mkdir(mode=0o700)
-            return str(near)
+        folder = self.path / "sockets"
+        if len(os.fsencode(folder)) + 50 < SOCKET_PATH_LIMIT:
+            folder.mkdir(mode=0o700)
+            return str(folder)
         return tempfile.mkdtemp(prefix="simswarm-")
 
     def save(self, record: SwarmRecord) -> None:

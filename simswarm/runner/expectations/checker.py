@@ -145,7 +145,7 @@ class ExpectationChecker:
 class EventuallyChecker(ExpectationChecker):
     """Checks that something becomes true within a time after a moment (default: by the end)."""
 
-    settle: Duration = 0
+    stable_for: Duration = 0
     """The decision may take this long after the deadline (a span that must stay stable)."""
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
@@ -193,12 +193,14 @@ class EventuallyChecker(ExpectationChecker):
         start, deadline = self.start, self.deadline
         if start is None:
             return ()
-        return (start,) if deadline is None else (start, deadline + 1, deadline + 1 + self.settle)
+        return (
+            (start,) if deadline is None else (start, deadline + 1, deadline + 1 + self.stable_for)
+        )
 
     def required_until(self) -> Instant | None:
         """Return the deadline."""
         deadline = self.deadline
-        return None if self.verdict is not None or deadline is None else deadline + self.settle
+        return None if self.verdict is not None or deadline is None else deadline + self.stable_for
 
     def outcome(self) -> ExpectationResult:
         """Return the result; if it did not come true, with the time spent waiting."""

@@ -119,12 +119,12 @@ class Converged(EventuallyChecker):
     ) -> None:
         super().__init__(view, resolver, expectation, name)
         self._span = StableSpan(view, self.check.service, self.check.stable, needs_services=True)
-        self.settle = self._span.monitor
+        self.stable_for = self._span.monitor
 
     def observe(self, now: Instant) -> None:
         """Update the time for which the services have been settled."""
         self._span.observe(now)
-        self.settle = self._span.monitor
+        self.stable_for = self._span.monitor
         if self.verdict != "undecided":
             super().observe(now)
 

@@ -39,13 +39,13 @@ class TimeSlot(NamedTuple):
 class Scope:
     """The nodes and services of a scenario that faults can be aimed at."""
 
-    def __init__(self, scenario: Scenario, most: int, *, leader: bool = False) -> None:
+    def __init__(self, scenario: Scenario, max_faulty: int, *, leader: bool = False) -> None:
         """`leader`: aim at `leader` instead of a manager by name, half of the time."""
         cluster = scenario.cluster
         self.managers = cluster.manager_names
         self._targets = (*self.managers, *(("leader",) * len(self.managers) if leader else ()))
         self.workers = cluster.worker_names
-        self.most = most
+        self.max_faulty = max_faulty
         """The maximum number of managers that may be faulty at once."""
         self.zones = {
             zone: tuple(machine.name for machine in cluster.machines if machine.zone == zone)
@@ -60,7 +60,7 @@ class Scope:
 
     def pick_node(self, dice: Dice) -> str:
         """Draw a manager or a worker, with equal chance."""
-        if not self.workers or (self.most and dice.one_in(2)):
+        if not self.workers or (self.max_faulty and dice.one_in(2)):
             return dice.one(self._targets)
         return dice.one(self.workers)
 
@@ -68,7 +68,7 @@ class Scope:
         """Draw one node, or sometimes several."""
         if not dice.one_in(4):
             return (self.pick_node(dice),)
-        count = dice.number(0, self.most)
+        count = dice.number(0, self.max_faulty)
         managers = dice.some(self.managers, count)
         workers = dice.some(self.workers, dice.number(0, (len(self.workers) + 1) // 2))
         return (*managers, *workers) or (self.pick_node(dice),)
@@ -142,10 +142,10 @@ def isolate(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
 
 def split(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Partition a minority of the managers, with about half of the workers, from the rest."""
-    if not scope.most or len(scope.managers) < 2:
+    if not scope.max_faulty or len(scope.managers) < 2:
         return []
-    most = min(scope.most, len(scope.managers) - 1)
-    apart = tuple(dice.some(scope.managers, dice.number(1, most)))
+    limit = min(scope.max_faulty, len(scope.managers) - 1)
+    apart = tuple(dice.some(scope.managers, dice.number(1, limit)))
     workers = tuple(name for name in scope.workers if dice.one_in(2))
     return [_event(slot, partition=[[*apart, *workers]])]
 
@@ -169,10 +169,10 @@ def flapping(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
 
 def bridge_only(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Cut the links between two groups of managers; one manager still reaches both."""
-    most = min(scope.most, len(scope.managers) - 2)
-    if most < 1:
+    limit = min(scope.max_faulty, len(scope.managers) - 2)
+    if limit < 1:
         return []
-    apart = dice.some(scope.managers, dice.number(1, most))
+    apart = dice.some(scope.managers, dice.number(1, limit))
     bridge = dice.one([name for name in scope.managers if name not in apart])
     others = [name for name in scope.managers if name not in (*apart, bridge)]
     link = {"from": _one(tuple(apart)), "to": _one(tuple(others)), "loss": "100%"}
@@ -253,7 +253,7 @@ def failing_disk(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
 
 def damaged_disk(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Corrupt a manager's log and restart it: it can't start again."""
-    if not scope.most:
+    if not scope.max_faulty:
         return []
     name = dice.one(scope.managers)
     damage = {"at": format_duration(slot.at), "disk": {"target": name, "corrupt": "1%"}}

@@ -216,8 +216,8 @@ class _Report:
             hint = one.hint
             if (undefined := _UNDEFINED.search(one.message)) is not None:
                 section = f"{undefined[1]}s"
-                near = did_you_mean(undefined[2], dict(getattr(config, section)))
-                hint = near or f"declare it under '{section}' of the stack"
+                suggestion = did_you_mean(undefined[2], dict(getattr(config, section)))
+                hint = suggestion or f"declare it under '{section}' of the stack"
             self._add(code, one.message, one.path, hint, file=refusal.file, key=one.is_key)
 
     def warn(self, config: Config, contents: Sequence[Mapping[str, Any]]) -> None:

@@ -48,7 +48,7 @@ class Files(NamedTuple):
 
     folder: FilePath | None
     """The folder that paths are relative to; None: no file is read."""
-    in_clear: bool = False
+    keep_secrets: bool = False
     """True: secrets are kept as they are, for live runs and for `plan`."""
     remarks: list[str] | None = None
     """Receives remarks on private files that will be in bundles."""
@@ -134,7 +134,7 @@ def _read(kind: FileKind, path: str, files: Files) -> SecretOrConfigData:
             files.remarks.append(f"the content of {path} will be in the run's bundle, and {why}")
     if kind == "env_file":
         hidden = hold("config", _VALUE.sub(_fingerprinted, _COMMENT.sub(b"", data)), files)
-        return SecretOrConfigData(data, hidden.kept) if files.in_clear else hidden
+        return SecretOrConfigData(data, hidden.kept) if files.keep_secrets else hidden
     return hold(kind, data, files)
 
 
@@ -143,11 +143,11 @@ def _fingerprinted(variable: re.Match[bytes]) -> bytes:
 
 
 def hold(kind: SecretOrConfigKind, data: bytes, files: Files) -> SecretOrConfigData:
-    """Return the data of a config; for a secret, placeholder data unless `in_clear` is set."""
+    """Return the data of a config; for a secret, placeholder data unless `keep_secrets` is set."""
     if kind == "config":
         return SecretOrConfigData(data, Payload(base64=base64.b64encode(data).decode()))
     kept = Payload(sha256=fingerprint(data), size=len(data))
-    return SecretOrConfigData(data, kept) if files.in_clear or not data else from_lock(kept)
+    return SecretOrConfigData(data, kept) if files.keep_secrets or not data else from_lock(kept)
 
 
 def from_lock(payload: Payload) -> SecretOrConfigData:

@@ -149,7 +149,7 @@ def _unknown_names(reading: Reading) -> Iterator[Problem]:
                     "W204", f"the switch '{name}' is no node", place, hint
                 )
             elif name not in known[kind] and not ("service" in kind and reading.is_incomplete):
-                hint = did_you_mean(name, known[kind]) or names.listed(kind.split()[-1])
+                hint = did_you_mean(name, known[kind]) or names.hint_for(kind.split()[-1])
                 place = reading.place_of(name, path)
                 yield reading.document.problem("W204", f"there is no {kind} '{name}'", place, hint)
 
@@ -299,8 +299,8 @@ def _unsatisfied(
 def _constraint_hint(text: str, constraint: Constraint, nodes: list[Node]) -> str:
     if constraint.subject == Subject.NOTHING:
         key = text.partition("=")[0].rstrip("!").strip()
-        near = did_you_mean(key, ("node.hostname", "node.role"))
-        return near or f"did you mean 'node.labels.{text.strip()}'?"
+        suggestion = did_you_mean(key, ("node.hostname", "node.role"))
+        return suggestion or f"did you mean 'node.labels.{text.strip()}'?"
     if constraint.subject == Subject.NODE_LABEL:
         values = [
             value for node in nodes for key, value in node.spec.labels if key == constraint.label

@@ -94,7 +94,7 @@ def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
     Raises:
         ScenarioErrors: it is wrong, or can't be run yet.
     """
-    loading = _Loading(_document(source), base_folder(source), in_clear=True, for_plan=True)
+    loading = _Loading(_document(source), base_folder(source), keep_secrets=True, for_plan=True)
     return usable(*loading.run(set)).scenario
 
 
@@ -143,9 +143,9 @@ def check_merged(files: Sequence[FilePath], set: Settings) -> list[Problem]:
 
 
 def read(
-    source: str | FilePath, settings: Settings, *, in_clear: bool = False
+    source: str | FilePath, settings: Settings, *, keep_secrets: bool = False
 ) -> tuple[Reading | None, list[Problem]]:
-    """Read a scenario as far as it goes. `in_clear`: with what its secrets hold, for a live run.
+    """Read as much of a scenario as is valid. `keep_secrets` keeps their data, for a live run.
 
     Returns:
         The reading, None if there was an error in its form; and the problems found.
@@ -154,7 +154,7 @@ def read(
         document = _document(source)
     except ScenarioErrors as errors:
         return None, list(errors.problems)
-    return _Loading(document, base_folder(source), in_clear=in_clear).run(settings)
+    return _Loading(document, base_folder(source), keep_secrets=keep_secrets).run(settings)
 
 
 def _document(source: str | FilePath) -> Document:
@@ -197,11 +197,11 @@ class _Loading:
         document: Document,
         folder: FilePath | None,
         *,
-        in_clear: bool = False,
+        keep_secrets: bool = False,
         for_plan: bool = False,
     ) -> None:
         """`folder`: what paths are relative to; None: no other file is read."""
-        self._document, self._folder, self._in_clear = document, folder, in_clear
+        self._document, self._folder, self._keep_secrets = document, folder, keep_secrets
         self._for_plan = for_plan
         self._problems: list[Problem] = []
 
@@ -262,14 +262,14 @@ class _Loading:
         """Return data in the models' shape: with variables and stacks read."""
         shaped = _normalised({"name": name, **_known_extensions(data)})
         environment = read_variables(
-            shaped, self._folder, self._document.problem, in_clear=self._in_clear
+            shaped, self._folder, self._document.problem, keep_secrets=self._keep_secrets
         )
         settings = Files(
             self._folder,
-            in_clear=self._in_clear,
+            keep_secrets=self._keep_secrets,
             variables=environment.values,
             client=client_choice(shaped.get("cluster")),
-            real_paths=self._in_clear and not self._for_plan,
+            real_paths=self._keep_secrets and not self._for_plan,
             default_network=self._for_plan or _has_inner_traffic(shaped),
         )
         stacks = StackReader(self._document, settings)

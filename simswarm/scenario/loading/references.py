@@ -53,7 +53,7 @@ class Names(NamedTuple):
     services: tuple[str, ...]
     zones: tuple[str, ...]
 
-    def listed(self, kind: str) -> str:
+    def hint_for(self, kind: str) -> str:
         """Return a hint that says which names of a kind there are."""
         known = {"node": self.nodes, "service": self.services, "zone": self.zones}[kind]
         if not known:
@@ -283,7 +283,7 @@ class _Checker:
         if len(variable.parts) == 2 and variable.dashed and whole in known:
             hint = f"a name with dashes is written {variable.parts[0]}['{whole}']"
         else:
-            hint = did_you_mean(name, known) or self._names.listed(kind)
+            hint = did_you_mean(name, known) or self._names.hint_for(kind)
         return 1, f"there is no {kind} '{name}'", hint
 
     # ── sweeps ───────────────────────────────────────────────────────────────────────────────

@@ -239,7 +239,7 @@ def command_of(line: str, stdin: str | bytes, scenario: Scenario) -> Docker:
         return Docker(command=line, payload=held)
     if isinstance(command, UnlockCommand):
         # the key itself is used, and only its fingerprint kept
-        held = hold("secret", data, Files(None, in_clear=True))
+        held = hold("secret", data, Files(None, keep_secrets=True))
         return Docker(command=line, payload=held)
     # in quotes: a line may look like a mapping
     document = Document(json.dumps(line, ensure_ascii=False), "command")

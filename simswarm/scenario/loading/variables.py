@@ -53,7 +53,7 @@ class Environment(NamedTuple):
 
 
 def read_variables(
-    data: Mapping[str, Any], folder: FilePath | None, report: Report, *, in_clear: bool = False
+    data: Mapping[str, Any], folder: FilePath | None, report: Report, *, keep_secrets: bool = False
 ) -> Environment:
     """Read the variables of a scenario: those of its files, then its own.
 
@@ -63,7 +63,7 @@ def read_variables(
         data: The scenario's data.
         folder: The folder that its paths are relative to; None: no file is read.
         report: Makes a problem.
-        in_clear: Keep the values of secrets, for a live run.
+        keep_secrets: Keep the values of secrets, for a live run.
     """
     found: dict[str, Any] = {}
     problems: list[Problem] = []
@@ -90,7 +90,9 @@ def read_variables(
             # `DB_SECRET: pw2` names a secret, and doesn't hold one
             is_name = isinstance(value, str) and value in public
             variables[name] = (
-                Variable(value) if is_name else read_variable(name, value, in_clear=in_clear)
+                Variable(value)
+                if is_name
+                else read_variable(name, value, keep_secrets=keep_secrets)
             )
     return Environment(variables, problems, has_files=bool(names))
 

@@ -57,13 +57,13 @@ def is_secret(name: str, value: str) -> bool:
     return value != "" and (named or _PRIVATE.search(value) is not None)
 
 
-def read_variable(name: str, value: object, *, in_clear: bool = False) -> Variable:
+def read_variable(name: str, value: object, *, keep_secrets: bool = False) -> Variable:
     """Read the value of a variable in a scenario or in a file of variables.
 
     Args:
         name: The variable's name, which tells if it is a secret.
         value: A text, number or boolean; `{sha256: …}` in locked scenarios.
-        in_clear: Keep the values of secrets, for a live run.
+        keep_secrets: Keep the values of secrets, for a live run.
     """
     match value:
         case Variable():
@@ -81,7 +81,7 @@ def read_variable(name: str, value: object, *, in_clear: bool = False) -> Variab
     if not is_secret(name, text):
         return Variable(text)
     shown = fingerprint(text.encode())
-    return Variable(text if in_clear else shown, shown)
+    return Variable(text if keep_secrets else shown, shown)
 
 
 class BadLine(ValueError):

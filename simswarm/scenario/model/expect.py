@@ -271,8 +271,8 @@ class Expectation(Located):
             listed = " and ".join(found)
             raise wrong("E110", f"one kind per expectation, found {listed}: make them two")
         if not found:
-            near = (did_you_mean(str(key), KINDS) for key in data)
-            hint = next(filter(None, near), f"one of: {', '.join(KINDS)}")
+            suggestions = (did_you_mean(str(key), KINDS) for key in data)
+            hint = next(filter(None, suggestions), f"one of: {', '.join(KINDS)}")
             raise wrong("E110", "an expectation needs one kind", hint)
         kind = found[0]
         if data[kind] is None:

@@ -115,5 +115,5 @@ def warned_once(problems: Sequence[Problem]) -> list[Problem]:
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
     """Return a hint with the most similar known word, or an empty string."""
-    near = difflib.get_close_matches(name, list(known), n=1, cutoff=0.6)
-    return f"did you mean '{near[0]}'?" if near else ""
+    matches = difflib.get_close_matches(name, list(known), n=1, cutoff=0.6)
+    return f"did you mean '{matches[0]}'?" if matches else ""

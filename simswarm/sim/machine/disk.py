@@ -97,11 +97,11 @@ class Disk:
 
         The tail is cut off afterwards, so that the next append follows a complete record.
         """
-        image = {file.name: file.image() for file in self._files.values() if file.exists}
+        contents = {file.name: file.contents() for file in self._files.values() if file.exists}
         for file in self._files.values():
             file.tail = b""
             file.error = None
-        return image
+        return contents
 
     def place(self, name: str, record: bytes) -> None:
         """Create a file with one record, before the machine's first boot."""

@@ -49,7 +49,7 @@ class File:
             self.records = Records(self._spill_file, write.records if self.exists else ())
             self.damaged.clear()
 
-    def image(self) -> bytes:
+    def contents(self) -> bytes:
         """Return the file's bytes."""
         frames = [
             self.damaged.get(number) or frame(record) for number, record in enumerate(self.records)
