@@ -138,8 +138,8 @@ def _shrink(job: Job) -> Line:
             "cpu": round(time.process_time() - begun, 4),
             "seed": job.first,
             "invariant": caught.invariant,
-            "before": caught.drawn,
-            "after": len(caught.left),
+            "before": caught.original_count,
+            "after": len(caught.faults),
             "necessary": sum(caught.necessary),
         },
     )

@@ -290,8 +290,8 @@ class NodeVolumes:
         wanted = self._wanted.get(id)
         if wanted is None:
             return ()
-        act: VolumeOperation = "mount" if isinstance(wanted, AssignVolume) else "unmount"
-        return (CallVolumePlugin(wanted.plugin, act, wanted.volume),)
+        operation: VolumeOperation = "mount" if isinstance(wanted, AssignVolume) else "unmount"
+        return (CallVolumePlugin(wanted.plugin, operation, wanted.volume),)
 
     def on_answers(self, id: str, answers: tuple[Answer, ...]) -> None:
         """Handle the plugin's answer. If the opposite is wanted by now, that comes next."""
@@ -303,7 +303,7 @@ class NodeVolumes:
 
     def _succeeded(self, id: str, command: CallVolumePlugin) -> None:
         wanted = isinstance(self._wanted[id], AssignVolume)
-        if command.act == "mount":
+        if command.operation == "mount":
             self._mounted[id] = None
             if wanted:
                 self._user.on_volume_mounted(id)

@@ -208,7 +208,7 @@ class CallVolumePlugin(Value, frozen=True, tag=8):
     """Call a CSI plugin of the engine, for a cluster volume. `volume` is the volume's name."""
 
     plugin: str
-    act: VolumeOperation
+    operation: VolumeOperation
     volume: str
     node: str = ""
     """The node for `publish` and `unpublish`."""

@@ -181,7 +181,7 @@ def _parse(template: str, functions: Functions) -> Part:
     pieces.append(rest.lstrip() if trims else rest)
     parser = _BlockParser(pieces)
     parts = parser.read(0)
-    if parser.left:
+    if parser.remaining:
         raise _ParseError("unexpected {{end}}")
     return parts
 
@@ -224,24 +224,24 @@ class _BlockParser:
     __slots__ = ("left",)
 
     def __init__(self, pieces: list[str | Action]) -> None:
-        self.left = pieces[::-1]
+        self.remaining = pieces[::-1]
 
     def read(self, depth: int) -> Part:
         """Parse everything up to the end of this block."""
         if depth > DEPTH_LIMIT:
             raise _ParseError("nested too deeply")
         parts: list[str | Action | Block] = []
-        while self.left:
-            piece = self.left[-1]
+        while self.remaining:
+            piece = self.remaining[-1]
             if isinstance(piece, str) or piece.tokens[0].text not in _KEYWORDS:
-                self.left.pop()
+                self.remaining.pop()
                 if piece:
                     parts.append(piece)
                 continue
             word = piece.tokens[0].text
             if word in ("end", "else"):
                 return tuple(parts)
-            self.left.pop()
+            self.remaining.pop()
             parts.append(self._block(word, piece.tokens[1:], depth))
         return tuple(parts)
 
@@ -261,7 +261,7 @@ class _BlockParser:
 
     def _closing(self) -> tuple[Token, ...]:
         """Return the `end` or `else` that ends a block."""
-        piece = self.left.pop() if self.left else ""
+        piece = self.remaining.pop() if self.remaining else ""
         if isinstance(piece, str):
             raise _ParseError("unexpected EOF")
         return piece.tokens

@@ -109,7 +109,7 @@ class VolumeQueue:
             "volume.plugin",
             volume=command.volume,
             plugin=command.plugin,
-            action=command.act,
+            action=command.operation,
             subject=subject,
             message=error,
         )

@@ -97,7 +97,7 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
 
     def _check_publication(self, task: Task, volume: Volume) -> None:
         self.checked += 1
-        there = volume.on(task.node_id)
+        there = volume.publication_on(task.node_id)
         if there is None or there.state is not PublishState.PUBLISHED:
             self.broken(f"{describe(task)} runs where volume {volume.spec.name} is not published")
 

@@ -1,8 +1,8 @@
 """`simswarm hunt`: runs with random faults until an invariant is violated, and shrinks the failing
 run.
 
-Not here: saving and printing counterexamples (`cli/caught.py`), `simswarm run` for hunts' files
-(`cli/hunt_file.py`).
+Not here: saving and printing counterexamples (`counterexamples.py`), `simswarm run` for hunts'
+files (`cli/hunt_file.py`).
 """
 
 from __future__ import annotations
@@ -276,7 +276,7 @@ def _search(
     from simswarm.hunt.target import NotReproducible
 
     _announce(search)
-    caught: list[tuple[Counterexample, Path]] = []
+    found: list[tuple[Counterexample, Path]] = []
     with sigterm_interrupts():
         try:
             if not search.is_over and not (search.figures.failed and not search.keep_going):
@@ -292,15 +292,15 @@ def _search(
             for seed, invariant, message in search.distinct[:MAX_SHRUNK]:
                 say(f"seed {seed} fails: {invariant}", style="bold red")
                 say(f"  {message}")
-                caught.append(_shrink(search.target, seed, out))
+                found.append(_shrink(search.target, seed, out))
         except KeyboardInterrupt:
-            _print_resume_hint(search, caught)
+            _print_resume_hint(search, found)
             raise
         except NotReproducible as error:
             say(f"NOT DETERMINISTIC: {error.message}")
             answer_failure(NOT_DETERMINISTIC, error.message)
             raise typer.Exit(NOT_DETERMINISTIC) from None
-    _report(search, caught)
+    _report(search, found)
 
 
 def _announce(search: Search) -> None:
@@ -314,21 +314,21 @@ def _announce(search: Search) -> None:
 
 def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path]:
     """Shrink a seed's failing scenario, and save the smallest file at every step."""
-    from simswarm.cli.caught import remark, saving, write
+    from simswarm.cli.counterexamples import header_comment, saving, write
 
     path = out / f"{target.label}-{seed}.yaml"
-    found = target.catch(seed)
-    write(path, remark(found, str(path)) + found.text)
+    found = target.counterexample(seed)
+    write(path, header_comment(found, str(path)) + found.text)
     say(f"saved {path}; shrinking it …")
     with saving(path) as save:
         small = target.make_small(seed, save)
-    write(path, remark(small, str(path)) + small.text)
+    write(path, header_comment(small, str(path)) + small.text)
     return small, path
 
 
-def _print_resume_hint(search: Search, caught: list[tuple[Counterexample, Path]]) -> None:
+def _print_resume_hint(search: Search, found: list[tuple[Counterexample, Path]]) -> None:
     say(f"\nstopped: {_done(search.figures)}")
-    for _, path in caught:
+    for _, path in found:
         say(f"found  {path}")
     say(f"go on with the same command: it takes up its journal at seed {search.next_seed}")
     if state.format != "text":
@@ -342,29 +342,30 @@ def _done(figures: Figures) -> str:
 # ── reporting ────────────────────────────────────────────────────────────────────────────────
 
 
-def _report(search: Search, caught: list[tuple[Counterexample, Path]]) -> NoReturn:
-    from simswarm.cli.caught import fields, save_page, tell
+def _report(search: Search, found: list[tuple[Counterexample, Path]]) -> NoReturn:
+    from simswarm.cli.counterexamples import print_story, save_page, to_json
 
-    if caught:
+    if found:
         search.done.end("violated")
     elif search.is_over:
         search.done.end("held")
     if state.format != "text":
-        for _, path in caught:
+        for _, path in found:
             save_page(path)
-        found = [
-            fields(catch, path) | {"page": str(path.with_suffix(".html"))} for catch, path in caught
+        rows = [
+            to_json(counterexample, path) | {"page": str(path.with_suffix(".html"))}
+            for counterexample, path in found
         ]
-        if found:
-            put_json(_json(search) | {"verdict": "violated"} | found[0] | {"found": found})
+        if rows:
+            put_json(_json(search) | {"verdict": "violated"} | rows[0] | {"found": rows})
         else:
             put_json(_json(search) | {"verdict": "held" if search.figures.runs else "undecided"})
     else:
-        for catch, path in caught:
-            tell(catch, path)
-        if not caught:
+        for counterexample, path in found:
+            print_story(counterexample, path)
+        if not found:
             _print_no_violation(search)
-    if caught:
+    if found:
         raise typer.Exit(FAILED)
     raise typer.Exit(OK if search.figures.runs else UNDECIDED)
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.cli.caught import write
+from simswarm.cli.counterexamples import write
 from simswarm.cli.exits import FAILED, OK, InvalidUsage, guarded, sigterm_interrupts
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_result, say

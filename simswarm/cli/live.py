@@ -147,12 +147,12 @@ def _load_and_check(
     """
     from simswarm.hunt.api import is_hunt
     from simswarm.runner.live_support import check_live
-    from simswarm.scenario.loading.load import read, usable
+    from simswarm.scenario.loading.load import read, require_valid
     from simswarm.scenario.shipped import find_scenario
 
     if is_hunt(find_scenario(file)):
         raise InvalidUsage("this file describes a hunt, which can't run live: use simswarm run")
-    reading = usable(*read(find_scenario(file), given, keep_secrets=True))
+    reading = require_valid(*read(find_scenario(file), given, keep_secrets=True))
     return reading.scenario, check_live(reading, has_image)
 
 

@@ -31,7 +31,7 @@ def shrink(
     Faults and events are left out until each one that remains is necessary; then nodes, services
     and settings get simpler. The same invariant or expectation still fails.
     """
-    from simswarm.cli.caught import fields, remark, saving, write
+    from simswarm.cli.counterexamples import header_comment, saving, to_json, write
     from simswarm.cli.show import run_command
     from simswarm.hunt.api import is_hunt
 
@@ -39,22 +39,25 @@ def shrink(
     path = out or SHRUNK / f"{opened.path.stem}.yaml"
     try:
         with saving(path) as save:
-            caught = _of_hunt(opened, save) if is_hunt(opened.lock) else _of_swarm(opened, save)
+            found = _of_hunt(opened, save) if is_hunt(opened.lock) else _of_swarm(opened, save)
     except KeyboardInterrupt:
         if path.exists():
             say(f"\nstopped: {path} is the smallest so far")
         raise
-    text = remark(caught, str(path)) + caught.text
+    text = header_comment(found, str(path)) + found.text
     write(path, text)
-    say(f"fails: {caught.invariant}", style="bold red")
-    say(f"  {caught.message}")
-    for words, needed in zip(caught.left, caught.necessary, strict=True):
+    say(f"fails: {found.invariant}", style="bold red")
+    say(f"  {found.message}")
+    for words, needed in zip(found.faults, found.necessary, strict=True):
         say(f"  {'necessary    ' if needed else 'not necessary'}  {words}")
-    say(f"{caught.drawn} faults and events at first, {len(caught.left)} left, {caught.played} runs")
+    say(
+        f"{found.original_count} faults and events at first, "
+        f"{len(found.faults)} left, {found.runs} runs"
+    )
     if state.format == "text":
         put(text.rstrip("\n"))
     else:
-        put_json({"verdict": "shrunk", **fields(caught, path), "scenario": text})
+        put_json({"verdict": "shrunk", **to_json(found, path), "scenario": text})
     say(f"again  {run_command(path)}")
     raise typer.Exit(OK)
 
@@ -65,10 +68,10 @@ def _of_hunt(opened: Bundle, on_text: OnText) -> Counterexample:
 
     if _failed(opened):
         on_text(opened.lock, 0)
-    caught = smallest_of(read(opened.lock), on_text)
-    if caught is None:
+    found = smallest_of(read(opened.lock), on_text)
+    if found is None:
         raise _nothing(opened)
-    return caught
+    return found
 
 
 def _of_swarm(opened: Bundle, on_text: OnText) -> Counterexample:

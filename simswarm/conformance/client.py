@@ -129,7 +129,7 @@ class Swarm:
         before, local = len(proposals), dict(self._context.local_networks)
         self._sent.clear()
         try:
-            done = self._converse(parse(line).command)
+            done = self._run_command(parse(line).command)
         except UsageError as error:
             done = Done("", error.message_of(self._context.client))
         except SimswarmError as error:
@@ -152,7 +152,7 @@ class Swarm:
         }
         return dict(self._without_ids(outcome))
 
-    def _converse(self, command: Command) -> Done:
+    def _run_command(self, command: Command) -> Done:
         conversation = command.start(self._context)
         step = conversation.start()
         while not isinstance(step, Done):

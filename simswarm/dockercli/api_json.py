@@ -44,7 +44,7 @@ SERIAL = "com.docker.network.ipam.serial"
 Json = dict[str, Any]
 
 
-def head(id: str, meta: Meta) -> Json:
+def metadata_json(id: str, meta: Meta) -> Json:
     """Return the fields with which every object begins."""
     return {
         "ID": id,
@@ -124,7 +124,7 @@ def with_port(address: str) -> str:
 def node_json(node: Node, manager: ManagerStatus | None = None) -> Json:
     """Convert a node. `manager`: its state as a Raft member, if it is one."""
     spec = node.spec
-    shown = head(node.id, node.meta)
+    shown = metadata_json(node.id, node.meta)
     shown["Spec"] = {
         **omit_empty(Name=spec.name if node.name != spec.name else ""),
         "Labels": mapping(spec.labels),
@@ -205,7 +205,7 @@ def trust_json(trust: TLSInfo) -> Json:
 def secret_or_config_json(item: SecretOrConfig) -> Json:
     """Convert a secret or config; only a config shows its content."""
     spec = item.spec
-    shown = head(item.id, item.meta)
+    shown = metadata_json(item.id, item.meta)
     shown["Spec"] = {"Name": spec.name, "Labels": mapping(spec.labels)}
     if isinstance(item, Config):
         shown["Spec"]["Data"] = base64.b64encode(spec.data).decode()
@@ -247,7 +247,7 @@ def volume_json(volume: Volume) -> Json:
     created = pretty_time(moment(volume.meta.created_at)).removesuffix("utc") + "UTC"
     return {
         "ClusterVolume": {
-            **head(volume.id, volume.meta),
+            **metadata_json(volume.id, volume.meta),
             "Spec": _spec_json(spec),
             **omit_empty(PublishStatus=published),
             **info_field,

@@ -9,7 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from simswarm.base.engine import HealthCheck, OpenStdin, Windows
-from simswarm.dockercli.api_json import Json, dashed, generic_json, head, mapping, omit_empty, word
+from simswarm.dockercli.api_json import (
+    Json,
+    dashed,
+    generic_json,
+    mapping,
+    metadata_json,
+    omit_empty,
+    word,
+)
 from simswarm.dockercli.formatters.units import moment
 from simswarm.dockercli.spec_changes import default_settings
 from simswarm.dockercli.values import size
@@ -54,7 +62,7 @@ def service_json(
         tasks: Tasks to count for the service's status; None: leave the status out.
     """
     spec = default_settings(service.spec) if with_defaults else service.spec
-    shown = head(service.id, service.meta)
+    shown = metadata_json(service.id, service.meta)
     shown["Spec"] = spec_json(spec)
     if service.previous_spec is not None:
         shown["PreviousSpec"] = spec_json(service.previous_spec)
@@ -328,7 +336,7 @@ def _update_status(status: UpdateStatus) -> Json:
 
 def task_json(task: Task) -> Json:
     """Convert a task."""
-    shown = head(task.id, task.meta)
+    shown = metadata_json(task.id, task.meta)
     status = task.status
     shown["Labels"] = {}
     shown["Spec"] = task_spec_json(task.spec)

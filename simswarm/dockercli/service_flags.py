@@ -40,7 +40,7 @@ from simswarm.dockercli.spec_changes import (
     OPTIONS,
     ListChange,
     ServiceChange,
-    given,
+    without_none,
 )
 from simswarm.model.networks import NetworkReference
 from simswarm.model.secrets_configs import KINDS, Reference
@@ -327,7 +327,7 @@ def service_change(parsed: Parsed, *, is_update: bool) -> ServiceChange:
         raise UsageError(str(error), "--generic-resource") from None
     lists[GENERIC] = replace(lists[GENERIC], add=generic)
     return ServiceChange(
-        given(settings),
+        without_none(settings),
         {path: change for path, change in lists.items() if change != ListChange()},
         replicas=parsed.one("replicas", values.replicas),
         max_concurrent=parsed.one("max-concurrent", values.unsigned),

@@ -84,7 +84,7 @@ class NodeChange(Value, frozen=True):
     role: NodeRole | None = None
 
 
-def given(values: Mapping[str, Any]) -> dict[str, Any]:
+def without_none(values: Mapping[str, Any]) -> dict[str, Any]:
     """Drop the settings that are None."""
     return {key: value for key, value in values.items() if value is not None}
 
@@ -100,7 +100,7 @@ def changed_node(spec: NodeSpec, change: NodeChange) -> NodeSpec:
         if key not in known:
             raise Refusal(f"key {key} doesn't exist in node's labels")
         del known[key]
-    new = given({"availability": change.availability, "role": change.role})
+    new = without_none({"availability": change.availability, "role": change.role})
     return replace(spec, labels=labels(known), **new)
 
 

@@ -13,7 +13,7 @@ from starlette.responses import Response
 
 from simswarm.base.errors import SimswarmError
 from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.dockercli.api_json import Json, head
+from simswarm.dockercli.api_json import Json, metadata_json
 from simswarm.dockercli.filters import Filters
 from simswarm.dockercli.flags import FALSE, TRUE
 from simswarm.dockercli.formatters.units import moment
@@ -163,10 +163,10 @@ class ApiRequest:
         """Convert a simulated wall-clock time to real time, and format it."""
         return moment(max(0, wall + self.shift))
 
-    def head(self, item: objects.StoredObject) -> Json:
+    def metadata(self, item: objects.StoredObject) -> Json:
         """Return an object's id, version and times for the client."""
         times = (max(0, at + self.shift) for at in (item.meta.created_at, item.meta.updated_at))
-        return head(item.id, objects.Meta(item.meta.version, *times))
+        return metadata_json(item.id, objects.Meta(item.meta.version, *times))
 
     # ── the swarm ────────────────────────────────────────────────────────────────────────────
 

@@ -74,7 +74,9 @@ def drop_newer_fields(body: Json, api_version: tuple[int, ...]) -> None:
             parent.pop(key, None)
 
 
-def member(body: Json, key: str, default: Member, error: str, *, any_case: bool = False) -> Member:
+def enum_field(
+    body: Json, key: str, default: Member, error: str, *, any_case: bool = False
+) -> Member:
     """Read a word of an enumeration. `error` is the message for an unknown one, with `{}`."""
     members: dict[str, Member] = {dashed(item): item for item in (default, *type(default))}
     if not any_case and key in body and body[key] not in members:
@@ -256,7 +258,7 @@ def _restart_policy(body: Json | None) -> specs.RestartPolicy | None:
     if body is None:
         return None
     error = 'invalid RestartCondition: "{}"'
-    condition = member(body, "Condition", specs.RestartCondition.ANY, error)
+    condition = enum_field(body, "Condition", specs.RestartCondition.ANY, error)
     return specs.RestartPolicy(
         condition, body.get("Delay"), body["MaxAttempts"], body.get("Window")
     )
@@ -269,10 +271,10 @@ def _update_config(body: Json | None) -> specs.UpdateConfig | None:
     return specs.UpdateConfig(
         body["Parallelism"],
         body.get("Delay", 0),
-        member(body, "FailureAction", specs.FailureAction.PAUSE, error),
+        enum_field(body, "FailureAction", specs.FailureAction.PAUSE, error),
         body.get("Monitor"),
         float(body["MaxFailureRatio"]),
-        member(body, "Order", specs.UpdateOrder.STOP_FIRST, "unrecognized update order {}"),
+        enum_field(body, "Order", specs.UpdateOrder.STOP_FIRST, "unrecognized update order {}"),
     )
 
 
@@ -289,7 +291,7 @@ def _endpoint(body: Json | None) -> specs.EndpointSpec | None:
         )
         for port in body.get("Ports", ())
     )
-    mode = member(body, "Mode", specs.EndpointMode.VIP, 'invalid resolution mode: "{}"')
+    mode = enum_field(body, "Mode", specs.EndpointMode.VIP, 'invalid resolution mode: "{}"')
     return specs.EndpointSpec(mode, ports)
 
 

@@ -26,7 +26,7 @@ from typing import Literal
 from simswarm.fidelity.history import (
     ENDED,
     STOPPING,
-    UNDER_WAY,
+    UPDATE_IN_PROGRESS,
     History,
     NodeChange,
     TaskChange,
@@ -73,7 +73,7 @@ def is_settled(history: History, t: float) -> bool:
     updating: dict[str, bool] = {}
     for update in history.updates:
         if update.t <= t:
-            updating[update.service] = update.state in UNDER_WAY
+            updating[update.service] = update.state in UPDATE_IN_PROGRESS
     if any(updating.values()):
         return False
     statuses = history.statuses(t)
@@ -92,7 +92,7 @@ class _View:
 
     def __init__(self, history: History, start: float, end: float) -> None:
         self.history, self.start, self.end = history, start, end
-        self.blur = history.blur
+        self.precision = history.precision
         self.images: dict[str, list[str]] = {}
         for task in sorted(history.tasks, key=lambda task: task.created):
             known = self.images.setdefault(task.service, [])
@@ -171,7 +171,7 @@ def _groups(view: _View) -> Iterator[tuple[str, frozenset[str]]]:
     for node, verbs in view.touched.items():
         touched.setdefault(f"the node of '{verbs[-1]}'", set()).add(node)
     yield from ((name, frozenset(nodes)) for name, nodes in sorted(touched.items()))
-    for label, members in view.history.labelled(view.end).items():
+    for label, members in view.history.nodes_by_label(view.end).items():
         yield f"nodes with {label}", members
 
 
@@ -209,7 +209,7 @@ def _running_range(view: _View, tasks: list[TaskHistory]) -> tuple[int, int]:
     count = 0
     for task in tasks:
         began = task.running
-        ends = [t for t in (task.ended, task.asked, task.gone) if t is not None]
+        ends = [t for t in (task.ended, task.stop_requested, task.gone) if t is not None]
         ended = min(ends, default=None)
         if began is None or (ended is not None and ended <= max(began, view.start)):
             continue  # a task may start running after it was told to stop
@@ -239,17 +239,25 @@ def _durations(
     for task in made:
         before = _predecessor(task, tasks)
         if before is not None:
-            causes = [before.ended, before.asked, *_node_available_times(view, task)]
-            past = [t for t in causes if t is not None and t <= task.created + view.blur]
+            causes = [before.ended, before.stop_requested, *_node_available_times(view, task)]
+            past = [t for t in causes if t is not None and t <= task.created + view.precision]
             if past:
                 add("replaced after", "timer", task.created, min(max(past), task.created))
-            ended = before.ended if before.asked and _earlier(before.ended, task.allowed) else None
-            add("replacement had to wait", "timer", task.allowed, task.created, ended)
-        add("start took", "work", task.running, task.created, task.allowed)
+            ended = (
+                before.ended
+                if before.stop_requested and _earlier(before.ended, task.start_requested)
+                else None
+            )
+            add("replacement had to wait", "timer", task.start_requested, task.created, ended)
+        add("start took", "work", task.running, task.created, task.start_requested)
     for task in tasks:
-        if view.within(task.asked) and task.asked is not None and task.running is not None:
-            if task.ended is None or task.ended >= task.asked:
-                add("stop took", "work", task.ended, task.asked)
+        if (
+            view.within(task.stop_requested)
+            and task.stop_requested is not None
+            and task.running is not None
+        ):
+            if task.ended is None or task.ended >= task.stop_requested:
+                add("stop took", "work", task.ended, task.stop_requested)
             else:
                 add("ran for", "work", task.ended, task.running)
     moments = sorted(
@@ -298,7 +306,7 @@ def _orders(
         if before is None:
             continue
         moments = {
-            "the old task was to stop": (before.asked_since, before.asked),
+            "the old task was to stop": (before.earliest_stop_request, before.stop_requested),
             "the old task ended": (before.ended, before.ended),
             "a new one was made": (task.created, task.created),
             "the new one ran": (task.running, task.running),
@@ -310,9 +318,9 @@ def _orders(
         ]
         for (one, since, t), (other, other_since, u) in combinations(happened, 2):
             pair = f"{one} / {other}"
-            if other_since - t > view.blur:
+            if other_since - t > view.precision:
                 seen.setdefault(pair, set()).add(f"{one} before {other}")
-            elif since - u > view.blur:
+            elif since - u > view.precision:
                 seen.setdefault(pair, set()).add(f"{other} before {one}")
     for pair, texts in seen.items():
         yield (pair, "order"), JOINED.join(sorted(texts))

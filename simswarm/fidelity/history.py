@@ -1,8 +1,7 @@
 """The history of a swarm, simulated or recorded: steps, tasks, nodes, updates, leaders.
 
-Times are seconds since the start of the record. `blur` is their precision: simulated times are
-exact, recorded ones come from polling on a busy machine. Two events have an order only if they are
-further apart than that.
+Times are seconds since the start of the record. Simulated times are exact; recorded ones come from
+polling on a busy machine. Two events have an order only if they are more than `precision` apart.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from simswarm.fidelity.steps import Step
 ENDED = frozenset({"complete", "shutdown", "failed", "rejected", "remove", "orphaned"})
 STOPPING = frozenset({"shutdown", "remove"})
 """Desired states of a task that should end."""
-UNDER_WAY = frozenset({"updating", "rollback_started"})
+UPDATE_IN_PROGRESS = frozenset({"updating", "rollback_started"})
 
 
 @dataclass(frozen=True)
@@ -82,17 +81,17 @@ class TaskHistory:
         return next((change for change in self.changes if change.desired in STOPPING), None)
 
     @property
-    def asked(self) -> float | None:
+    def stop_requested(self) -> float | None:
         """The time at which its desired state became one that stops it."""
         return None if self._stop is None else self._stop.t
 
     @property
-    def asked_since(self) -> float | None:
+    def earliest_stop_request(self) -> float | None:
         """The earliest time at which it may have been told to stop."""
         return None if self._stop is None else self._stop.t - self._stop.late
 
     @property
-    def allowed(self) -> float | None:
+    def start_requested(self) -> float | None:
         """The time at which its desired state became `running`, if it was created with `ready`."""
         if not self.changes or self.changes[0].desired != "ready":
             return None
@@ -131,7 +130,7 @@ class History:
     leaders: tuple[tuple[float, str], ...]
     managers: frozenset[str]
     end: float
-    blur: float = 0.0
+    precision: float = 0.0
     labels: tuple[tuple[float, str, str, str | None], ...] = field(default=())
     """(t, node, label, value)."""
     networks: Networks = field(default_factory=Networks)
@@ -152,7 +151,7 @@ class History:
         """Return every node's state at a time."""
         return {change.node: change.status for change in self.nodes if change.t <= t}
 
-    def labelled(self, t: float) -> dict[str, frozenset[str]]:
+    def nodes_by_label(self, t: float) -> dict[str, frozenset[str]]:
         """Return the nodes by `label=value` at a time."""
         held: dict[tuple[str, str], str] = {}
         for at, node, label, value in self.labels:
@@ -166,7 +165,7 @@ class History:
         return {name: frozenset(nodes) for name, nodes in sorted(found.items())}
 
 
-def successive(seen: Iterable[tuple[float, str]]) -> Iterator[tuple[float, str]]:
+def leader_changes(seen: Iterable[tuple[float, str]]) -> Iterator[tuple[float, str]]:
     """Return the sequence of leaders as seen from outside: the re-election of the same manager
     doesn't show."""
     leader = ""

@@ -158,8 +158,8 @@ class _Judge:
                 owns.append(_cut(self._given[0], self._given[1][number], length))
         title = self._recorded[0][1][number].title
         names = sorted({name for found in (*reals, *owns, *samples[0]) for name in found})
-        blur = self._recorded[0][0].blur
-        return [_row(title, name, reals, samples, owns, blur) for name in names]
+        precision = self._recorded[0][0].precision
+        return [_row(title, name, reals, samples, owns, precision) for name in names]
 
 
 def _cut(history: History, phase: Phase, length: float | None) -> Facts:
@@ -174,7 +174,7 @@ def _row(
     reals: Sequence[Facts],
     samples: Sequence[Sequence[Facts]],
     owns: Sequence[Facts],
-    blur: float,
+    precision: float,
 ) -> Row:
     """Compare one fact."""
     default: Value | None = 0 if name.kind == "count" else None
@@ -191,9 +191,9 @@ def _row(
     if name.kind == "timer" and set(recorded) == {None} and _must_be_seen(everything):
         wrong.append("it never was")
     for number, value in enumerate(recorded):
-        if not _is_inside(name.kind, blur, value, drawn[number] or own):
+        if not _is_inside(name.kind, precision, value, drawn[number] or own):
             wrong.append(f"run {number + 1}: {as_text(value)}")
-        if own and not _is_inside(name.kind, blur, own[number], [*drawn[number], value]):
+        if own and not _is_inside(name.kind, precision, own[number], [*drawn[number], value]):
             wrong.append(f"the given run: {as_text(own[number])}")
     if wrong:
         return Row(phase, name, recorded, shown, "different", "; ".join(dict.fromkeys(wrong)))
@@ -208,7 +208,7 @@ def _must_be_seen(sample: Sequence[Value | None]) -> bool:
 
 
 def _is_inside(
-    kind: Kind, blur: float, value: Value | None, sample: Sequence[Value | None]
+    kind: Kind, precision: float, value: Value | None, sample: Sequence[Value | None]
 ) -> bool:
     """Return True if the simulation also gives this value."""
     known = [one for one in sample if one is not None]
@@ -221,7 +221,7 @@ def _is_inside(
             one for text in known for one in str(text).split(JOINED)
         }
     numbers = sorted(map(float, known))
-    margin = blur if kind == "timer" else 0.0
+    margin = precision if kind == "timer" else 0.0
     return bool(numbers) and (
         _quantile(numbers, LOW) - margin <= float(value) <= _quantile(numbers, HIGH) + margin
     )

@@ -108,7 +108,7 @@ def wrong_names(history: History, end: float) -> Counter[Name]:
             if (step.verb, step.subject) == ("crash", task.node) and step.t > task.created
         ]
         ended = min([networks.died.get(task.id, inf), *crashes])
-        runs = (task.running or inf) < earlier and t <= min(ended, task.asked or inf)
+        runs = (task.running or inf) < earlier and t <= min(ended, task.stop_requested or inf)
         for host, watched in networks.watched.get(task.service, {}).items():
             if watched.covers(earlier) and watched.covers(t):
                 is_listed = listed.get(host, Periods()).covers(t)
@@ -160,8 +160,10 @@ def _why_gone(history: History, phase: Phase, task: TaskHistory, host: str, t: f
     if faults:
         return max(faults)
     died = history.networks.died.get(task.id, inf)
-    cause = min(_Cause(died, "the container's end"), _Cause(task.asked or inf, "the order to stop"))
-    return cause if cause.t <= t + history.blur else _last_step(history, t)
+    cause = min(
+        _Cause(died, "the container's end"), _Cause(task.stop_requested or inf, "the order to stop")
+    )
+    return cause if cause.t <= t + history.precision else _last_step(history, t)
 
 
 def _last_step(history: History, t: float) -> _Cause:

@@ -24,10 +24,17 @@ from simswarm.fidelity.history import (
     TaskChange,
     TaskHistory,
     UpdateChange,
-    successive,
+    leader_changes,
 )
 from simswarm.fidelity.networks import recorded_networks
-from simswarm.fidelity.steps import ANSWER, END_CONTAINER, Step, label_changes, of_command, of_fault
+from simswarm.fidelity.steps import (
+    ANSWER,
+    END_CONTAINER,
+    Step,
+    label_changes,
+    of_fault,
+    steps_of_command,
+)
 from simswarm.userfiles import open_file, read_lines, unpacked_lines
 
 POLL = 2.0
@@ -85,11 +92,11 @@ def _history(name: str, records: list[Record]) -> History:
         nodes=tuple(_nodes(seen)),
         updates=tuple(_updates(seen)),
         leaders=tuple(
-            successive((node["t"], node["node"]) for node in nodes if node.get("leader"))
+            leader_changes((node["t"], node["node"]) for node in nodes if node.get("leader"))
         ),
         managers=frozenset(record["node"] for record in nodes if record["role"] == "manager"),
         end=max(record["t"] for record in records),
-        blur=BLUR,
+        precision=BLUR,
         networks=recorded_networks(seen),
         labels=tuple(
             (record["t"], *change)
@@ -111,7 +118,7 @@ def _steps(records: list[Record]) -> Iterator[Step]:
             if not record.get("rc"):
                 del tried[record["cmd"]]
                 took = record["t"] + record.get("took", 0.0) - began
-                yield from of_command(began, record["cmd"], record["host"], took)
+                yield from steps_of_command(began, record["cmd"], record["host"], took)
                 yield from _ended_containers(record, records)
 
 

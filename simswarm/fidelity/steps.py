@@ -58,7 +58,7 @@ def of_fault(t: float, action: str, host: str) -> Step:
     return Step(t, verb, host, action, on_node=True)
 
 
-def of_command(t: float, line: str, host: str = "", took: float = 0.0) -> list[Step]:
+def steps_of_command(t: float, line: str, host: str = "", took: float = 0.0) -> list[Step]:
     """Return the steps for a docker command; none for one that only reads or sets labels."""
     try:
         words = shlex.split(line)

@@ -12,10 +12,10 @@ from simswarm.fidelity.history import (
     TaskChange,
     TaskHistory,
     UpdateChange,
-    successive,
+    leader_changes,
 )
 from simswarm.fidelity.networks import BY_LABEL, traced_networks
-from simswarm.fidelity.steps import END_CONTAINER, Step, label_changes, of_command
+from simswarm.fidelity.steps import END_CONTAINER, Step, label_changes, steps_of_command
 from simswarm.report import knowledge
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Scenario
@@ -49,7 +49,7 @@ def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scena
         scenario: the scenario that was run.
     """
     seen = [record for record in records if record["kind"] in USED_KINDS]
-    given = [
+    initial_labels = [
         (0.0, node, key, value)
         for node, own in scenario.cluster.nodes.items()
         for key, value in dict(own.labels).items()
@@ -73,7 +73,7 @@ def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scena
             if record["kind"] == "service.update" and record["to"]
         ),
         leaders=tuple(
-            successive((lead["t"], lead["node"]) for lead in leads if lead["role"] == "leader")
+            leader_changes((lead["t"], lead["node"]) for lead in leads if lead["role"] == "leader")
         ),
         managers=frozenset(
             [role["subject"] for role in roles if role["to"] == "manager"]
@@ -86,7 +86,7 @@ def read_trace(name: str, records: Iterable[Record], end: float, scenario: Scena
             + [task.service for task in tasks if not task.slot.isdigit()]
         ),
         labels=(
-            *given,
+            *initial_labels,
             *((call["t"], *change) for call in calls for change in label_changes(call["method"])),
         ),
     )
@@ -103,7 +103,7 @@ def _steps(records: Iterable[Record]) -> Iterator[Step]:
             began = tried.setdefault(line, round(t - float(record.get("duration") or 0), 6))
             if not record.get("error"):
                 del tried[line]
-                steps = of_command(began, line, record["target"] or "", t - began)
+                steps = steps_of_command(began, line, record["target"] or "", t - began)
                 yield from (step for step in steps if step.verb != "create")
         elif kind == "service.spec" and record["action"] == "create":
             # created by a command, or by the scenario's own stack
@@ -116,7 +116,7 @@ def _steps(records: Iterable[Record]) -> Iterator[Step]:
             for node in record["targets"]:
                 yield Step(t, FAULTS[kind], node, f"{FAULTS[kind]} {node}", on_node=True)
         elif kind == "network.partition":
-            # the nodes in the smaller part are cut off
+            # all nodes outside the largest part are cut off
             parts = sorted((group.split(",") for group in record["groups"]), key=len)
             groups[record["fault"]] = [node for part in parts[:-1] for node in part]
             for node in groups[record["fault"]]:

@@ -59,7 +59,7 @@ from simswarm.scenario.loading.load import read as read_scenario
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.write import as_file, flow
 from simswarm.scenario.model import Event
-from simswarm.scenario.text.errors import Problem, ScenarioErrors, did_you_mean, in_order
+from simswarm.scenario.text.errors import Problem, ScenarioErrors, did_you_mean, sorted_problems
 from simswarm.scenario.text.positions import Path
 from simswarm.scenario.text.translate import Translator
 
@@ -146,13 +146,13 @@ def read(source: str | FilePath, settings: Mapping[str, Any] | None = None) -> F
     """
     finding, problems = _read(source, settings or {})
     if finding is None or any(problem.is_error for problem in problems):
-        raise ScenarioErrors(in_order(problems))
+        raise ScenarioErrors(sorted_problems(problems))
     return finding
 
 
 def check(source: str | FilePath) -> list[Problem]:
     """Return every error in a hunt's file."""
-    return in_order(_read(source, {})[1])
+    return sorted_problems(_read(source, {})[1])
 
 
 def _read(

@@ -133,7 +133,7 @@ class FinishedSeeds:
         if self._journal is not None:
             self._journal.add([{"end": reason}])
 
-    def left(self, first: int, last: int, chunk_size: int = 1) -> Iterator[tuple[int, int]]:
+    def remaining(self, first: int, last: int, chunk_size: int = 1) -> Iterator[tuple[int, int]]:
         """Remaining chunks of at most `chunk_size` seeds, as (first seed, count)."""
         at = first
         while at <= last:
@@ -187,14 +187,14 @@ class Search:
     @property
     def next_seed(self) -> int:
         """The seed to continue with."""
-        return next(self.done.left(self.first, self.last), (self.last + 1,))[0]
+        return next(self.done.remaining(self.first, self.last), (self.last + 1,))[0]
 
     def run(
         self, workers: Executor, count: int, on_figures: Callable[[Figures], None] | None = None
     ) -> None:
         """Search until a violation is found, or the seeds or the time are used up."""
         began = time.monotonic()
-        left = self.done.left(self.first, self.last, self.target.chunk)
+        left = self.done.remaining(self.first, self.last, self.target.chunk)
         running: dict[Future[Figures], Chunk] = {}
         late = False
         while not self._is_answered:

@@ -50,12 +50,12 @@ class Shrinker(Generic[InputT, ResultT]):
     """The maximum number of inputs that are played."""
     on_best: Callable[[InputT, ResultT, int], None] | None = None
     """Called with every smaller input, its result, and the number of inputs played."""
-    played: int = 0
+    runs: int = 0
 
     @property
     def is_over(self) -> bool:
         """True if the budget is used up."""
-        return self.played >= self.budget
+        return self.runs >= self.budget
 
     def shrink(self) -> InputT:
         """Simplify until nothing changes any more."""
@@ -72,13 +72,13 @@ class Shrinker(Generic[InputT, ResultT]):
         """Keep a candidate if it still fails."""
         if candidate == self.best or self.is_over or not self.allowed(candidate):
             return False
-        self.played += 1
+        self.runs += 1
         kept = self.play(candidate)
         if kept is None:
             return False
         self.best, self.result = kept
         if self.on_best is not None:
-            self.on_best(self.best, self.result, self.played)
+            self.on_best(self.best, self.result, self.runs)
         return True
 
     def leave_out(self) -> None:

@@ -41,13 +41,13 @@ class Counterexample:
     message: str
     at: int
     digest: str
-    drawn: int
+    original_count: int
     """The number of faults and events before shrinking."""
-    left: tuple[str, ...]
-    """The remaining ones, as they stand in the file."""
+    faults: tuple[str, ...]
+    """The remaining faults and events, as the file has them."""
     necessary: tuple[bool, ...] = ()
     """For each, True if the failure needs it; empty if the run wasn't shrunk."""
-    played: int = 0
+    runs: int = 0
     """The number of runs for shrinking."""
     finding: Finding | None = None
     """The plan, if managers run alone."""
@@ -157,9 +157,9 @@ def smallest_of(
         budget: The maximum number of runs.
     """
 
-    def on_best(best: Plan, outcome: Outcome, played: int) -> None:
+    def on_best(best: Plan, outcome: Outcome, runs: int) -> None:
         if on_text is not None:
-            on_text(write(_with(finding, best, outcome)), played)
+            on_text(write(_with(finding, best, outcome)), runs)
 
     with planted(finding.mutant):
         outcome = play(finding.plan)
@@ -170,7 +170,7 @@ def smallest_of(
         necessary = shrinker.necessary()
         outcome = play(small, keep_trace=True)
     caught = _caught(finding, small, outcome, seed)
-    return dataclasses.replace(caught, necessary=necessary, played=shrinker.played)
+    return dataclasses.replace(caught, necessary=necessary, runs=shrinker.runs)
 
 
 def _with(finding: Finding, plan: Plan, outcome: Outcome) -> Finding:

@@ -35,7 +35,7 @@ from simswarm.store import Change, Deleted, Tx, Write
 from simswarm.store import Outcome as WriteOutcome
 
 
-class WriteAnswers(Value, frozen=True):
+class WritePluginResults(Value, frozen=True):
     """Stores what a plugin has done for a volume, or its error."""
 
     name: ClassVar[str] = "volumeplugins.answers"
@@ -48,15 +48,15 @@ class WriteAnswers(Value, frozen=True):
             return
         new = volume
         for command, outcome in self.answers:
-            if command.act == "delete":
+            if command.operation == "delete":
                 if isinstance(outcome, Done):
                     tx.delete(Volume, self.id)
                 return
-            if command.act == "create":
+            if command.operation == "create":
                 if isinstance(outcome, Done):
                     new = replace(new, info=VolumeInfo(command.volume))
             else:
-                new = _with_answer(new, command, outcome)
+                new = _with_result(new, command, outcome)
         if new != volume:
             tx.update(new)
 
@@ -112,14 +112,14 @@ class VolumePlugins(ControlLoop):
             node = self._store.get(Node, command.node)
             name = None if node is None else node.name
             self._volume_queue.observe(command, outcome, name)
-        self._store.update(WriteAnswers(id, answers), self)
+        self._store.update(WritePluginResults(id, answers), self)
 
     def on_outcome(self, write: Write, outcome: WriteOutcome) -> None:
         """Continue with the next volume.
 
         The change made by this write doesn't queue the volume again, as it may in Swarm.
         """
-        assert isinstance(write, WriteAnswers)
+        assert isinstance(write, WritePluginResults)
         failed = any(isinstance(answer, Failed) for _, answer in write.answers)
         self._volume_queue.done(failed=failed or outcome.error is not None)
 
@@ -130,16 +130,16 @@ _COMMANDS: Mapping[PublishState, VolumeOperation] = {
 }
 
 
-def _with_answer(volume: Volume, command: CallVolumePlugin, outcome: Outcome) -> Volume:
+def _with_result(volume: Volume, command: CallVolumePlugin, outcome: Outcome) -> Volume:
     """Return the volume after a plugin has tried to publish or unpublish it."""
-    known = volume.on(command.node)
-    if known is None or _COMMANDS.get(known.state) != command.act:
+    known = volume.publication_on(command.node)
+    if known is None or _COMMANDS.get(known.state) != command.operation:
         return volume
     after: tuple[Publication, ...]
     if isinstance(outcome, Failed):
-        action = f"{command.act}ing"
+        action = f"{command.operation}ing"
         after = (replace(known, message=f"error {action} volume: {outcome.error}"),)
-    elif command.act == "publish":
+    elif command.operation == "publish":
         after = (Publication(command.node, PublishState.PUBLISHED),)
     else:
         after = ()

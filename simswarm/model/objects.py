@@ -406,7 +406,7 @@ class Volume(Value, frozen=True, tag=8):
     """One per node that has the volume, is about to get it, or is still releasing it."""
     pending_delete: bool = False
 
-    def on(self, node_id: str) -> Publication | None:
+    def publication_on(self, node_id: str) -> Publication | None:
         """Return the volume's publication on a node, or None."""
         return next(
             (publication for publication in self.publications if publication.node_id == node_id),

@@ -116,7 +116,7 @@ class RawNode:
         A leader refuses while it transfers leadership, after it has lost its vote, and when
         `max_uncommitted_bytes` is reached.
         """
-        assert data, "empty data is the no-op's"
+        assert data, "empty data is reserved for the no-op entry"
         raft = self.raft
         if raft.role is not _LEADER or raft.transferee or raft.steps_down_at:
             return None
@@ -269,7 +269,7 @@ class RawNode:
         if log.applied != log.committed:
             committed = log.take_committed(raft.config.max_apply_bytes)
         if committed and raft.watches_entries:
-            self._watch(committed)
+            self._on_committed(committed)
         if raft.append_due:
             # Applying these entries may lead to a proposal at once, which can then carry the commit
             # index: hold it back until the next batch.
@@ -284,7 +284,7 @@ class RawNode:
             return Ready(hard_state, entries, messages, committed, soft, snapshot, states)
         return Ready(hard_state, entries, messages, committed, soft)
 
-    def _watch(self, committed: tuple[Entry, ...]) -> None:
+    def _on_committed(self, committed: tuple[Entry, ...]) -> None:
         raft = self.raft
         if raft.config.max_uncommitted_bytes:
             raft.unapplied_bytes -= sum(len(entry.data) for entry in committed)

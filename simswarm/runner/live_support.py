@@ -23,7 +23,7 @@ from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.cluster import Network, NodeSettings
-from simswarm.scenario.text.errors import Problem, in_order
+from simswarm.scenario.text.errors import Problem, sorted_problems
 from simswarm.scenario.text.positions import Path
 from simswarm.sim.traffic.requests import BY_PORT
 
@@ -65,7 +65,7 @@ def check_live(reading: Reading, has_image: Callable[[str], bool] | None) -> lis
     if has_image is not None:
         found += _missing_images(reading.scenario, has_image)
     problem = reading.document.problem
-    return in_order(
+    return sorted_problems(
         problem(code, message, path, hint, key=True) for code, path, message, hint in found
     )
 

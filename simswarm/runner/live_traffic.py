@@ -20,7 +20,7 @@ from simswarm.base.entropy import Entropy
 from simswarm.base.trace import TraceRecord
 from simswarm.live.docker import SwarmContainers, connect
 from simswarm.live.published_ports import node_address
-from simswarm.live.supervisor.http_client import Answer, HTTPClient
+from simswarm.live.supervisor.http_client import HTTPClient, Response
 from simswarm.live.supervisor.world import LiveWorld
 from simswarm.node.networks import INGRESS
 from simswarm.runner.state.view import ClusterView
@@ -93,7 +93,7 @@ class LiveClient:
                 return
             find_host = partial(self.containers.address_of, swarm, task)
 
-        def on_answer(answer: Answer) -> None:
+        def on_answer(answer: Response) -> None:
             if answer.broken and self.on_break is not None:
                 self.on_break(Break(request.service, entry, Route(), answer.broken))
             on_outcome(Outcome(entry, Route(), answer.error, answer.latency))

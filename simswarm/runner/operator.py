@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from simswarm.dockercli import Conversation, ListChange, NodeChange, ServiceChange, operations
 from simswarm.dockercli.deploy import deploy
-from simswarm.dockercli.spec_changes import given
+from simswarm.dockercli.spec_changes import without_none
 from simswarm.model.specs import (
     Availability,
     FailureAction,
@@ -139,7 +139,9 @@ def service_change(action: actions.Update) -> ServiceChange:
         "task.container.env": ListChange(tuple(f"{key}={one}" for key, one in action.env.items())),
         "task.placement.constraints": ListChange(action.constraints),
     }
-    return ServiceChange(given(settings), lists, replicas=action.replicas, force=action.force)
+    return ServiceChange(
+        without_none(settings), lists, replicas=action.replicas, force=action.force
+    )
 
 
 def _resources(path: str, amount: service_actions.Resources | None) -> dict[str, Any]:

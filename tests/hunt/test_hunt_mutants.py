@@ -84,7 +84,7 @@ def test_shrinking_keeps_to_its_budget():
         plan = next(plan for plan in plans if play(plan).violated)
         shrinker = plan_shrinker(plan, play(plan), budget=5)
         shrinker.shrink()
-    assert shrinker.played <= 5
+    assert shrinker.runs <= 5
 
 
 def test_a_search_stops_at_the_first_violation_and_knows_where_to_go_on():

@@ -50,7 +50,7 @@ def test_chunks_cover_exactly_what_is_left(tmp_path):
         search.done.add(Chunk(search.target, first, size), Figures(runs=size))
     again = Search(TwoBugs(), 1, 20, keep_going=True, folder=tmp_path)
     assert again.next_seed == 5
-    seeds = [at + n for at, size in again.done.left(1, 20, 4) for n in range(size)]
+    seeds = [at + n for at, size in again.done.remaining(1, 20, 4) for n in range(size)]
     assert seeds == [5, 6, 7, 8, 13, 14, 15, 16, 17, 18, 19, 20]
 
 
@@ -214,7 +214,7 @@ def test_shrinking_keeps_to_its_budget():
     plan = plan_of(3, "swarm")
     shrinker = plan_shrinker(plan, judge(plan), budget=5, play=judge)
     shrinker.shrink()
-    assert shrinker.played == 5
+    assert shrinker.runs == 5
 
 
 def test_every_step_down_is_told():
@@ -226,7 +226,7 @@ def test_every_step_down_is_told():
     )
     small = shrinker.shrink()
     assert steps[-1][0] == small
-    assert [played for _, _, played in steps] == sorted({played for _, _, played in steps})
+    assert [runs for _, _, runs in steps] == sorted({runs for _, _, runs in steps})
     assert small.faults == ()
 
 
@@ -243,7 +243,7 @@ def test_a_catch_is_a_file_that_shows_it_again():
         run = simswarm.run(caught.text)
         assert (run.digest, run.outcome.invariant) == (caught.digest, caught.invariant)
     assert read(texts[-1]).plan == read(small.text).plan
-    assert len(small.left) <= small.drawn == len(found.left)
+    assert len(small.faults) <= small.original_count == len(found.faults)
     with planted("R07"):
         assert play(read(small.text).plan).digest == small.digest
 

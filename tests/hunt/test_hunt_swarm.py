@@ -150,7 +150,7 @@ def test_a_failure_is_found_made_small_and_shown_again_by_its_file():
     texts = []
     small, found = hunted.make_small(seed, lambda text, _: texts.append(text)), hunted.catch(seed)
     assert small.invariant == found.invariant
-    assert len(small.left) < small.drawn == len(found.left)
+    assert len(small.faults) < small.original_count == len(found.faults)
     assert all(small.necessary)
     assert texts[-1] == small.text
     assert len(small.text) < len(found.text)
@@ -178,7 +178,7 @@ events:""",
     assert scenario.nemesis.drawn
     assert any(str(event.id).startswith("nemesis-") for event in scenario.events)
     small = hunted.make_small(seed)
-    assert len(small.left) < small.drawn
+    assert len(small.faults) < small.original_count
     assert simswarm.run(small.text).digest == small.digest
     assert simswarm.run(text, seed=seed).digest == hunted.catch(seed).digest
 
@@ -193,7 +193,7 @@ def test_shrinking_keeps_to_its_budget():
     scenario = hunted.scenario(first_failure(hunted))
     shrinker = scenario_shrinker(scenario, run_scenario(scenario), budget=4)
     shrinker.shrink()
-    assert shrinker.played <= 4
+    assert shrinker.runs <= 4
 
 
 def test_events_that_only_end_a_window_are_left_out():
@@ -236,7 +236,7 @@ def test_what_comes_after_a_broken_invariant_is_cut_off(monkeypatch):
         late = [event.id for event in left.events if (event.at or 0) > (left.until or event.at)]
         assert late == [], text
         assert not (left.until and left.expect), text
-    assert small.left == ("{at: 0s, for: 1s, pause: w1}",)
+    assert small.faults == ("{at: 0s, for: 1s, pause: w1}",)
     smaller = load_scenario(small.text)
     assert smaller.until == 12 * SECOND
     assert (smaller.expect, smaller.stack) == ((), ())

@@ -64,7 +64,7 @@ def test_api23_a_volume_is_made_by_its_plugin_after_it_was_asked_for():
 
 
 def test_what_was_left_by_an_earlier_leader_is_taken_up():
-    assert Bench(NEW).answer().act == "create"
+    assert Bench(NEW).answer().operation == "create"
     assert Bench(on(("n1", PUBLISHED))).asked == {}
 
 
@@ -78,19 +78,21 @@ def test_api23_a_volume_is_brought_to_nodes_and_taken_back():
 def test_what_fails_is_said_and_tried_again():
     bench = Bench(on(("n1", PENDING)))
     bench.answer(Failed("no room"))
-    assert bench.volume.on("n1") == Publication("n1", PENDING, "error publishing volume: no room")
+    assert bench.volume.publication_on("n1") == Publication(
+        "n1", PENDING, "error publishing volume: no room"
+    )
     bench.run(0.19)
     assert bench.asked == {}
     bench.run(0.01)
     bench.answer()
-    assert bench.volume.on("n1") == Publication("n1", PUBLISHED)
+    assert bench.volume.publication_on("n1") == Publication("n1", PUBLISHED)
 
 
 def test_what_happens_while_the_plugin_works_is_kept():
     bench = Bench(on(("n1", PENDING)))
     bench.put(on(("n1", PENDING), ("n2", PENDING)))
     assert bench.answer().node == "n1"
-    assert bench.volume.on("n2") is not None
+    assert bench.volume.publication_on("n2") is not None
     assert bench.answer().node == "n2"
     assert [one.state for one in bench.volume.publications] == [PUBLISHED, PUBLISHED]
 
@@ -99,7 +101,7 @@ def test_what_happens_while_the_plugin_works_is_kept():
 def test_api23_a_volume_that_is_to_go_is_gone_when_its_plugin_says_so(volume):
     bench = Bench(replace(volume, pending_delete=True))
     if volume is NEW:
-        assert bench.answer().act == "create"
+        assert bench.answer().operation == "create"
     bench.answer(Failed("busy"))
     assert bench.volume is not None
     bench.run(1)

@@ -127,7 +127,7 @@ def attached_network_json(request: ApiRequest, network: Network) -> Json:
     shown |= omit_empty(IPv6Enabled=spec.ipv6, Internal=spec.internal, Attachable=spec.attachable)
     shown |= omit_empty(Ingress=spec.ingress, IPAMOptions=_plan(plan), Scope="swarm")
     allocated = {"Spec": shown, "DriverState": _driver(network.state or Driver())}
-    return request.head(network) | allocated | omit_empty(IPAMOptions=_plan(network.addresses))
+    return request.metadata(network) | allocated | omit_empty(IPAMOptions=_plan(network.addresses))
 
 
 def _driver(driver: Driver) -> Json:

@@ -8,7 +8,7 @@ from simswarm.base.values import labels
 from simswarm.dockercli.api_json import Json, node_json
 from simswarm.dockercli.filters import NODES, select
 from simswarm.engineapi.request import ApiRequest, Routes, resolve
-from simswarm.engineapi.service_specs import member
+from simswarm.engineapi.service_specs import enum_field
 from simswarm.model.objects import Node
 from simswarm.model.specs import Availability, NodeRole, NodeSpec
 from simswarm.wire.control import (
@@ -32,14 +32,14 @@ async def find_node(request: ApiRequest, ref: str) -> tuple[Node, Sequence[Manag
 
 def availability_of(body: Json) -> Availability:
     """Read the field `Availability`."""
-    return member(
+    return enum_field(
         body, "Availability", Availability.ACTIVE, 'invalid Availability: "{}"', any_case=True
     )
 
 
 def _json(request: ApiRequest, node: Node, managers: Sequence[ManagerStatus]) -> Json:
     manager = next((status for status in managers if status.node_id == node.id), None)
-    shown = node_json(node, manager) | request.head(node)
+    shown = node_json(node, manager) | request.metadata(node)
     if node.status.address:
         shown["Status"]["Addr"] = request.engines.address(node.status.address)
     if manager is not None:
@@ -60,7 +60,7 @@ async def _inspect(request: ApiRequest) -> Json:
 async def _update(request: ApiRequest) -> None:
     body, version = request.body("NodeSpec"), request.object_version("node")
     request.require_manager()
-    role = member(body, "Role", NodeRole.WORKER, 'invalid Role: "{}"', any_case=True)
+    role = enum_field(body, "Role", NodeRole.WORKER, 'invalid Role: "{}"', any_case=True)
     spec = NodeSpec(body["Name"], labels(body["Labels"]), role, availability=availability_of(body))
     node, _ = await find_node(request, request.ref)
     await request.ask(UpdateNode(node.id, version, spec), NodeResult)

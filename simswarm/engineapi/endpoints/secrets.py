@@ -25,7 +25,7 @@ async def _all(kind: SecretOrConfigKind, request: ApiRequest) -> tuple[SecretOrC
 
 def _json(request: ApiRequest, item: SecretOrConfig) -> Json:
     spec = replace(item.spec, data=request.engines.state.reveal(item.spec.data))
-    return secret_or_config_json(replace(item, spec=spec)) | request.head(item)
+    return secret_or_config_json(replace(item, spec=spec)) | request.metadata(item)
 
 
 def _spec(kind: SecretOrConfigKind, request: ApiRequest) -> SecretOrConfigSpec:

@@ -59,7 +59,7 @@ async def find_task(request: ApiRequest) -> Task:
 
 
 def _json(request: ApiRequest, service: Service, tasks: Sequence[Task] | None = None) -> Json:
-    shown = service_json(service, tasks=tasks) | request.head(service)
+    shown = service_json(service, tasks=tasks) | request.metadata(service)
     versions = {"Spec": service.spec_version, "PreviousSpec": service.previous_spec_version}
     for key, version in versions.items():
         if key in shown:
@@ -200,7 +200,7 @@ def _tasks_json(request: ApiRequest, tasks: Sequence[Task]) -> list[Json]:
 
 
 def _task_json(request: ApiRequest, task: Task, networks: Json) -> Json:
-    shown = task_json(task) | request.head(task)
+    shown = task_json(task) | request.metadata(task)
     shown["Status"]["Timestamp"] = request.timestamp(task.status.timestamp)
     if task.status.state < TaskState.STARTING:
         shown["Status"].pop("ContainerStatus", None)

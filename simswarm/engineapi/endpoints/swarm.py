@@ -104,7 +104,7 @@ def _json(request: ApiRequest, cluster: Cluster) -> Json:
     spec["Raft"]["HeartbeatTick"] = extras.get("HeartbeatTick", raft.heartbeat_ticks)
     spec["CAConfig"]["ForceRotate"] = cluster.spec.force_rotation
     pool = cluster.spec.address_pool
-    return request.head(cluster) | {
+    return request.metadata(cluster) | {
         "Spec": decode(spec, "Spec"),
         "TLSInfo": trust_json(TLSInfo(root.certificate, key_id_of(root.certificate))),
         "RootRotationInProgress": root.rotation is not None,

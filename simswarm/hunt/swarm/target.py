@@ -204,9 +204,9 @@ def smallest(
 ) -> Counterexample:
     """Return the smallest scenario that fails in the same way as this one."""
 
-    def on_best(best: Scenario, _: RunOutcome, played: int) -> None:
+    def on_best(best: Scenario, _: RunOutcome, runs: int) -> None:
         if on_text is not None:
-            on_text(written(best), played)
+            on_text(written(best), runs)
 
     assert outcome.failure is not None, "only a failing run can be shrunk"
     shrinker = scenario_shrinker(scenario, outcome, on_best=on_best)
@@ -214,7 +214,7 @@ def smallest(
     necessary = shrinker.necessary()
     failure = shrinker.result.like(outcome.failure)
     made = caught(small.seed, small, shrinker.result, len(scenario.events), failure)
-    return dataclasses.replace(made, necessary=necessary, played=shrinker.played)
+    return dataclasses.replace(made, necessary=necessary, runs=shrinker.runs)
 
 
 def caught(

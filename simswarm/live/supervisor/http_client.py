@@ -22,7 +22,7 @@ MAX_OPEN_REQUESTS = 256
 MAX_ANSWER_BYTES = 16 * 1024 * 1024
 
 
-class Answer(NamedTuple):
+class Response(NamedTuple):
     """The result of a request. `error` is empty if it succeeded."""
 
     error: str
@@ -40,7 +40,7 @@ class HTTPClient:
     pool: ThreadPoolExecutor = field(default_factory=lambda: ThreadPoolExecutor(MAX_OPEN_REQUESTS))
     _idle: dict[str, HTTPConnection] = field(default_factory=dict)
 
-    def get(self, key: str, find_host: Callable[[], str | None], port: int, sent: int) -> Answer:
+    def get(self, key: str, find_host: Callable[[], str | None], port: int, sent: int) -> Response:
         """Send a request and wait for its answer.
 
         Args:
@@ -56,7 +56,7 @@ class HTTPClient:
             error = self._exchange(key, HTTPConnection(host, port), sent) if host else REFUSED
         latency = time.monotonic_ns() - sent
         broken = broken if broken in (RESET, TIMED_OUT) else ""
-        return Answer(TIMED_OUT if latency > self.timeout else error, latency, broken)
+        return Response(TIMED_OUT if latency > self.timeout else error, latency, broken)
 
     def _exchange(self, key: str, connection: HTTPConnection, sent: int) -> str:
         """Return the error of one request; keep or close its connection."""

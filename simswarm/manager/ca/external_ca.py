@@ -146,7 +146,7 @@ class ExternalSigner:
 
     _out: Outbox
     _client: ExternalCAClient
-    _key: TimerKey
+    _retry_timer: TimerKey
     """Set when no CA can be reached; the owner then calls `sign` again."""
     _store: Store
     _done: Callable[[Sequence[SignedCertificate]], None]
@@ -171,7 +171,7 @@ class ExternalSigner:
     def stop(self) -> None:
         self._queue.clear()
         if self._retry_is_set:
-            self._out.cancel_timer(self._key)
+            self._out.cancel_timer(self._retry_timer)
 
     def _next(self) -> None:
         if self._current is not None or not self._queue:
@@ -209,4 +209,4 @@ class ExternalSigner:
         self._out.observe("ca.waits", message=reason)
         if not self._retry_is_set:
             self._retry_is_set = True
-            self._out.set_timer(self._key, RETRY)
+            self._out.set_timer(self._retry_timer, RETRY)

@@ -216,7 +216,7 @@ class AssignmentStream:
 
     def put_volume(self, volume: Volume) -> bool:
         """Update a cluster volume. True: the node must be sent something."""
-        publication = volume.on(self._node_id)
+        publication = volume.publication_on(self._node_id)
         if publication is None or publication.state < PublishState.PUBLISHED:
             return False
         secrets: list[SecretOrConfigKey] = [

@@ -196,7 +196,7 @@ class Scheduler(StagedLoop):
         for id, node_ids in wanted.items():
             volume = tx.get(Volume, id)
             assert volume is not None, "the tracker agrees with the store"
-            new = tuple(Publication(id) for id in node_ids if volume.on(id) is None)
+            new = tuple(Publication(id) for id in node_ids if volume.publication_on(id) is None)
             if new:
                 tx.update(replace(volume, publications=(*volume.publications, *new)))
 

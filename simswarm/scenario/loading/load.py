@@ -1,4 +1,4 @@
-"""Reading a scenario file: text to a `Scenario`, or to all that is wrong with it.
+"""Reads a scenario file into a `Scenario`, or reports all its errors.
 
     YAML ─> settings ─> stacks ─> models ─> references     errors E…
                                        └──> lints          warnings W…
@@ -26,14 +26,19 @@ from simswarm.scenario.compose.yaml import StackDocument
 from simswarm.scenario.grammar.moments import event_id
 from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
 from simswarm.scenario.loading.reading import Reading
-from simswarm.scenario.loading.references import wrong_references
+from simswarm.scenario.loading.references import reference_problems
 from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import unsupported
 from simswarm.scenario.loading.variables import read_variables
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.origin import Origin
-from simswarm.scenario.text.errors import Problem, ScenarioErrors, in_order, warned_once
+from simswarm.scenario.text.errors import (
+    Problem,
+    ScenarioErrors,
+    sorted_problems,
+    without_repeated_warnings,
+)
 from simswarm.scenario.text.files import base_folder, read_text
 from simswarm.scenario.text.positions import Document, Path
 from simswarm.scenario.text.settings import BadPath, FlagValue, assign
@@ -42,9 +47,9 @@ from simswarm.scenario.text.translate import Translator
 Settings = Mapping[str, Any]
 LOCKED = "scenario.lock.yaml"
 _NODE = re.compile(r"[mw][1-9][0-9]{0,5}")
-_MEANT = ("x-trace", "x-live", "x-mutant", "x-services")
-"""Extensions that aren't just notes of the author's."""
-_NAMING = ("deploy", "docker", "join")
+_KNOWN_EXTENSIONS = ("x-trace", "x-live", "x-mutant", "x-services")
+"""All other `x-` keys are the author's notes, and are ignored."""
+_VERBS_THAT_ADD_NAMES = ("deploy", "docker", "join")
 _PLACEHOLDERS: dict[str, dict[str, Any]] = {
     "events": {"at": "0s", "note": "an event with an error"},
     "expect": {"at_end": "true"},
@@ -57,7 +62,7 @@ def load_locked(text: str) -> Scenario:
     Raises:
         ScenarioErrors: it is wrong, names a file, or can't be run yet.
     """
-    return usable(*_Loading(Document(text, LOCKED), None).run({})).scenario
+    return require_valid(*_Loader(Document(text, LOCKED), None).run({})).scenario
 
 
 def load_data(data: dict[str, Any]) -> Scenario:
@@ -68,7 +73,7 @@ def load_data(data: dict[str, Any]) -> Scenario:
     """
     document = Document("", "scenario")
     document.data = data
-    return usable(*_Loading(document, None).run({})).scenario
+    return require_valid(*_Loader(document, None).run({})).scenario
 
 
 def load_scenario(
@@ -79,12 +84,12 @@ def load_scenario(
     Args:
         source: The path of a file, or a text of more than one line.
         set: Values to put in place of the file's, by path (`cluster.managers`).
-        runnable: Refuse also what is right but can't be run yet.
+        runnable: Also refuse valid features that can't be run yet.
 
     Raises:
         ScenarioErrors: with every error there is, and the warnings beside them.
     """
-    return usable(*read(source, set or {}), runnable=runnable).scenario
+    return require_valid(*read(source, set or {}), runnable=runnable).scenario
 
 
 def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
@@ -94,20 +99,22 @@ def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
     Raises:
         ScenarioErrors: it is wrong, or can't be run yet.
     """
-    loading = _Loading(_document(source), base_folder(source), keep_secrets=True, for_plan=True)
-    return usable(*loading.run(set)).scenario
+    loading = _Loader(_document(source), base_folder(source), keep_secrets=True, for_plan=True)
+    return require_valid(*loading.run(set)).scenario
 
 
-def usable(reading: Reading | None, problems: list[Problem], *, runnable: bool = True) -> Reading:
+def require_valid(
+    reading: Reading | None, problems: list[Problem], *, runnable: bool = True
+) -> Reading:
     """Return a reading without errors.
 
     Raises:
-        ScenarioErrors: there is an error or, if it must be runnable, what can't be run yet.
+        ScenarioErrors: there is an error or, with `runnable`, a feature that can't be run yet.
     """
     if reading is not None and runnable:
         problems = problems + unsupported(reading, "E")
     if reading is None or any(problem.is_error for problem in problems):
-        raise ScenarioErrors(in_order(problems))
+        raise ScenarioErrors(sorted_problems(problems))
     return reading
 
 
@@ -121,16 +128,16 @@ def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
         # the YAML of a stack file need not be valid in a scenario
         document = None if _looks_like_stack(text) else Document(text, file)
         if document is None or _is_stack(document.data):
-            return warned_once(
-                in_order(_check_stack([(text, file)], base_folder(source), set or {}))
+            return without_repeated_warnings(
+                sorted_problems(_check_stack([(text, file)], base_folder(source), set or {}))
             )
     except ScenarioErrors as errors:
-        return in_order(errors.problems)
-    reading, problems = _Loading(document, base_folder(source)).run(set or {})
+        return sorted_problems(errors.problems)
+    reading, problems = _Loader(document, base_folder(source)).run(set or {})
     if reading is not None:
         problems += unsupported(reading, "W")
         problems += lint(reading)
-    return warned_once(in_order(problems))
+    return without_repeated_warnings(sorted_problems(problems))
 
 
 def check_merged(files: Sequence[FilePath], set: Settings) -> list[Problem]:
@@ -139,7 +146,7 @@ def check_merged(files: Sequence[FilePath], set: Settings) -> list[Problem]:
         problems = _check_stack(list(map(read_text, files)), base_folder(files[0]), set)
     except ScenarioErrors as errors:
         problems = list(errors.problems)
-    return warned_once(in_order(problems))
+    return without_repeated_warnings(sorted_problems(problems))
 
 
 def read(
@@ -154,7 +161,7 @@ def read(
         document = _document(source)
     except ScenarioErrors as errors:
         return None, list(errors.problems)
-    return _Loading(document, base_folder(source), keep_secrets=keep_secrets).run(settings)
+    return _Loader(document, base_folder(source), keep_secrets=keep_secrets).run(settings)
 
 
 def _document(source: str | FilePath) -> Document:
@@ -189,8 +196,8 @@ def _check_stack(
     ]
 
 
-class _Loading:
-    """One file being read."""
+class _Loader:
+    """Reads one file, and collects its problems."""
 
     def __init__(
         self,
@@ -222,10 +229,10 @@ class _Loading:
         reading = self._scenario(data)
         if reading is None:
             return None, self._problems
-        self._problems += wrong_references(reading)
-        if reading.is_patched:
+        self._problems += reference_problems(reading)
+        if reading.is_partial:
             return None, self._problems
-        self._problems += self._wrong_grid(reading)
+        self._problems += self._grid_problems(reading)
         return reading, self._problems
 
     def _report(self, code: str, message: str, path: Path, hint: str = "") -> None:
@@ -247,54 +254,54 @@ class _Loading:
         return data
 
     def _scenario(self, data: dict[str, Any]) -> Reading | None:
-        shaped, stacks = self._shaped(_default_name(self._document.file), data)
+        prepared, stacks = self._prepare(_default_name(self._document.file), data)
         self._problems += stacks.problems
         try:
-            scenario = Scenario.model_validate(shaped)
+            scenario = Scenario.model_validate(prepared)
         except ValidationError as error:
-            translator = Translator(self._document, (), Scenario, shaped)
+            translator = Translator(self._document, (), Scenario, prepared)
             self._problems += translator.problems(error)
-            return self._patched(shaped, error, stacks)
+            return self._partial_reading(prepared, error, stacks)
         self._mark_origins(scenario, stacks)
         return Reading(scenario, self._document, data, tuple(stacks.read))
 
-    def _shaped(self, name: str, data: dict[str, Any]) -> tuple[dict[str, Any], StackReader]:
+    def _prepare(self, name: str, data: dict[str, Any]) -> tuple[dict[str, Any], StackReader]:
         """Return data in the models' shape: with variables and stacks read."""
-        shaped = _normalised({"name": name, **_known_extensions(data)})
+        prepared = _expand_shorthands({"name": name, **_without_notes(data)})
         environment = read_variables(
-            shaped, self._folder, self._document.problem, keep_secrets=self._keep_secrets
+            prepared, self._folder, self._document.problem, keep_secrets=self._keep_secrets
         )
         settings = Files(
             self._folder,
             keep_secrets=self._keep_secrets,
             variables=environment.values,
-            client=client_choice(shaped.get("cluster")),
+            client=client_choice(prepared.get("cluster")),
             real_paths=self._keep_secrets and not self._for_plan,
-            default_network=self._for_plan or _has_inner_traffic(shaped),
+            default_network=self._for_plan or _has_inner_traffic(prepared),
         )
         stacks = StackReader(self._document, settings)
-        shaped = stacks.replace(shaped)
-        own = shaped.get("env")
+        prepared = stacks.replace(prepared)
+        own = prepared.get("env")
         if isinstance(own, dict) or environment.variables:
-            shaped["env"] = (own if isinstance(own, dict) else {}) | environment.variables
+            prepared["env"] = (own if isinstance(own, dict) else {}) | environment.variables
         if environment.has_files:
-            del shaped["env_file"]  # its variables are among the others now
+            del prepared["env_file"]  # its variables are among the others now
         stacks.problems = [
             *environment.problems,
             *(environment.explained(problem) for problem in stacks.problems),
         ]
-        return shaped, stacks
+        return prepared, stacks
 
-    def _patched(
-        self, shaped: dict[str, Any], error: ValidationError, stacks: StackReader
+    def _partial_reading(
+        self, prepared: dict[str, Any], error: ValidationError, stacks: StackReader
     ) -> Reading | None:
         """Return a reading without the parts that have errors, if anything is left."""
         try:
-            scenario = Scenario.model_validate(_without_wrong_parts(shaped, error))
+            scenario = Scenario.model_validate(_with_placeholders(prepared, error))
         except ValidationError:
             return None
-        hidden = _hides_names(shaped, error)
-        return Reading(scenario, self._document, shaped, tuple(stacks.read), True, hidden)
+        hidden = _hides_names(prepared, error)
+        return Reading(scenario, self._document, prepared, tuple(stacks.read), True, hidden)
 
     def _mark_origins(self, scenario: Scenario, stacks: StackReader) -> None:
         file = self._document.file
@@ -309,7 +316,7 @@ class _Loading:
             for index, item in enumerate(items):
                 item._origin = Origin(file, self._document.place((key, index)).line)
 
-    def _wrong_grid(self, reading: Reading) -> list[Problem]:
+    def _grid_problems(self, reading: Reading) -> list[Problem]:
         """Check that every value of a sweep's grid is valid at its path."""
         sweep = reading.scenario.sweep
         found: list[Problem] = []
@@ -326,16 +333,16 @@ class _Loading:
                         )
                     )
                     break
-                found += self._wrong_value(data, where, path)
+                found += self._grid_value_problems(data, where, path)
         return found
 
-    def _wrong_value(self, data: Any, where: Path, path: str) -> list[Problem]:
-        shaped, stacks = self._shaped("x", data)
+    def _grid_value_problems(self, data: Any, where: Path, path: str) -> list[Problem]:
+        prepared, stacks = self._prepare("x", data)
         wrong = [problem for problem in stacks.problems if problem.is_error]
         try:
-            Scenario.model_validate(shaped)
+            Scenario.model_validate(prepared)
         except ValidationError as error:
-            wrong += Translator(self._document, (), Scenario, shaped).problems(error)
+            wrong += Translator(self._document, (), Scenario, prepared).problems(error)
         if not wrong:
             return []
         first = wrong[0]
@@ -367,16 +374,16 @@ def _default_name(file: str) -> str:
 # ── the file's data in the models' shape ─────────────────────────────────────────────────────
 
 
-def _known_extensions(data: dict[str, Any]) -> dict[str, Any]:
-    """Data without the `x-` keys that mean nothing to us, at the top and in list items."""
-    return {key: _items(one) for key, one in data.items() if not _is_note(key)}
+def _without_notes(data: dict[str, Any]) -> dict[str, Any]:
+    """Drop unknown `x-` keys, at the top and in list items."""
+    return {key: _items_without_notes(one) for key, one in data.items() if not _is_note(key)}
 
 
 def _is_note(key: str) -> bool:
-    return key.startswith("x-") and key not in _MEANT
+    return key.startswith("x-") and key not in _KNOWN_EXTENSIONS
 
 
-def _items(value: Any) -> Any:
+def _items_without_notes(value: Any) -> Any:
     if not isinstance(value, list):
         return value
     return [
@@ -387,16 +394,16 @@ def _items(value: Any) -> Any:
     ]
 
 
-def _normalised(data: dict[str, Any]) -> dict[str, Any]:
-    """Data whose bare names say what they name."""
+def _expand_shorthands(data: dict[str, Any]) -> dict[str, Any]:
+    """Expand `heal: ID` to `heal: {event: ID}`, and `remove: w1` to `remove: {node: w1}`."""
     events = data.get("events")
     if not isinstance(events, list):
         return data
     ids = [event["id"] for event in events if isinstance(event, dict) and "id" in event]
-    return {**data, "events": [_event(event, ids) for event in events]}
+    return {**data, "events": [_expand_event(event, ids) for event in events]}
 
 
-def _event(event: Any, ids: list[Any]) -> Any:
+def _expand_event(event: Any, ids: list[Any]) -> Any:
     if not isinstance(event, dict):
         return event
     healed, removed = event.get("heal"), event.get("remove")
@@ -408,8 +415,8 @@ def _event(event: Any, ids: list[Any]) -> Any:
     return dict(event)
 
 
-def _without_wrong_parts(data: dict[str, Any], error: ValidationError) -> dict[str, Any]:
-    """Data in which the parts with errors are placeholders, so that the rest can be checked.
+def _with_placeholders(data: dict[str, Any], error: ValidationError) -> dict[str, Any]:
+    """Replace the parts with errors by placeholders, so that the rest can be checked.
 
     Events keep their place and their id; a wrong cluster leaves the default one.
     """
@@ -439,7 +446,7 @@ def _hides_names(data: dict[str, Any], error: ValidationError) -> bool:
         items = data.get(str(loc[0]))
         if loc[0] == "events" and isinstance(items, list) and len(loc) > 1:
             event = items[int(loc[1])]
-            if isinstance(event, dict) and any(key in event for key in _NAMING):
+            if isinstance(event, dict) and any(key in event for key in _VERBS_THAT_ADD_NAMES):
                 return True
     return False
 

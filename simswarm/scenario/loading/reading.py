@@ -20,7 +20,7 @@ class Reading(NamedTuple):
     """The YAML data of the scenario, changes by `--set` included."""
     stacks: tuple[ReadStack, ...]
     """The stacks at 0, then those of `deploy` events."""
-    is_patched: bool = False
+    is_partial: bool = False
     """True if placeholders replace invalid parts. Only unknown names are worth reporting then."""
     hides_names: bool = False
     """True if an invalid part may have declared nodes or services."""

@@ -102,7 +102,7 @@ def _sample(names: Names) -> dict[str, Any]:
     }
 
 
-def wrong_references(reading: Reading) -> list[Problem]:
+def reference_problems(reading: Reading) -> list[Problem]:
     """Return an error for every invalid reference in a scenario."""
     checker = _Checker(reading)
     checker.events()

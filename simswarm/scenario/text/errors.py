@@ -94,12 +94,12 @@ class ScenarioErrors(ScenarioError):
         super().__init__(printable("\n".join(problem.text() for problem in self.problems)))
 
 
-def in_order(problems: Iterable[Problem]) -> list[Problem]:
+def sorted_problems(problems: Iterable[Problem]) -> list[Problem]:
     """Problems by file and place, each once."""
     return sorted(dict.fromkeys(problems), key=lambda one: (one.file, one.line, one.column))
 
 
-def warned_once(problems: Sequence[Problem]) -> list[Problem]:
+def without_repeated_warnings(problems: Sequence[Problem]) -> list[Problem]:
     """Merge equal warnings about a key, image or variable of a file; each stands at its first
     place."""
     places = Counter((problem.file, problem.code, problem.message) for problem in problems)

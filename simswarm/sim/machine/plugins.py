@@ -84,8 +84,10 @@ def ask(
 def _volume_outcome(plugin: VolumePlugin | None, command: CallVolumePlugin) -> Outcome:
     if plugin is None:
         return _no_such(command.plugin)
-    if command.act in plugin.fails:
-        return Failed(f"rpc error: code = Internal desc = can't {command.act} {command.volume}")
+    if command.operation in plugin.fails:
+        return Failed(
+            f"rpc error: code = Internal desc = can't {command.operation} {command.volume}"
+        )
     return Done()
 
 

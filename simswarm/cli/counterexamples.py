@@ -25,10 +25,10 @@ if TYPE_CHECKING:
 def saving(path: Path) -> Iterator[OnText]:
     """Yield a function that writes the smallest file so far, and shows how far the search is."""
 
-    def save(text: str, played: int) -> None:
+    def save(text: str, runs: int) -> None:
         write(path, text)
         lines = text.count("\n- ") + text.count("\n  - ")
-        show(f"shrinking: {lines} lines left after {played} runs")
+        show(f"shrinking: {lines} lines left after {runs} runs")
 
     with activity("shrinking") as show:
         yield save
@@ -41,18 +41,18 @@ def write(path: Path, text: str) -> None:
     write_atomically(path, text.encode())
 
 
-def remark(caught: Counterexample, name: str) -> str:
+def header_comment(found: Counterexample, name: str) -> str:
     """Return the comment at the top of a counterexample's file: the violation, and the command that
     reproduces it."""
     from simswarm import __version__
 
     lines = [
-        f"Found by simswarm {__version__} at seed {caught.seed}: {caught.invariant}.",
+        f"Found by simswarm {__version__} at seed {found.seed}: {found.invariant}.",
         f"See it: simswarm run {name}   (exit code 1)",
     ]
-    if caught.necessary:
+    if found.necessary:
         unnecessary = [
-            words for words, needed in zip(caught.left, caught.necessary, strict=True) if not needed
+            words for words, needed in zip(found.faults, found.necessary, strict=True) if not needed
         ]
         lines.append(
             "Without any one of its faults and events it is gone."
@@ -65,10 +65,10 @@ def remark(caught: Counterexample, name: str) -> str:
 def save_page(path: Path) -> tuple[Run, Recording]:
     """Run a counterexample's file, and write its page beside it."""
     from simswarm.cli.show import run_command
-    from simswarm.hunt.api import run as play
+    from simswarm.hunt.api import run
     from simswarm.viewer import raft_page, swarm_page
 
-    done = play(str(path))
+    done = run(str(path))
     done.command = run_command(path)
     recording = done.recording()
     has_steps = "hunt" in done.result and recording.has_raft_steps
@@ -76,31 +76,31 @@ def save_page(path: Path) -> tuple[Run, Recording]:
     return done, recording
 
 
-def tell(caught: Counterexample, path: Path) -> None:
+def print_story(found: Counterexample, path: Path) -> None:
     """Print the story of the smallest failing run and its necessary faults, and save its page."""
     done, recording = save_page(path)
-    if caught.finding is not None:
+    if found.finding is not None:
         from simswarm.cli import hunt_file
         from simswarm.hunt.result import HuntRun
         from simswarm.viewer.narrative import Transcript, narrate
         from simswarm.viewer.raft_trace import raft_steps
 
         assert isinstance(done, HuntRun), "managers alone"
-        steps = narrate(Transcript(raft_steps(recording.records)), caught.message)
-        hunt_file.tell(done, caught.necessary, ["what the members did", *steps, ""])
+        steps = narrate(Transcript(raft_steps(recording.records)), found.message)
+        hunt_file.tell(done, found.necessary, ["what the members did", *steps, ""])
     else:
         from simswarm.cli import show
         from simswarm.report.story import Story
 
         show.header(done.scenario, done.seed)
-        for words, needed in zip(caught.left, caught.necessary, strict=False):
+        for words, needed in zip(found.faults, found.necessary, strict=False):
             say(f"  {'necessary    ' if needed else 'not necessary'}  {words}")
         say()
         show.story(Story().tell(done.records))
         show.verdicts(done)
     put(
-        f"{caught.drawn} faults and events at first, {len(caught.left)} left after "
-        f"{caught.played} more runs, {sum(caught.necessary)} of them necessary"
+        f"{found.original_count} faults and events at first, {len(found.faults)} left after "
+        f"{found.runs} more runs, {sum(found.necessary)} of them necessary"
     )
     from simswarm.cli.show import run_command
 
@@ -108,18 +108,18 @@ def tell(caught: Counterexample, path: Path) -> None:
     put(f"again  {run_command(path)}")
 
 
-def fields(caught: Counterexample, path: Path | None) -> dict[str, Any]:
+def to_json(found: Counterexample, path: Path | None) -> dict[str, Any]:
     """Return a counterexample as JSON."""
     return {
-        "seed": caught.seed,
-        "invariant": caught.invariant,
-        "message": caught.message,
-        "at": caught.at / 1e9,
-        "digest": caught.digest,
-        "faults_drawn": caught.drawn,
-        "faults_left": len(caught.left),
-        "faults": list(caught.left),
-        "necessary": list(caught.necessary),
-        "runs_to_shrink": caught.played,
+        "seed": found.seed,
+        "invariant": found.invariant,
+        "message": found.message,
+        "at": found.at / 1e9,
+        "digest": found.digest,
+        "faults_drawn": found.original_count,
+        "faults_left": len(found.faults),
+        "faults": list(found.faults),
+        "necessary": list(found.necessary),
+        "runs_to_shrink": found.runs,
         "file": None if path is None else str(path),
     }
