@@ -86,7 +86,7 @@ Span = str | float | int
 """A span of time: `"30s"`, or a number of seconds."""
 
 
-def span_of(value: Span) -> Duration:
+def duration_argument(value: Span) -> Duration:
     """Convert a duration to nanoseconds.
 
     Raises:

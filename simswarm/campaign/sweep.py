@@ -2,10 +2,13 @@
 
     scenario ──> cells × seeds ──> jobs ──> executor ──> journal ──> runs.csv, summary.csv, parquet
 
-Any `concurrent.futures.Executor` can be used (see `executor.py`). Finished runs are written to the
-journal at once, so Ctrl-C loses only the runs in progress. The tables are sorted by cell and seed,
-whatever order the runs had. The summary has one row per cell: the share of passed runs with its
-interval, and quantiles of the measures, which include censored runs.
+A cell is one combination of grid values. Any `concurrent.futures.Executor` can be used (see
+`executor.py`). Finished runs are written to the journal at once, so Ctrl-C loses only the runs
+in progress.
+
+The tables are sorted by cell and seed, whatever order the runs had. The summary has one row per
+cell: the share of passed runs with its interval, and quantiles of the measures, which include
+censored runs.
 
 Not here: the work of a single process (`job.py`), progress output (`cli/sweep.py`).
 """

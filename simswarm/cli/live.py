@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 import typer
 
 from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, guarded, sigterm_interrupts
-from simswarm.cli.run import FILE, SET, overrides, repeating, span_of
+from simswarm.cli.run import FILE, SET, duration_argument, overrides, repeat_arguments
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
 
@@ -96,8 +96,8 @@ def check(
 ) -> None:
     """List the parts of a scenario that can't run live."""
     backend, has_image = _backend(engine)
-    given = overrides(set, env, env_file)
-    _, problems = _load_and_check(file, given, has_image)
+    settings = overrides(set, env, env_file)
+    _, problems = _load_and_check(file, settings, has_image)
     refused = [problem for problem in problems if problem.is_error]
     if state.format == "text":
         _print_check(file, backend, problems, len(refused))
@@ -138,7 +138,7 @@ def _backend(engine: EngineName) -> tuple[dict[str, Any], Callable[[str], bool] 
 
 
 def _load_and_check(
-    file: str, given: dict[str, Any], has_image: Callable[[str], bool] | None
+    file: str, settings: dict[str, Any], has_image: Callable[[str], bool] | None
 ) -> tuple[Scenario, list[Problem]]:
     """Load a scenario, and check that a live swarm can run it.
 
@@ -152,7 +152,7 @@ def _load_and_check(
 
     if is_hunt(find_scenario(file)):
         raise InvalidUsage("this file describes a hunt, which can't run live: use simswarm run")
-    reading = require_valid(*read(find_scenario(file), given, keep_secrets=True))
+    reading = require_valid(*read(find_scenario(file), settings, keep_secrets=True))
     return reading.scenario, check_live(reading, has_image)
 
 
@@ -176,7 +176,7 @@ def up(
     from simswarm.scenario.model.cluster import Cluster, RaftTuning
 
     _require_engine(engine)
-    if span_of(tick, "--tick") < MILLISECOND:
+    if duration_argument(tick, "--tick") < MILLISECOND:
         raise InvalidUsage("--tick: at least 1ms")
     raft = RaftTuning.model_validate({"tick": tick})
     cluster = Cluster(managers=managers, workers=workers, raft=raft)
@@ -221,13 +221,13 @@ def down(
     from simswarm.live.supervisor.takedown import take_down
 
     names = StateFolder.all(dir or DEFAULT_ROOT) if all else [name]
-    left = ""
+    warning = ""
     for each in names:
         ended = take_down(_folder(each, dir), keep=keep)
-        left = ended.warning or left
+        warning = ended.warning or warning
         put(f"{each}: {ended.processes} processes and {ended.containers} containers ended")
-    if left:
-        raise Unavailable(left)
+    if warning:
+        raise Unavailable(warning)
 
 
 @app.command("watch")
@@ -247,9 +247,9 @@ def watch(
     world = LiveWorld(_folder(name, dir))
     world.observers.append(_Printer(kind, node))
     world.use_origin()
-    lasts = FOREVER if for_ is None else span_of(for_, "--for")
+    duration = FOREVER if for_ is None else duration_argument(for_, "--for")
     try:
-        world.run(time.monotonic_ns() + lasts)
+        world.run(time.monotonic_ns() + duration)
     except KeyboardInterrupt:
         pass  # the way to end it
     finally:
@@ -295,16 +295,16 @@ def run(
     """
     backend, has_image = _backend(engine)
     _require_engine(engine)
-    given = overrides(set, env, env_file)
-    scenario, problems = _load_and_check(file, given, has_image)
+    settings = overrides(set, env, env_file)
+    scenario, problems = _load_and_check(file, settings, has_image)
     _refuse(problems)
     say(f"live on {backend['text']}")
     folder = _folder(name, dir)
-    end = None if until is None else span_of(until, "--until")
+    end = None if until is None else duration_argument(until, "--until")
     done = _run_on_existing_swarm(folder, scenario, end) if folder.exists else None
     if done is None:
         done = _run_on_new_swarm(folder, scenario, engine, end, keep=keep)
-    _report_run(done, repeating(file, set, env, env_file), out, trace)
+    _report_run(done, repeat_arguments(file, set, env, env_file), out, trace)
     raise typer.Exit(VERDICTS[done.verdict])
 
 
@@ -323,7 +323,7 @@ def _run_on_existing_swarm(folder: StateFolder, scenario: Scenario, until: int |
 
     world = take_over(folder, scenario.cluster)
     try:
-        return _play(world, scenario, until)
+        return _run_scenario(world, scenario, until)
     finally:
         world.undo_faults()
         world.close()
@@ -339,19 +339,19 @@ def _run_on_new_swarm(
     with _take_down_on_error(folder):
         world = start_swarm(folder, scenario.cluster, engine, level=scenario.x_trace)
         try:
-            done = _play(world, scenario, until)
+            done = _run_scenario(world, scenario, until)
         finally:
             world.close()
     if keep:
         start_keeper(folder)
     else:
-        left = take_down(folder).warning
-        if left:
-            say(f"  note  {left}", style="bold red")
+        warning = take_down(folder).warning
+        if warning:
+            say(f"  note  {warning}", style="bold red")
     return done
 
 
-def _play(world: LiveWorld, scenario: Scenario, until: int | None) -> Run:
+def _run_scenario(world: LiveWorld, scenario: Scenario, until: int | None) -> Run:
     from simswarm.cli import show
     from simswarm.cli.progress import simulated_time
     from simswarm.runner.live import LiveRunner
@@ -361,7 +361,7 @@ def _play(world: LiveWorld, scenario: Scenario, until: int | None) -> Run:
         return LiveRunner(scenario, world, until=until).run(progress)
 
 
-def _report_run(done: Run, asked: list[str], out: Path | None, trace: Path | None) -> None:
+def _report_run(done: Run, arguments: list[str], out: Path | None, trace: Path | None) -> None:
     from simswarm.cli import show
     from simswarm.report.story import Story
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, write_trace
@@ -380,7 +380,7 @@ def _report_run(done: Run, asked: list[str], out: Path | None, trace: Path | Non
     show.verdicts(done)
     for warning in done.result["warnings"]:
         say(f"  note  {warning}", style="yellow")
-    again = show.run_command(*asked)
+    again = show.run_command(*arguments)
     say(f"\n  again     {again.replace(' ', ' live ', 1)}\n  simulated {again}")
     if unsaved:
         say(f"  note  {unsaved}", style="bold red")
@@ -403,10 +403,10 @@ def _folder(name: str, dir: Path | None) -> StateFolder:
 
 
 def _require_engine(engine: EngineName) -> None:
-    """Refuse to begin without the engine.
+    """Check that the engine can be reached.
 
     Raises:
-        Unavailable: there is none.
+        Unavailable: it can't.
     """
     if engine == "docker":
         from simswarm.base.extras import needed_by

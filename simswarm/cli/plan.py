@@ -16,7 +16,7 @@ from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings, var
 if TYPE_CHECKING:
     from simswarm.runner.stack_plan import ServicePlan, StackPlan
 
-SHOWN = 12
+MAX_TASKS_SHOWN = 12
 """The maximum number of tasks that are named in order."""
 
 
@@ -56,7 +56,7 @@ def plan(
 
     given, before = variables(env, env_file), variables(old_env, None)
     where = None if on is None else load_for_plan(find_scenario(on), variable_settings(given))
-    with activity("planning") as tell:
+    with activity("planning") as show:
         found = plan_change(
             _files(old),
             _files(new),
@@ -67,7 +67,7 @@ def plan(
             env=given,
             old_env=before,
             client=client,
-            progress=lambda now, _: tell(f"simulated {now / 1e9:.0f} s"),
+            progress=lambda now, _: show(f"simulated {now / 1e9:.0f} s"),
         )
     put_result(asdict(found), lambda: _show(found))
     raise typer.Exit(FAILED if found.failed or found.unsettled else OK)
@@ -83,9 +83,9 @@ def _show(found: StackPlan) -> None:
     for service in found.services:
         if found.failed and _is_untouched(service):
             continue  # the deploy didn't get as far as this
-        put(f"  {service.name:<{width}}  {_words(service)}")
+        put(f"  {service.name:<{width}}  {_summary(service)}")
         if service.restarts and service.what != "unchanged":
-            put(f"  {'':<{width}}  {_order(service)}")
+            put(f"  {'':<{width}}  {_restart_order(service)}")
     for warning in found.data_left_behind:
         put(f"data stays behind: {warning}")
     if found.assumed:
@@ -106,7 +106,7 @@ def _is_untouched(service: ServicePlan) -> bool:
     return service.what in ("unchanged", "left") and not service.restarts
 
 
-def _words(service: ServicePlan) -> str:
+def _summary(service: ServicePlan) -> str:
     count = _tasks(len(service.restarts))
     match service.what:
         case "remove":
@@ -123,12 +123,12 @@ def _words(service: ServicePlan) -> str:
         if service.update in ("", "update completed"):
             return "changed, but nothing restarts"
         return f"no new task runs: {service.update}"
-    told = f", {service.update}" if service.update else ""
+    status = f", {service.update}" if service.update else ""
     changed = f"{count} started, {service.replaced} stopped in {service.took:.0f} s"
-    return f"{changed}; {_low(service)}{told}"
+    return f"{changed}; {_lowest_availability(service)}{status}"
 
 
-def _low(service: ServicePlan) -> str:
+def _lowest_availability(service: ServicePlan) -> str:
     """Say how few containers run meanwhile, and for how long."""
     if service.lowest >= service.before:
         return f"never fewer than {service.before} running"
@@ -138,8 +138,11 @@ def _low(service: ServicePlan) -> str:
     return f"{low} for {service.lowest_for:.{digits}f} s" if is_short else low
 
 
-def _order(service: ServicePlan) -> str:
-    shown = [f"{service.name}.{where} +{after:.0f}s" for after, where in service.restarts[:SHOWN]]
+def _restart_order(service: ServicePlan) -> str:
+    shown = [
+        f"{service.name}.{where} +{after:.0f}s"
+        for after, where in service.restarts[:MAX_TASKS_SHOWN]
+    ]
     more = len(service.restarts) - len(shown)
     return "  ".join([*shown, f"and {more} more"] if more else shown)
 

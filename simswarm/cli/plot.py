@@ -141,7 +141,7 @@ def _topology(source: Path) -> Drawing:
 
 def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     from simswarm.cli.bundles import open_bundle, trusting
-    from simswarm.cli.run import span_of
+    from simswarm.cli.run import duration_argument
     from simswarm.report.gossip_plots import spread, views
     from simswarm.report.plots import PLOTS
 
@@ -149,7 +149,7 @@ def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     with trusting(kept):
         records = list(kept.records())
         end = float(kept.result["simulated_seconds"])
-        seconds = None if at is None else span_of(at, "--at") / 1e9
+        seconds = None if at is None else duration_argument(at, "--at") / 1e9
         if seconds is not None and seconds > end:
             raise InvalidUsage(f"--at {at}: the run ends at {end:g} s")
         if kind in OF_GOSSIP and all(record["kind"] != "overlay.network" for record in records):

@@ -72,7 +72,7 @@ def run(
             until=until, fork_at=fork_at, with_=with_, env=env or env_file, predict=predict
         )
         _prepare_output(out, trace)
-        asked = repeating(file, set)
+        asked = repeat_arguments(file, set)
         hunt_file.run(file, seed, settings(set or []), out, trace, verify=verify, asked=asked)
     given = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), given, runnable=True)
@@ -80,14 +80,14 @@ def run(
     if fork_at is not None:
         from simswarm.runner.fork import forked
 
-        scenario = forked(scenario, span_of(fork_at, "--fork-at"), with_ or [], seed)
+        scenario = forked(scenario, duration_argument(fork_at, "--fork-at"), with_ or [], seed)
         meta["fork"] = {"at": fork_at, "with": with_ or []}
     elif with_:
         raise InvalidUsage("--with needs --fork-at, the time at which it happens")
-    end = None if until is None else span_of(until, "--until")
+    end = None if until is None else duration_argument(until, "--until")
     _prepare_output(out, trace)
     options = {"--until": until, "--fork-at": fork_at, "--with": with_}
-    asked = repeating(file, set, env, env_file, options)
+    asked = repeat_arguments(file, set, env, env_file, options)
     try:
         done = perform(scenario, seed, end, predict=predict)
     except Stopped as stopped:
@@ -117,7 +117,7 @@ def _compare_again(done: Run) -> Difference | None:
     return again
 
 
-def repeating(
+def repeat_arguments(
     file: str,
     set: Sequence[str] | None,
     env: Sequence[str] | None = None,
@@ -275,7 +275,7 @@ def settings(words: list[str]) -> dict[str, Any]:
     return found
 
 
-def span_of(text: str, flag: str) -> int:
+def duration_argument(text: str, flag: str) -> int:
     """Read a duration from the command line."""
     from simswarm.base.time import parse_duration
 

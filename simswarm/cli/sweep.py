@@ -12,7 +12,7 @@ import typer
 
 from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.progress import counted_runs
-from simswarm.cli.run import FILE, SET, overrides, repeating
+from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
 from simswarm.cli.show import plural, run_command
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
@@ -80,7 +80,7 @@ def sweep(
             running.write()
             raise
         written = running.write()
-    _report(running, written, repeating(file, set, env, env_file))
+    _report(running, written, repeat_arguments(file, set, env, env_file))
 
 
 def read_seeds(text: str | None) -> list[int] | None:

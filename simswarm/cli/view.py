@@ -13,7 +13,7 @@ import typer
 
 from simswarm.cli.bundles import open_bundle, trusting
 from simswarm.cli.exits import InvalidUsage, guarded
-from simswarm.cli.run import SET, perform, repeating, settings, span_of
+from simswarm.cli.run import SET, duration_argument, perform, repeat_arguments, settings
 from simswarm.cli.state import put, put_result, say
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ def view(
     from simswarm.base.errors import InvalidSpec
     from simswarm.viewer import raft_page, swarm_page
 
-    moment = None if at is None else span_of(at, "--at")
+    moment = None if at is None else duration_argument(at, "--at")
     window = None if between is None else _window(between)
     names = [source] if other is None else [source, other]
     if (seed is not None or set) and all(map(_is_bundle, names)):
@@ -81,7 +81,7 @@ def _window(text: str) -> tuple[int, int]:
     first, dots, last = text.partition("..")
     if not dots:
         raise InvalidUsage(f"--between {text}: expected two times, such as 20s..32s")
-    start, end = span_of(first, "--between"), span_of(last, "--between")
+    start, end = duration_argument(first, "--between"), duration_argument(last, "--between")
     if end < start:
         raise InvalidUsage(
             f"--between {text}: it ends before it starts; did you mean {last}..{first}?"
@@ -108,7 +108,7 @@ def _run(name: str, seed: int | None, set: list[str] | None) -> Path:
         done: Run = run_hunt(file, seed, changes)
     else:
         done = perform(load_scenario(file, changes, runnable=True), seed, None)
-    done.command = run_command(*repeating(name, set), "--seed", done.seed)
+    done.command = run_command(*repeat_arguments(name, set), "--seed", done.seed)
     return done.save(folder=DEFAULT_FOLDER)
 
 

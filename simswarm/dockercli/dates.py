@@ -11,7 +11,7 @@ from datetime import datetime
 
 from simswarm.base.time import SECOND, Instant
 from simswarm.dockercli.flags import BadValue
-from simswarm.dockercli.values import span
+from simswarm.dockercli.values import duration
 
 _LAYOUT = (("2006", 4), ("-01", 2), ("-02", 2), ("T15", 2), (":04", 2), (":05", 2))
 """The parts of a date in Go's layout, with their numbers of digits."""
@@ -23,14 +23,14 @@ LATEST: Instant = 2**62
 
 
 def moment_of(text: str, now: Instant) -> Instant:
-    """Parse a date, a span before `now`, or seconds since 1970.
+    """Parse a date, a duration before `now`, or seconds since 1970.
 
     Raises:
         BadValue: it is none of them.
     """
     if text != "0":
         with suppress(BadValue):
-            return (now - span(text)) // SECOND * SECOND
+            return (now - duration(text)) // SECOND * SECOND
     if "-" in text:
         return _of_date(text)
     found = _SECONDS.fullmatch(text)

@@ -5,13 +5,12 @@ Source: moby daemon/network.go, daemon/cluster/networks.go, as recorded.
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Sequence
 
 from simswarm.dockercli.errors import FROM_DAEMON, Refusal, rpc_error
 from simswarm.dockercli.local_networks import LOCAL_DRIVERS
 from simswarm.dockercli.script import Script, ask
-from simswarm.model.networks import NODE_LOCAL_DRIVERS, NetworkSpec
+from simswarm.model.networks import NODE_LOCAL_DRIVERS, NetworkSpec, parse_subnet
 from simswarm.model.objects import Network
 from simswarm.wire.control import CreateNetwork, NetworkResult
 
@@ -41,11 +40,3 @@ def check_network(spec: NetworkSpec) -> None:
     if source is not None and source.name.lower() != "default":
         text = f"error during lookup of plugin {source.name}"
         raise Refusal(FROM_DAEMON + rpc_error("invalid argument", text))
-
-
-def parse_subnet(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
-    """Parse a subnet such as `10.0.1.0/24`; None if it isn't one."""
-    try:
-        return ipaddress.ip_network(text, strict=False) if "/" in text else None
-    except ValueError:
-        return None

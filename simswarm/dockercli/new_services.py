@@ -38,7 +38,7 @@ from simswarm.model.specs import (
     TaskSpec,
 )
 
-MAX_REPLICAS = "task.placement.max_replicas"
+_MAX_REPLICAS_PATH = "task.placement.max_replicas"
 
 
 class NewService(Value, frozen=True):
@@ -92,7 +92,7 @@ def _mode(word: str, change: ServiceChange) -> ServiceMode:
     replicas, concurrent = change.replicas, change.max_concurrent
     given = {
         "replicas": replicas is not None,
-        "replicas-max-per-node": bool(change.settings.get(MAX_REPLICAS)),
+        "replicas-max-per-node": bool(change.settings.get(_MAX_REPLICAS_PATH)),
         "max-concurrent": concurrent is not None,
     }
     match word:

@@ -37,7 +37,7 @@ def list_syntax(
 
 
 def inspect_syntax(kind: str, play: Play, *flags: Flag) -> Syntax:
-    """Return the syntax of `inspect`; `play` must end with `inspected`."""
+    """Return the syntax of `inspect`; `play` must end with `format_inspect`."""
 
     def inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         try:
@@ -69,7 +69,7 @@ class NotInspected(Refusal):
     """Some of the objects don't exist, or the template asks for a missing field."""
 
 
-def inspected(
+def format_inspect(
     kind: str,
     parsed: Parsed,
     find: Callable[[str], Json],

@@ -189,24 +189,24 @@ _CONDITIONS[""], _MODES[""] = RestartCondition.ANY, EndpointMode.VIP
 _MODE = word(_MODES, 'invalid resolution mode: "{}"')
 _POLICY: Mapping[str, Reader] = {
     "parallelism": values.unsigned,
-    "delay": values.span,
+    "delay": values.duration,
     # the message is the same for rollbacks
     "failure-action": word(_ACTIONS, "unrecognized update failure action {}"),
-    "monitor": values.span,
+    "monitor": values.duration,
     "max-failure-ratio": values.ratio,
     "order": word(_ORDERS, "unrecognized update order {}"),
 }
 _SETTINGS: Mapping[str, tuple[str, Reader]] = {
     "entrypoint": ("task.container.command", shell_words),
     "hostname": ("task.container.hostname", str),
-    "stop-grace-period": ("task.container.stop_grace", values.span),
+    "stop-grace-period": ("task.container.stop_grace", values.duration),
     "stop-signal": ("task.container.stop_signal", str),
     "health-cmd": (f"{HEALTH}.test", lambda text: ("CMD-SHELL", text) if text else ()),
-    "health-interval": (f"{HEALTH}.interval", values.positive_span),
-    "health-timeout": (f"{HEALTH}.timeout", values.positive_span),
+    "health-interval": (f"{HEALTH}.interval", values.non_negative_duration),
+    "health-timeout": (f"{HEALTH}.timeout", values.non_negative_duration),
     "health-retries": (f"{HEALTH}.retries", values.integer),
-    "health-start-period": (f"{HEALTH}.start_period", values.positive_span),
-    "health-start-interval": (f"{HEALTH}.start_interval", values.positive_span),
+    "health-start-period": (f"{HEALTH}.start_period", values.non_negative_duration),
+    "health-start-interval": (f"{HEALTH}.start_interval", values.non_negative_duration),
     "user": (f"{OPTIONS}.user", str),
     "workdir": (f"{OPTIONS}.directory", str),
     "isolation": (f"{OPTIONS}.isolation", str),
@@ -219,9 +219,9 @@ _SETTINGS: Mapping[str, tuple[str, Reader]] = {
         "task.restart.condition",
         word(_CONDITIONS, 'invalid RestartCondition: "{}"'),
     ),
-    "restart-delay": ("task.restart.delay", values.span),
+    "restart-delay": ("task.restart.delay", values.duration),
     "restart-max-attempts": ("task.restart.max_attempts", values.unsigned),
-    "restart-window": ("task.restart.window", values.span),
+    "restart-window": ("task.restart.window", values.duration),
     "replicas-max-per-node": ("task.placement.max_replicas", values.unsigned),
     "endpoint-mode": ("endpoint.mode", _MODE),
     **{

@@ -17,7 +17,7 @@ from typing import Any
 from simswarm.base.engine import ContainerOptions, HealthCheck, Ulimit, Windows
 from simswarm.base.values import Labels, Value, labels, replace
 from simswarm.dockercli.errors import Refusal
-from simswarm.dockercli.values import Lookup, from_outside, key_value
+from simswarm.dockercli.values import Lookup, fill_from_environment, key_value
 from simswarm.model.defaults import RESTART_DELAY, STOP_GRACE, UPDATE_MONITOR
 from simswarm.model.networks import NetworkReference
 from simswarm.model.secrets_configs import Reference
@@ -72,8 +72,10 @@ class ServiceChange(Value, frozen=True):
         """Give variables and log options without a value those of the client's environment."""
         lists = dict(self.lists)
         if ENV in lists:
-            lists[ENV] = replace(lists[ENV], add=from_outside(lists[ENV].add, variable))
-        return replace(self, lists=lists, log_options=from_outside(self.log_options, variable))
+            lists[ENV] = replace(lists[ENV], add=fill_from_environment(lists[ENV].add, variable))
+        return replace(
+            self, lists=lists, log_options=fill_from_environment(self.log_options, variable)
+        )
 
 
 class NodeChange(Value, frozen=True):

@@ -1,4 +1,4 @@
-"""Parse the values of docker's flags and of Compose: sizes, spans, ports, mounts, key=value.
+"""Parse the values of docker's flags and of Compose: sizes, durations, ports, mounts, key=value.
 
 Every function reads one text and returns a value of the model, or raises `BadValue` with docker's
 own words.
@@ -17,7 +17,7 @@ from fractions import Fraction
 from typing import TypeAlias, TypeVar, get_args
 
 from simswarm.base.errors import Unsupported
-from simswarm.base.numerals import whole_number
+from simswarm.base.numerals import scaled, whole_number
 from simswarm.base.time import HOUR, MICROSECOND, MILLISECOND, MINUTE, SECOND, Duration
 from simswarm.base.values import labels
 from simswarm.dockercli.flags import FALSE, TRUE, BadRequest, BadValue, quoted
@@ -28,7 +28,7 @@ Pair: TypeAlias = tuple[str, str]
 WordT = TypeVar("WordT", bound=str)
 
 UINT_MAX = 2**64 - 1
-MOST_REPLICAS = 100_000
+MAX_REPLICAS = 100_000
 """A run with this many tasks takes minutes and a gigabyte."""
 _INT_MIN = -(2**63)
 _UNITS = {
@@ -41,7 +41,7 @@ _UNITS = {
     "m": MINUTE,
     "h": HOUR,
 }
-_SPAN_PIECE = re.compile(r"(\d+\.?\d*|\.\d+)([^\d.]*)", re.ASCII)
+_DURATION_PART = re.compile(r"(\d+\.?\d*|\.\d+)([^\d.]*)", re.ASCII)
 _SIZE = re.compile(r"(\d{1,99}(?:\.\d{1,9})?)\s?(?:([kmgtp])i?)?b?", re.IGNORECASE | re.ASCII)
 _BINARY = {"": 0, "k": 1, "m": 2, "g": 3, "t": 4, "p": 5}
 _RATIONAL = re.compile(
@@ -53,17 +53,17 @@ MOUNT_KINDS = ("bind", "volume", "tmpfs", "npipe")
 _MOUNT_OPTIONS = ("bind", "volume", "tmpfs")
 
 
-def span(text: str) -> Duration:
+def duration(text: str) -> Duration:
     """Parse a duration like Go's time.ParseDuration."""
     invalid = BadValue(f"time: invalid duration {quoted(text)}")
-    left = text[1:] if text.startswith(("+", "-")) else text
-    if left == "0":
+    digits = text[1:] if text.startswith(("+", "-")) else text
+    if digits == "0":
         return 0
-    if not left or len(left) > 64:
+    if not digits or len(digits) > 64:
         raise invalid
     total, at = 0, 0
-    while at < len(left):
-        piece = _SPAN_PIECE.match(left, at)
+    while at < len(digits):
+        piece = _DURATION_PART.match(digits, at)
         if piece is None:
             raise invalid
         number, unit = piece.groups()
@@ -71,16 +71,16 @@ def span(text: str) -> Duration:
             raise BadValue(f"time: missing unit in duration {quoted(text)}")
         if unit not in _UNITS:
             raise BadValue(f"time: unknown unit {quoted(unit)} in duration {quoted(text)}")
-        total += _scaled(number, _UNITS[unit])
+        total += scaled(number, _UNITS[unit])
         at = piece.end()
     if total >= 2**63:
         raise invalid
     return -total if text.startswith("-") else total
 
 
-def positive_span(text: str) -> Duration:
+def non_negative_duration(text: str) -> Duration:
     """Parse a duration that docker's client refuses if it is negative."""
-    found = span(text)
+    found = duration(text)
     if found < 0:
         raise BadValue("duration cannot be negative")
     return found
@@ -92,7 +92,7 @@ def size(text: str) -> int:
     found = _SIZE.fullmatch(text)
     if found is None:
         raise BadValue(f"invalid size: '{text}'")
-    bytes_ = _scaled(found[1], 1024 ** _BINARY[(found[2] or "").lower()])
+    bytes_ = scaled(found[1], 1024 ** _BINARY[(found[2] or "").lower()])
     return bytes_ if bytes_ < 2**63 else _INT_MIN
 
 
@@ -109,19 +109,13 @@ def nano_cpus(text: str) -> int:
     return int(found)
 
 
-def _scaled(text: str, factor: int) -> int:
-    whole, _, fraction = text.partition(".")
-    part = int(fraction) * factor // 10 ** len(fraction) if fraction else 0
-    return int(whole or 0) * factor + part
-
-
 def unsigned(text: str, base: int = 0) -> int:
     """Parse a number like Go's strconv.ParseUint. With base 0, `0x10`, `010` and `1_000` are
     numbers, too."""
-    return _whole(text, "Uint", 0, UINT_MAX, base)
+    return _parse_int(text, "Uint", 0, UINT_MAX, base)
 
 
-def _whole(text: str, kind: str, minimum: int, maximum: int, base: int = 0) -> int:
+def _parse_int(text: str, kind: str, minimum: int, maximum: int, base: int = 0) -> int:
     refused = f"strconv.Parse{kind}: parsing {quoted(text)}"
     sign, letters = "[-+]?" if minimum < 0 else "", r"\w" if base == 0 else "[0-9]"
     digits = text if base else re.sub(r"^([-+]?)0(?=_?[0-7])", r"\g<1>0o", text)
@@ -143,19 +137,21 @@ def replicas(text: str, base: int = 0) -> int:
         Unsupported: it is too large for a simulation.
     """
     count = unsigned(text, base)
-    if count > MOST_REPLICAS:
-        raise Unsupported(f"more than {MOST_REPLICAS:,} replicas of a service are not supported")
+    if count > MAX_REPLICAS:
+        raise Unsupported(f"more than {MAX_REPLICAS:,} replicas of a service are not supported")
     return count
 
 
 def integer(text: str) -> int:
     """Parse a number like Go's strconv.ParseInt with base 0."""
-    return _whole(text, "Int", _INT_MIN, -_INT_MIN - 1)
+    return _parse_int(text, "Int", _INT_MIN, -_INT_MIN - 1)
 
 
 def ratio(text: str) -> float:
     """Parse a number like Go's strconv.ParseFloat; docker keeps 32 bits of it."""
-    if not re.fullmatch(r"[-+]?(\d{1,99}\.?\d{0,99}|\.\d{1,99})(e[-+]?\d{1,9})?", text, _LOOSE):
+    if not re.fullmatch(
+        r"[-+]?(\d{1,99}\.?\d{0,99}|\.\d{1,99})(e[-+]?\d{1,9})?", text, _ASCII_ANY_CASE
+    ):
         raise BadValue(f"strconv.ParseFloat: parsing {quoted(text)}: invalid syntax")
     try:
         single = struct.pack("<f", float(text))
@@ -166,7 +162,7 @@ def ratio(text: str) -> float:
     return next(one for one in shortened if struct.pack("<f", one) == single)
 
 
-_LOOSE = re.ASCII | re.IGNORECASE
+_ASCII_ANY_CASE = re.ASCII | re.IGNORECASE
 
 
 def key_value(text: str) -> Pair:
@@ -262,7 +258,7 @@ def reference(text: str, kind: str) -> Reference:
 
 def _mode(text: str) -> int:
     try:
-        return _whole(text, "Uint", 0, 2**32 - 1)
+        return _parse_int(text, "Uint", 0, 2**32 - 1)
     except BadValue as error:
         raise BadValue(f"invalid mode specified: {error}") from None
 
@@ -278,7 +274,7 @@ Lookup: TypeAlias = Callable[[str], str | None]
 """Returns a variable of the client's environment; None: there is none of this name."""
 
 
-def from_outside(texts: Iterable[str], variable: Lookup) -> tuple[str, ...]:
+def fill_from_environment(texts: Iterable[str], variable: Lookup) -> tuple[str, ...]:
     """Add the value of the client's environment to names without a value, if there is one."""
     found = []
     for text in texts:
@@ -338,7 +334,7 @@ def generic_resources(texts: Iterable[str]) -> tuple[GenericResource, ...]:
     Source: swarmkit api/genericresource/parse.go.
 
     Raises:
-        BadRequest: one isn't a number of pieces, or a kind is there twice.
+        BadRequest: one isn't a count, or a kind is given twice.
     """
     found: dict[str, list[str]] = {}
     for text in texts:
@@ -346,10 +342,12 @@ def generic_resources(texts: Iterable[str]) -> tuple[GenericResource, ...]:
         if len(values) != 1:
             raise BadRequest(f"{_NO_RESOURCE}: incorrect term {text}, {_MALFORMED}")
         found.setdefault(kind, []).extend(values)
-    return tuple(GenericResource(kind, _pieces(kind, values)) for kind, values in found.items())
+    return tuple(
+        GenericResource(kind, _discrete_count(kind, values)) for kind, values in found.items()
+    )
 
 
-def _pieces(kind: str, values: list[str]) -> int:
+def _discrete_count(kind: str, values: list[str]) -> int:
     counts = [int(one) for one in values if re.fullmatch(r"[-+]?\d{1,18}", one, re.ASCII)]
     if not counts:
         raise BadRequest(
@@ -452,14 +450,14 @@ def _check_address(text: str) -> None:
         raise BadValue(f"Invalid ip address: {text}") from None
 
 
-def _port_range(whose: str, text: str) -> range:
+def _port_range(side: str, text: str) -> range:
     first, _, last = text.partition("-")
     try:
         low, high = _port_number(first), _port_number(last or first)
     except BadValue:
         low, high = 1, 0
     if high < low:
-        raise BadValue(f"Invalid {whose}Port: {text}")
+        raise BadValue(f"Invalid {side}Port: {text}")
     return range(low, high + 1)
 
 
@@ -484,10 +482,10 @@ def mount(text: str) -> Mount:
             case "target" | "dst" | "destination":
                 target = value
             case "readonly" | "ro":
-                read_only = not equals or _truth(name, value)
+                read_only = not equals or _parse_bool(name, value)
             case "volume-nocopy" | "bind-nonrecursive":
                 options[name.replace("-", ".")] = (
-                    "true" if not equals or _truth(name, value) else ""
+                    "true" if not equals or _parse_bool(name, value) else ""
                 )
             case "bind-propagation":
                 options["bind.propagation"] = value.lower()
@@ -508,16 +506,18 @@ def mount(text: str) -> Mount:
     for one in ("volume", "bind", "tmpfs"):
         if one in mixed and one != kind:
             raise BadValue(f"cannot mix '{one}-*' options with mount type '{kind}'")
-    told = {key: value for key, value in options.items() if value or key.startswith(_FREE)}
-    return Mount(kind, source, target, read_only, driver, labels(told))
+    kept_options = {
+        key: value for key, value in options.items() if value or key.startswith(_MAY_BE_EMPTY)
+    }
+    return Mount(kind, source, target, read_only, driver, labels(kept_options))
 
 
 _MOUNT_SWITCHES = ("readonly", "ro", "volume-nocopy", "bind-nonrecursive")
-_FREE = ("labels.", "driver_opts.")
+_MAY_BE_EMPTY = ("labels.", "driver_opts.")
 """Options with these names may be empty."""
 
 
-def _truth(name: str, text: str) -> bool:
+def _parse_bool(name: str, text: str) -> bool:
     if text not in (*TRUE, *FALSE):
         raise BadValue(f"invalid value for {name}: {text}")
     return text in TRUE

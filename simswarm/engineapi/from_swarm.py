@@ -22,7 +22,7 @@ from docker.context.config import get_current_context_name
 from simswarm.base.errors import Unavailable
 from simswarm.base.time import format_duration
 from simswarm.dockercli.api_json import Json, omit_empty
-from simswarm.dockercli.formatters.units import natural, plain_image
+from simswarm.dockercli.formatters.units import natural_sort_key, plain_image
 from simswarm.live.docker import connect
 from simswarm.model.defaults import ADDRESS_POOL
 from simswarm.model.networks import VXLAN_IDS
@@ -133,7 +133,7 @@ class SwarmCopy:
             for item in snapshot.networks
             if item["Scope"] == "swarm" and not item.get("Ingress")
         }
-        ordered = sorted(snapshot.nodes, key=lambda node: natural(_hostname(node)))
+        ordered = sorted(snapshot.nodes, key=lambda node: natural_sort_key(_hostname(node)))
         ordered.sort(key=lambda node: not node.get("ManagerStatus", {}).get("Leader"))
         for role in ("manager", "worker"):
             nodes = (node for node in ordered if node["Spec"]["Role"] == role)

@@ -16,7 +16,7 @@ from simswarm.base.engine import ContainerOptions, HealthCheck, OpenStdin, Ulimi
 from simswarm.base.values import labels
 from simswarm.dockercli.api_json import Json, dashed, omit_empty
 from simswarm.dockercli.errors import rpc_error
-from simswarm.dockercli.values import MOST_REPLICAS
+from simswarm.dockercli.values import MAX_REPLICAS
 from simswarm.engineapi.bodies import decode
 from simswarm.engineapi.errors import ApiError, api_error, not_simulated
 from simswarm.model import specs
@@ -298,8 +298,8 @@ def _endpoint(body: Json | None) -> specs.EndpointSpec | None:
 def _mode(body: Json) -> specs.ServiceMode:
     if len(body) > 1:
         raise ApiError(400, "must specify only one service mode")
-    if any(count > MOST_REPLICAS for counts in body.values() for count in counts.values()):
-        raise not_simulated(f"services with more than {MOST_REPLICAS:,} replicas")
+    if any(count > MAX_REPLICAS for counts in body.values() for count in counts.values()):
+        raise not_simulated(f"services with more than {MAX_REPLICAS:,} replicas")
     match body:
         case {"Global": _}:
             return specs.Global()

@@ -46,10 +46,10 @@ class RawStream(Response):
     ASGI has no such upgrade. `server.py` provides `hijack` in the state of each connection.
     """
 
-    def __init__(self, talk: Callable[[asyncio.StreamReader], Chunks]) -> None:
-        """`talk` gets the client's input and yields the output; an empty chunk sends nothing."""
+    def __init__(self, handler: Callable[[asyncio.StreamReader], Chunks]) -> None:
+        """`handler` gets the client's input and yields the output; an empty chunk sends nothing."""
         super().__init__()
-        self._talk = talk
+        self._handler = handler
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         reader, writer = scope["state"]["hijack"]()
@@ -61,7 +61,7 @@ class RawStream(Response):
             # docker-py loses output that arrives before it has read the header.
             await asyncio.sleep(3 * POLL_SECONDS)
             with suppress(ConnectionError):
-                async with aclosing(self._talk(reader)) as chunks:
+                async with aclosing(self._handler(reader)) as chunks:
                     async for chunk in chunks:
                         writer.write(chunk)
                         await writer.drain()

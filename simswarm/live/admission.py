@@ -82,10 +82,10 @@ class Pending:
 
     __slots__ = ("_group", "_task", "began", "connection", "is_expected", "port")
 
-    def __init__(self, connection: socket.socket, port: Port, began: float) -> None:
+    def __init__(self, connection: socket.socket, port: Port, accepted_at: float) -> None:
         self.connection = connection
         self.port = port
-        self.began = began
+        self.accepted_at = accepted_at
         self.is_expected = False
         """The peer knows the swarm's key."""
         self._group: Group | None = None
@@ -106,9 +106,9 @@ class Pending:
     def start(self) -> None:
         """Begin to serve the connection."""
         self._task = spawn(self.port.serve(self))
-        self._task.add_done_callback(self._over)
+        self._task.add_done_callback(self._on_done)
 
-    def _over(self, _: asyncio.Task[None]) -> None:
+    def _on_done(self, _: asyncio.Task[None]) -> None:
         # This breaks a reference cycle, which only the garbage collector could free.
         self._task = None
         self.leave()
@@ -271,7 +271,7 @@ class Admission:
         self._next_check = None
         loop = asyncio.get_running_loop()
         for pending in self._unproven():
-            if pending.began + PROVE_SECONDS <= loop.time():
+            if pending.accepted_at + PROVE_SECONDS <= loop.time():
                 pending.end()
         if self._unproven():
             self._next_check = loop.call_later(_CHECK_SECONDS, self._close_expired)

@@ -11,6 +11,8 @@ Not here: the allocator (`manager/allocator`); how nodes learn each other's addr
 
 from __future__ import annotations
 
+import ipaddress
+
 from simswarm.base.values import Labels, Value, label
 
 PREDEFINED_LABEL = "com.docker.swarm.predefined"
@@ -125,3 +127,11 @@ class VirtualAddress(Value, frozen=True):
 
     network_id: str
     address: str = ""
+
+
+def parse_subnet(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
+    """Parse a subnet such as `10.0.1.0/24`; None if it isn't one."""
+    try:
+        return ipaddress.ip_network(text, strict=False) if "/" in text else None
+    except ValueError:
+        return None

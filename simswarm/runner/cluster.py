@@ -22,7 +22,7 @@ from typing import Any, Literal
 from pydantic import ValidationError
 
 from simswarm.base.errors import InvalidSpec, NotFound, SimswarmError
-from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant, Span, span_of
+from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant, Span, duration_argument
 from simswarm.check.invariant import Violation
 from simswarm.dockercli import Done, Followable, UsageError, parse
 from simswarm.dockercli.commands.service import has_start_interval
@@ -151,13 +151,17 @@ class Cluster:
             NotConverged: it did not converge in time.
         """
         if until == "converged":
-            self._wait_until_converged(span_of("10m" if span is None else span))
+            self._wait_until_converged(duration_argument("10m" if span is None else span))
         else:
             if (span is None) == (until is None):
                 raise ValueError("advance takes a span, or until=")
             if isinstance(until, str) and until.isalpha():
                 raise ValueError(f"until={until!r}: expected 'converged' or a time such as '30s'")
-            target = self._runner.end + span_of(span) if span is not None else span_of(until or 0)
+            target = (
+                self._runner.end + duration_argument(span)
+                if span is not None
+                else duration_argument(until or 0)
+            )
             self._advance_to(target)
         return self.now
 
@@ -318,7 +322,7 @@ class Cluster:
             "verdict": "fail" if self.violations else None,
             "invariants": [invariant_json(invariant) for invariant in self._runner.invariants],
         }
-        moment = self._runner.end if at is None else span_of(at)
+        moment = self._runner.end if at is None else duration_argument(at)
         return swarm_page(Recording(scenario, result, self.trace), at=moment, predict=predict)
 
     def plot(self, kind: str = "tasks") -> Drawing:

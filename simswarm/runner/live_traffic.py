@@ -61,7 +61,7 @@ class KnownTasks:
             case "process.crash":
                 self._tables.pop(record.node, None)
 
-    def of(self, node: str, service: str) -> list[str]:
+    def tasks_of(self, node: str, service: str) -> list[str]:
         """Return the tasks of a service to which a node sends requests."""
         return [task for task, name in self._tables[node].items() if name == service]
 
@@ -85,7 +85,7 @@ class LiveClient:
             return
         find_host: Callable[[], str | None] = partial(node_address, swarm, entry)
         if request.via not in BY_PORT:
-            tasks = self.tasks.of(entry, request.service)
+            tasks = self.tasks.tasks_of(entry, request.service)
             task = self.entropy.choice(tasks) if tasks else ""
             node = self.tasks.nodes.get(task, entry)
             if not task or world.is_cut(entry, node) or world.is_cut(node, entry):
@@ -109,7 +109,7 @@ class LiveClient:
         names = hosts if request.nodes is None else request.nodes
         live = [name for name in names if hosts[name].booted and not hosts[name].paused]
         if request.nodes is None and request.via not in BY_PORT:
-            live = [name for name in live if self.tasks.of(name, request.service)] or live
+            live = [name for name in live if self.tasks.tasks_of(name, request.service)] or live
         return self.entropy.choice(live) if live else ""
 
 

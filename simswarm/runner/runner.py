@@ -23,7 +23,7 @@ from typing import Any
 from simswarm import __version__
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import ScenarioError
-from simswarm.base.time import SECOND, Duration, Instant, Span, span_of
+from simswarm.base.time import SECOND, Duration, Instant, Span, duration_argument
 from simswarm.check.invariant import Invariant
 from simswarm.dockercli import Done
 from simswarm.dockercli.deploy import deploy
@@ -398,7 +398,7 @@ def run(
         scenario = load_scenario(source, set, runnable=True)
     else:
         scenario = load_scenario(find_scenario(str(source)), set, runnable=True)
-    end = None if until is None else span_of(until)
+    end = None if until is None else duration_argument(until)
     return play(scenario, seed=seed, until=end, views=True)
 
 

@@ -1,4 +1,4 @@
-"""The swarm page: who leads, what the managers believe, and what really runs, at any moment."""
+"""The swarm page: the leader, the stored state and the running containers, at any moment."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ def swarm_page(
     Args:
         run: The run.
         other: A run to compare it with.
-        at: The moment at which the page opens. By default that is where two runs part, the first
-            failure of one run, or the start.
+        at: The moment at which the page opens. By default that is where two runs diverge, the
+            first failure of one run, or the start.
         predict: Hide the verdict and everything after the selected moment.
 
     Raises:
@@ -45,7 +45,7 @@ def swarm_page(
     if at is not None and at > end:
         raise InvalidSpec(f"there is no moment {at / 1e9:g} s: the run ends at {end / 1e9:g} s")
     headings = [recording.heading() for recording in runs]
-    parting = None if other is None else _first_difference(run, other)
+    divergence = None if other is None else _first_difference(run, other)
     if other is not None:
         headings = [
             replace(heading, name=f"{letter}: {heading.name}", question="", look_for="")
@@ -54,13 +54,13 @@ def swarm_page(
         if headings[0].not_modelled and headings[0].not_modelled == headings[1].not_modelled:
             headings[1] = replace(headings[1], not_modelled=["the same as in A"])
     if at is None and not predict:
-        at = _first_failure(run) if other is None else parting
+        at = _first_failure(run) if other is None else divergence
     stories = [_story(recording) for recording in runs]
     data = {
         "page": "swarm",
         "opening": milliseconds(at or 0),
         "predict": predict,
-        "parting": None if parting is None else milliseconds(parting),
+        "parting": None if divergence is None else milliseconds(divergence),
         "runs": list(map(_run_data, runs, stories)),
     }
     plain = [f"{line.t / 1e9:.1f} s {line.text}" for story in stories for line in story]

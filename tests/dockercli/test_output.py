@@ -79,7 +79,7 @@ def test_there_is_something_of_every_kind():
     ],
 )
 def test_spans_in_words(duration, words):
-    assert units.span(duration) == words
+    assert units.human_duration(duration) == words
 
 
 def test_moments_are_written_as_the_api_does():

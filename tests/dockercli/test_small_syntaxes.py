@@ -31,11 +31,11 @@ def mode(text):
 @pytest.mark.parametrize(
     ("read", "text", "value"),
     [
-        (values.span, "1m30s", 90 * SECOND),
-        (values.span, "1.5m", 90 * SECOND),
-        (values.span, "0", 0),
-        (values.span, "250ms", 250 * MILLISECOND),
-        (values.span, "+1m", MINUTE),
+        (values.duration, "1m30s", 90 * SECOND),
+        (values.duration, "1.5m", 90 * SECOND),
+        (values.duration, "0", 0),
+        (values.duration, "250ms", 250 * MILLISECOND),
+        (values.duration, "+1m", MINUTE),
         (values.size, "64M", 64 * 2**20),
         (values.size, "1.5gb", 3 * 2**29),
         (values.size, "100", 100),
@@ -54,7 +54,7 @@ def mode(text):
         (values.comma_separated, 'a,"b=1,2","c""d",', ["a", "b=1,2", 'c"d', ""]),
         (values.ports, "80", (Port(80),)),
         (values.ports, "3000-3001:80", (Port(80, 3000), Port(80, 3001))),
-        (values.span, "-5s", -5 * SECOND),
+        (values.duration, "-5s", -5 * SECOND),
         (values.nano_cpus, "5e-1", 500_000_000),
         (values.ports, "3000-3001:80-81/udp", (Port(80, 3000, "udp"), Port(81, 3001, "udp"))),
         (values.ports, "target=80,published=90,mode=host", (Port(80, 90, "tcp", "host"),)),
@@ -84,11 +84,11 @@ def test_what_docker_takes(read, text, value):
 @pytest.mark.parametrize(
     ("read", "text", "words"),
     [
-        (values.span, "5", 'time: missing unit in duration "5"'),
-        (values.span, "5y", 'time: unknown unit "y" in duration "5y"'),
-        (values.span, "1.5.5s", 'time: missing unit in duration "1.5.5s"'),
-        (values.positive_span, "-5s", "duration cannot be negative"),
-        (values.span, "", 'time: invalid duration ""'),
+        (values.duration, "5", 'time: missing unit in duration "5"'),
+        (values.duration, "5y", 'time: unknown unit "y" in duration "5y"'),
+        (values.duration, "1.5.5s", 'time: missing unit in duration "1.5.5s"'),
+        (values.non_negative_duration, "-5s", "duration cannot be negative"),
+        (values.duration, "", 'time: invalid duration ""'),
         (values.size, "lots", "invalid size: 'lots'"),
         (values.nano_cpus, "x", "failed to parse x as a rational number"),
         (values.nano_cpus, "0.0000000001", "value is too precise"),
@@ -131,7 +131,7 @@ def test_what_docker_refuses(read, text, words):
 
 
 READERS = (
-    *(values.span, values.size, values.nano_cpus, values.unsigned, values.ratio, values.label),
+    *(values.duration, values.size, values.nano_cpus, values.unsigned, values.ratio, values.label),
     *(values.variable, values.spread, values.generic_resource, values.ports, values.mount),
     *(secret, mode, generic, shell_words, values.comma_separated),
 )

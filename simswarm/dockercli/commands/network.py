@@ -23,7 +23,7 @@ from simswarm.dockercli.errors import FROM_DAEMON, NotNamed, Refusal
 from simswarm.dockercli.filters import NETWORKS, Test, select
 from simswarm.dockercli.flags import FORCE, BadValue, Flag, FlagSet, Parsed, UsageError
 from simswarm.dockercli.formatters.table import LABELS, Columns, ListFormat, format_list
-from simswarm.dockercli.formatters.units import SHORT_ID, instant_of, natural
+from simswarm.dockercli.formatters.units import SHORT_ID, instant_of, natural_sort_key
 from simswarm.dockercli.local_networks import (
     LOCAL_DRIVERS,
     NULL_DRIVER,
@@ -32,8 +32,8 @@ from simswarm.dockercli.local_networks import (
     local_network_json,
     refuse_second_instance,
 )
-from simswarm.dockercli.new_networks import check_network, create_network, parse_subnet
-from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax
+from simswarm.dockercli.new_networks import check_network, create_network
+from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax
 from simswarm.dockercli.operations import networks, pick
 from simswarm.dockercli.script import Script, answer, ask, conversation, run_all
 from simswarm.model.networks import (
@@ -42,6 +42,7 @@ from simswarm.model.networks import (
     Driver,
     NetworkSpec,
     Subnet,
+    parse_subnet,
 )
 from simswarm.wire.control import (
     CallFailed,
@@ -121,7 +122,7 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         network = pick("network", known, name)
         return local_network_json(network) if network in local else network_json(network)
 
-    return inspected("network", parsed, find)
+    return format_inspect("network", parsed, find)
 
 
 def _change_container(parsed: Parsed, context: CommandContext) -> Script[str]:
@@ -211,7 +212,7 @@ def network_list(
             "CreatedAt": one["Created"],
             LABELS: one["Labels"],
         }
-        for one in sorted(networks, key=lambda one: natural(one["Name"]))
+        for one in sorted(networks, key=lambda one: natural_sort_key(one["Name"]))
     ]
     return format_list(COLUMNS, rows, list_format)
 

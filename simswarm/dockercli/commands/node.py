@@ -17,7 +17,7 @@ from simswarm.dockercli.errors import NO_SUCH, NotNamed
 from simswarm.dockercli.filters import NODES, select
 from simswarm.dockercli.flags import FORCE, PRETTY, Flag, FlagSet, Parsed, word
 from simswarm.dockercli.formatters.nodes import described, node_list
-from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
+from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick
 from simswarm.dockercli.script import Conversation, Script, ask, finish
 from simswarm.dockercli.spec_changes import ListChange, NodeChange
@@ -72,7 +72,7 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
     nodes = yield from ask(ListNodes(), NodeList)
     own = (yield from ask(GetInfo(), Info)).node_id
     shown = {one["ID"]: one for one in _shown(nodes)}
-    return inspected(
+    return format_inspect(
         "node", parsed, lambda name: shown[_find(nodes.nodes, name, own).id], described
     )
 

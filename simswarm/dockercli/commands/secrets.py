@@ -19,8 +19,8 @@ from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.filters import SECRETS_AND_CONFIGS, select
 from simswarm.dockercli.flags import PRETTY, Flag, FlagSet, Parsed, UsageError
 from simswarm.dockercli.formatters.table import LABELS, Columns, ListFormat, format_list
-from simswarm.dockercli.formatters.units import ago, natural, pretty_time, titled
-from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
+from simswarm.dockercli.formatters.units import ago, natural_sort_key, pretty_time, titled
+from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick, secrets_and_configs
 from simswarm.dockercli.script import Script, ask, conversation
 from simswarm.model.secrets_configs import SecretOrConfigKind, SecretOrConfigSpec
@@ -73,7 +73,7 @@ def secret_or_config_list(
 ) -> str:
     """Print secrets or configs in natural order of their names."""
     rows = []
-    for one in sorted(secrets_and_configs, key=lambda one: natural(one["Spec"]["Name"])):
+    for one in sorted(secrets_and_configs, key=lambda one: natural_sort_key(one["Spec"]["Name"])):
         spec = one["Spec"]
         row = {
             "ID": one["ID"],
@@ -145,7 +145,7 @@ def group(kind: SecretOrConfigKind) -> Group:
     def inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         known = yield from secrets_and_configs(kind)
         describe = described_secret if kind == "secret" else described_config
-        return inspected(
+        return format_inspect(
             kind, parsed, lambda name: secret_or_config_json(pick(kind, known, name)), describe
         )
 

@@ -33,7 +33,7 @@ from simswarm.dockercli.formatters.service_details import described
 from simswarm.dockercli.formatters.services import service_list
 from simswarm.dockercli.formatters.tasks import Names, task_list
 from simswarm.dockercli.new_services import NewService
-from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
+from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick
 from simswarm.dockercli.script import Conversation, Script, conversation, finish
 from simswarm.dockercli.service_flags import CREATE_FLAGS, UPDATE_FLAGS, service_change
@@ -183,7 +183,9 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
     def find(name: str) -> Mapping[str, Any]:
         return service_json(pick("service", known, name), with_defaults=True)
 
-    return inspected("service", parsed, find, lambda one: described(one, networks, context.now))
+    return format_inspect(
+        "service", parsed, find, lambda one: described(one, networks, context.now)
+    )
 
 
 def services_with_numbers(services: Sequence[Service], tasks: Sequence[Task]) -> list[Any]:

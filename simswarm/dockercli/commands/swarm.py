@@ -305,7 +305,7 @@ def _pools(text: str) -> tuple[IPv4Network, ...]:
 
 def _lifetime(text: str) -> int:
     """Parse `--cert-expiry`; 0 means the default."""
-    return values.span(text) or ClusterSpec().certificate_lifetime
+    return values.duration(text) or ClusterSpec().certificate_lifetime
 
 
 _INIT = (
@@ -316,7 +316,7 @@ _INIT = (
 )
 _NUMBERS: Mapping[str, tuple[str, Callable[[str], int]]] = {
     "cert-expiry": ("certificate_lifetime", _lifetime),
-    "dispatcher-heartbeat": ("dispatcher_heartbeat", values.span),
+    "dispatcher-heartbeat": ("dispatcher_heartbeat", values.duration),
     "max-snapshots": ("old_snapshots", values.unsigned),
     "snapshot-interval": ("snapshot_interval", values.unsigned),
     "task-history-limit": ("task_history_limit", values.integer),
@@ -375,7 +375,7 @@ def _ca(parsed: Parsed) -> Command:
         raise UsageError(_WITHOUT_ROOT)
     if certificate and not signers and parsed.last("ca-key") is None:
         raise UsageError(_WITHOUT_SIGNER)
-    lifetime = parsed.one("cert-expiry", values.span) or 0
+    lifetime = parsed.one("cert-expiry", values.duration) or 0
     return Scripted(partial(_rotate_root, lifetime=lifetime, signers=signers), parsed)
 
 
@@ -440,7 +440,7 @@ GROUP = Group(
             FlagSet(
                 *(Flag("rotate", "switch"), QUIET, DETACH),
                 *(Flag("ca-cert"), Flag("ca-key"), _EXTERNAL_CA),
-                Flag("cert-expiry", check=values.span),
+                Flag("cert-expiry", check=values.duration),
             ),
         ),
         "init": Syntax(_checked_init, FlagSet(*_SPEC, *_INIT, *_ADDRESSES)),

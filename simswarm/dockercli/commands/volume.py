@@ -19,8 +19,8 @@ from simswarm.dockercli.api_json import volume_json
 from simswarm.dockercli.command import Command, CommandContext, Group, Syntax, scripted
 from simswarm.dockercli.flags import FORCE, FORMAT, QUIET, Flag, FlagSet, Parsed, UsageError
 from simswarm.dockercli.formatters.table import Columns, ListFormat, format_list
-from simswarm.dockercli.formatters.units import natural
-from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
+from simswarm.dockercli.formatters.units import natural_sort_key
+from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick, volumes
 from simswarm.dockercli.script import Script, ask, conversation
 from simswarm.model.networks import Driver
@@ -47,7 +47,7 @@ def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
 
 def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
     known = yield from volumes()
-    return inspected("volume", parsed, lambda name: volume_json(pick("volume", known, name)))
+    return format_inspect("volume", parsed, lambda name: volume_json(pick("volume", known, name)))
 
 
 def _update(parsed: Parsed, context: CommandContext) -> Script[str]:
@@ -87,7 +87,7 @@ def volume_list(volumes: Sequence[Json], list_format: ListFormat, *, cluster: bo
             "Availability": one["ClusterVolume"]["Spec"]["Availability"],
             "Status": _status(one["ClusterVolume"]),
         }
-        for one in sorted(volumes, key=lambda one: natural(one["Name"]))
+        for one in sorted(volumes, key=lambda one: natural_sort_key(one["Name"]))
     ]
     return (
         format_list(CLUSTER_COLUMNS, rows, ListFormat("", list_format.quiet))

@@ -9,7 +9,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simswarm.dockercli.formatters.table import Columns, ListFormat, format_list
-from simswarm.dockercli.formatters.units import natural, optional, pretty_time, size, titled
+from simswarm.dockercli.formatters.units import (
+    natural_sort_key,
+    optional,
+    pretty_time,
+    size,
+    titled,
+)
 
 Json = Mapping[str, Any]
 
@@ -30,7 +36,9 @@ def node_list(nodes: Sequence[Json], own: str, list_format: ListFormat, *, root:
         list_format: The format.
         root: The swarm's root certificate.
     """
-    ordered = sorted(nodes, key=lambda one: natural(one["Description"].get("Hostname", "")))
+    ordered = sorted(
+        nodes, key=lambda one: natural_sort_key(one["Description"].get("Hostname", ""))
+    )
     rows = [_row(one, own, root) for one in ordered]
     return format_list(NODES, rows, list_format)
 

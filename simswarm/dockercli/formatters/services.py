@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simswarm.dockercli.formatters.table import Columns, ListFormat, format_list
-from simswarm.dockercli.formatters.units import SHORT_ID, natural, plain_image
+from simswarm.dockercli.formatters.units import SHORT_ID, natural_sort_key, plain_image
 
 Json = Mapping[str, Any]
 
@@ -19,7 +19,7 @@ STACKS = Columns("Name Services Orchestrator")
 
 def service_list(services: Sequence[Json], list_format: ListFormat) -> str:
     """Print services in natural order of their names."""
-    ordered = sorted(services, key=lambda one: natural(one["Spec"]["Name"]))
+    ordered = sorted(services, key=lambda one: natural_sort_key(one["Spec"]["Name"]))
     return format_list(SERVICES, [_row(one) for one in ordered], list_format)
 
 
@@ -27,7 +27,7 @@ def stack_list(services: Mapping[str, int], list_format: ListFormat) -> str:
     """Print stacks with their numbers of services."""
     rows = [
         {"Name": name, "Services": str(services[name]), "Orchestrator": "Swarm", "Namespace": ""}
-        for name in sorted(services, key=natural)
+        for name in sorted(services, key=natural_sort_key)
     ]
     return format_list(STACKS, rows, list_format)
 

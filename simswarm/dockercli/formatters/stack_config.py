@@ -14,7 +14,7 @@ import yaml
 from msgspec.structs import fields
 
 from simswarm.base.values import Value
-from simswarm.dockercli.formatters.units import go_duration, natural
+from simswarm.dockercli.formatters.units import go_duration, natural_sort_key
 from simswarm.model.compose import Config, GenericResource, ServiceConfig, Ulimit
 
 _SECTIONS = ("networks", "volumes", "secrets", "configs")
@@ -44,7 +44,7 @@ def stack_config(config: Config) -> str:
     services = {service.name: _service(service) for service in config.services}
     data = {
         "version": config.version,
-        "services": {name: services[name] for name in sorted(services, key=natural)},
+        "services": {name: services[name] for name in sorted(services, key=natural_sort_key)},
         **{key: _plain(getattr(config, key)) for key in _SECTIONS if getattr(config, key)},
         **_plain(dict(config.extensions)),
     }
@@ -76,7 +76,7 @@ def _plain(value: Any) -> Any:
                 and field.name not in _HIDDEN
             )
         case Mapping():
-            return {key: _plain(value[key]) for key in sorted(value, key=natural)}
+            return {key: _plain(value[key]) for key in sorted(value, key=natural_sort_key)}
         case [tuple(), *_]:
             return _plain(dict(value))
         case [*items]:

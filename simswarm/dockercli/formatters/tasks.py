@@ -14,7 +14,7 @@ from simswarm.dockercli.formatters.units import (
     SHORT_ID,
     ago,
     instant_of,
-    natural,
+    natural_sort_key,
     plain_image,
     shortened,
 )
@@ -45,7 +45,7 @@ def task_list(
     """Print tasks by name, the newest of each first. `whole`: don't truncate anything."""
     named = [(_name(task, names), task) for task in tasks]
     named.sort(key=lambda one: -instant_of(one[1]["CreatedAt"]))
-    named.sort(key=lambda one: natural(one[0]))
+    named.sort(key=lambda one: natural_sort_key(one[0]))
     rows, before = [], ""
     for name, task in named:
         row = _row(task, names, now, whole=whole)

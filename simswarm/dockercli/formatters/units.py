@@ -53,7 +53,7 @@ def pretty_time(text: str) -> str:
     return f"{found[1].replace('T', ' ')}{fraction} +0000 utc"
 
 
-def span(duration: Duration) -> str:
+def human_duration(duration: Duration) -> str:
     """Write a duration roughly: `About a minute`."""
     seconds, minutes, hours = duration // SECOND, duration // MINUTE, (duration + HOUR // 2) // HOUR
     if seconds < 1:
@@ -72,7 +72,7 @@ def span(duration: Duration) -> str:
 
 def ago(text: str, now: Instant) -> str:
     """Write roughly how long ago an instant of the API was."""
-    return f"{span(now - instant_of(text))} ago"
+    return f"{human_duration(now - instant_of(text))} ago"
 
 
 def size(amount: int) -> str:
@@ -121,7 +121,7 @@ def shortened(text: str, length: int) -> str:
     return text if len(text) <= length else text[: length - 1] + "…"
 
 
-def natural(name: str) -> tuple[tuple[int, int, str], ...]:
+def natural_sort_key(name: str) -> tuple[tuple[int, int, str], ...]:
     """Return a sort key that puts `web2` before `web10`."""
     pieces = re.findall(r"\d+|\D+", name)
     return tuple((0, int(one), one) if one.isdecimal() else (1, 0, one) for one in pieces)

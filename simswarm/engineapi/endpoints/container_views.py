@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from simswarm.base.time import SECOND, Instant
 from simswarm.dockercli.api_json import Json, omit_empty
-from simswarm.dockercli.formatters.units import span
+from simswarm.dockercli.formatters.units import human_duration
 from simswarm.engineapi.daemons import LocalContainer, long_id
 from simswarm.engineapi.endpoints.images import IMAGE_CONFIG, image_id, volume_path
 from simswarm.engineapi.endpoints.network_views import (
@@ -79,10 +79,10 @@ def health_of(state: Container) -> str:
 def _status_text(state: Container, now: Instant) -> str:
     if state.running:
         health = health_of(state).replace("starting", "health: starting")
-        return f"Up {span(now - (state.started or 0))} ({health})".removesuffix(" (none)")
+        return f"Up {human_duration(now - (state.started or 0))} ({health})".removesuffix(" (none)")
     if state.ended is None:
         return "Created"
-    return f"Exited ({state.exit_code}) {span(now - state.ended)} ago"
+    return f"Exited ({state.exit_code}) {human_duration(now - state.ended)} ago"
 
 
 def _mounts(request: ApiRequest, container: LocalContainer) -> list[Json]:

@@ -120,28 +120,32 @@ def attached_network_json(request: ApiRequest, network: Network) -> Json:
     """Convert a network as a task's attachment has it."""
     spec = network.spec
     shown: Json = {"Name": spec.name, "Labels": dict(spec.labels)}
-    shown["DriverConfiguration"] = _driver(spec.driver or Driver())
+    shown["DriverConfiguration"] = _driver_json(spec.driver or Driver())
     plan = spec.addresses or (AddressPlan() if spec.ingress else None)
     if plan is not None and plan.subnets:
         plan = replace(plan, subnets=network.subnets)  # the allocator adds gateways in place
     shown |= omit_empty(IPv6Enabled=spec.ipv6, Internal=spec.internal, Attachable=spec.attachable)
-    shown |= omit_empty(Ingress=spec.ingress, IPAMOptions=_plan(plan), Scope="swarm")
-    allocated = {"Spec": shown, "DriverState": _driver(network.state or Driver())}
-    return request.metadata(network) | allocated | omit_empty(IPAMOptions=_plan(network.addresses))
+    shown |= omit_empty(Ingress=spec.ingress, IPAMOptions=_ipam_json(plan), Scope="swarm")
+    allocated = {"Spec": shown, "DriverState": _driver_json(network.state or Driver())}
+    return (
+        request.metadata(network)
+        | allocated
+        | omit_empty(IPAMOptions=_ipam_json(network.addresses))
+    )
 
 
-def _driver(driver: Driver) -> Json:
+def _driver_json(driver: Driver) -> Json:
     return omit_empty(Name=driver.name, Options=dict(driver.options))
 
 
-def _plan(plan: AddressPlan | None) -> Json:
+def _ipam_json(plan: AddressPlan | None) -> Json:
     if plan is None:
         return {}
     subnets = [
         omit_empty(Subnet=item.subnet, Range=item.range, Gateway=item.gateway)
         for item in plan.subnets
     ]
-    return {"Driver": _driver(plan.driver or Driver()), **omit_empty(Configs=subnets)}
+    return {"Driver": _driver_json(plan.driver or Driver()), **omit_empty(Configs=subnets)}
 
 
 # ── endpoints ────────────────────────────────────────────────────────────────────────────────
@@ -259,7 +263,7 @@ def _member(name: str, endpoint: Json) -> Json:
     }
 
 
-def detailed(request: ApiRequest, network: Json, *, verbose: bool) -> Json:
+def inspect_network(request: ApiRequest, network: Json, *, verbose: bool) -> Json:
     """Add a network's containers on this node and its peers; with `verbose` also its services."""
     id, name, store = network["Id"], network["Name"], request.store
     members, own = members_of(request, network), _load_balancers(request).get(id)

@@ -19,7 +19,7 @@ from simswarm.dockercli.dates import moment_of
 from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.filters import NETWORKS, Test, select
 from simswarm.dockercli.flags import BadValue
-from simswarm.dockercli.new_networks import check_network, parse_subnet
+from simswarm.dockercli.new_networks import check_network
 from simswarm.engineapi.endpoints import network_views as views
 from simswarm.engineapi.endpoints.container_views import find_container
 from simswarm.engineapi.errors import ApiError, not_simulated
@@ -31,6 +31,7 @@ from simswarm.model.networks import (
     Driver,
     NetworkSpec,
     Subnet,
+    parse_subnet,
 )
 from simswarm.wire.control import CreateNetwork, NetworkResult, Removed, RemoveNetwork
 
@@ -71,7 +72,7 @@ async def _list(request: ApiRequest) -> object:
 async def _inspect(request: ApiRequest) -> Json:
     verbose = request.strict_flag("verbose")
     network = await views.find_network(request, request.ref, request.query("scope"))
-    return views.detailed(request, network, verbose=verbose)
+    return views.inspect_network(request, network, verbose=verbose)
 
 
 def _spec(body: Json) -> NetworkSpec:

@@ -13,13 +13,13 @@ from simswarm.base.values import replace
 from simswarm.dockercli import Conversation, Done, NodeChange, operations
 from simswarm.dockercli.api_json import SWARM_PORT, Json, cluster_spec_json, omit_empty, trust_json
 from simswarm.dockercli.errors import Refusal, rpc_error
-from simswarm.dockercli.new_networks import parse_subnet
 from simswarm.engineapi.bodies import decode
 from simswarm.engineapi.endpoints.nodes import availability_of
 from simswarm.engineapi.errors import ApiError, api_error, not_simulated
 from simswarm.engineapi.request import NEVER, ApiRequest, Routes
 from simswarm.manager.controlapi.cluster import validate_cluster
 from simswarm.model.defaults import ADDRESS_POOL
+from simswarm.model.networks import parse_subnet
 from simswarm.model.objects import Cluster, TLSInfo
 from simswarm.model.specs import Availability, ClusterSpec, ExternalCA
 from simswarm.node import refusals

@@ -36,7 +36,7 @@ class Raft:
         self.next: dict[str, int] = {}
         self.match: dict[str, int] = {}
         self.heartbeat = 0
-        self.restart_clock()
+        self.reset_election_timer()
 
     # ── the disk ─────────────────────────────────────────────────────────────────────────────
 
@@ -50,24 +50,24 @@ class Raft:
             self.log.append((record["term"], record["command"]))
             self.term = max(self.term, record["term"])
 
-    def write_down(self, record: Any) -> None:
+    def persist(self, record: Any) -> None:
         """Save a record. Messages that wait for the disk leave after it."""
         self.records.append(json.dumps(record).encode())
 
-    def cut(self, length: int) -> None:
-        """Remove the entries behind the first `length`."""
+    def truncate(self, length: int) -> None:
+        """Remove the entries after the first `length`."""
         del self.log[length:]
-        self.write_down({"cut": length})
+        self.persist({"cut": length})
 
     def add(self, term: int, command: str) -> None:
         """Add an entry."""
         self.log.append((term, command))
-        self.write_down({"term": term, "command": command})
+        self.persist({"term": term, "command": command})
 
     def new_term(self, term: int, vote: str) -> None:
         """Enter a term, or vote in it."""
         self.term, self.voted_for = term, vote
-        self.write_down({"now": term, "vote": vote})
+        self.persist({"now": term, "vote": vote})
 
     # ── messages ─────────────────────────────────────────────────────────────────────────────
 
@@ -98,7 +98,7 @@ class Raft:
         if self.countdown <= 0:
             self.campaign()
 
-    def restart_clock(self) -> None:
+    def reset_election_timer(self) -> None:
         """Restart the election timeout."""
         self.countdown = self.random.randint(*ELECTION_TICKS)
 
@@ -108,7 +108,7 @@ class Raft:
 
     def campaign(self) -> None:
         """Start an election."""
-        self.restart_clock()
+        self.reset_election_timer()
         self.role, self.leader, self.votes = "candidate", "", {}
         self.new_term(self.term + 1, self.me)
         last = self.log[-1][0] if self.log else 0
@@ -126,7 +126,7 @@ class Raft:
         )
         if granted:
             self.new_term(self.term, sender)
-            self.restart_clock()
+            self.reset_election_timer()
         self.send(sender, "vote", wait=True, granted=granted)
 
     def on_vote(self, sender: str, fields: Any) -> None:
@@ -174,26 +174,26 @@ class Raft:
             self.send(sender, "appended", wait=True, ok=False, length=0)
             return
         self.follow(sender)
-        self.restart_clock()
+        self.reset_election_timer()
         before = fields["before"]
         fits = before <= len(self.log)
         if not fits or (before and self.log[before - 1][0] != fields["before_term"]):
             self.send(sender, "appended", ok=False, length=min(len(self.log), before - 1))
             return
-        self.take(before, [(term, command) for term, command in fields["entries"]])
+        self.merge_entries(before, [(term, command) for term, command in fields["entries"]])
         length = before + len(fields["entries"])
-        self.decide(min(fields["commit"], length))
-        self.confirm(sender, length)
+        self.commit_up_to(min(fields["commit"], length))
+        self.acknowledge(sender, length)
 
-    def take(self, before: int, entries: list[tuple[int, str]]) -> None:
-        """Put the leader's entries behind the first `before` of mine."""
+    def merge_entries(self, before: int, entries: list[tuple[int, str]]) -> None:
+        """Put the leader's entries after the first `before` of mine."""
         for position, (term, command) in enumerate(entries, before):
             if position < len(self.log) and self.log[position][0] != term:
-                self.cut(position)
+                self.truncate(position)
             if position == len(self.log):
                 self.add(term, command)
 
-    def confirm(self, leader: str, length: int) -> None:
+    def acknowledge(self, leader: str, length: int) -> None:
         """Tell the leader how much of its log I hold, once it is on my disk."""
         self.send(leader, "appended", wait=True, ok=True, length=length)
 
@@ -210,11 +210,11 @@ class Raft:
         for length in range(len(self.log), self.commit, -1):
             holders = sum(match >= length for match in self.match.values())
             if self.is_majority(holders) and self.log[length - 1][0] == self.term:
-                self.decide(length)
+                self.commit_up_to(length)
                 break
 
-    def decide(self, length: int) -> None:
-        """Deliver the entries that are now decided."""
+    def commit_up_to(self, length: int) -> None:
+        """Deliver the entries that are now committed."""
         while self.commit < length:
             term, command = self.log[self.commit]
             self.commit += 1
@@ -234,10 +234,10 @@ class Ben(Raft):
     """Cuts his log off at the end of every message. An old message that comes late, or twice, is
     shorter than the log, and entries that were confirmed are gone."""
 
-    def take(self, before: int, entries: list[tuple[int, str]]) -> None:
-        """Put the leader's entries in place of all behind the first `before` of mine."""
+    def merge_entries(self, before: int, entries: list[tuple[int, str]]) -> None:
+        """Put the leader's entries in place of all after the first `before` of mine."""
         if self.log[before:] != entries:
-            self.cut(before)
+            self.truncate(before)
             for term, command in entries:
                 self.add(term, command)
 
@@ -246,6 +246,6 @@ class Cleo(Raft):
     """Confirms entries before they are on her disk. The leader counts them as replicated, and a
     power loss can still remove them."""
 
-    def confirm(self, leader: str, length: int) -> None:
+    def acknowledge(self, leader: str, length: int) -> None:
         """Tell the leader how much of its log I hold."""
         self.send(leader, "appended", ok=True, length=length)

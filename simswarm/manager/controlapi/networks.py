@@ -28,6 +28,7 @@ from simswarm.model.networks import (
     Driver,
     NetworkSpec,
     Subnet,
+    parse_subnet,
 )
 from simswarm.model.objects import Network, Service, Task, TaskState
 from simswarm.model.specs import ServiceSpec, needs_ingress
@@ -176,7 +177,7 @@ def _validate_plan(plan: AddressPlan) -> None:
 
 
 def _validate_subnet(asked: Subnet) -> None:
-    subnet = _parse_subnet(asked.subnet)
+    subnet = parse_subnet(asked.subnet)
     if subnet is None:
         raise InvalidSpec(f"ipam configuration: invalid subnet {asked.subnet}")
     for what, text, address in (
@@ -194,19 +195,11 @@ def _validate_subnet(asked: Subnet) -> None:
 
 
 _Address = ipaddress.IPv4Address | ipaddress.IPv6Address
-_Subnet = ipaddress.IPv4Network | ipaddress.IPv6Network
-
-
-def _parse_subnet(text: str) -> _Subnet | None:
-    try:
-        return ipaddress.ip_network(text, strict=False) if "/" in text else None
-    except ValueError:
-        return None
 
 
 def _parse_first_address(text: str) -> _Address | None:
     """Return the address before the prefix length, as it was written."""
-    return None if _parse_subnet(text) is None else _parse_address(text.partition("/")[0])
+    return None if parse_subnet(text) is None else _parse_address(text.partition("/")[0])
 
 
 def _parse_address(text: str) -> _Address | None:

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from simswarm import __version__
 from simswarm.base.errors import InvalidSpec
-from simswarm.base.time import Duration, Span, span_of
+from simswarm.base.time import Duration, Span, duration_argument
 from simswarm.base.trace import TraceRecord
 from simswarm.check.invariant import Invariant
 from simswarm.report.story import Story
@@ -144,7 +144,7 @@ class Run:
         """
         from simswarm.viewer import raft_page, swarm_page
 
-        moment = None if at is None else span_of(at)
+        moment = None if at is None else duration_argument(at)
         if not raft and "hunt" not in self.result:
             second = None if other is None else other.recording()
             return swarm_page(self.recording(), second, at=moment, predict=predict)

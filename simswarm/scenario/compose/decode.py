@@ -218,7 +218,7 @@ def _external(value: Any) -> bool:
     return value is True or isinstance(value, Mapping)
 
 
-_TEXT, _SPAN, _COUNT = _leaf(_text), _leaf(values.span), _leaf(_unsigned)
+_TEXT, _SPAN, _COUNT = _leaf(_text), _leaf(values.duration), _leaf(_unsigned)
 _SWITCH, _REAL, _INTEGER = _leaf(bool), _leaf(float), _leaf(int)
 _LABELS, _ENVIRONMENT = _leaf(_labels), _leaf(_pairs)
 _TEXTS = _leaf(lambda value: (value,) if isinstance(value, str) else tuple(value))

@@ -22,7 +22,7 @@ from simswarm.dockercli.local_networks import LOCAL_DRIVERS, NOT_FOR_SERVICES
 from simswarm.dockercli.new_networks import check_network
 from simswarm.dockercli.stack_services import UnknownWord, service_specs
 from simswarm.dockercli.stacks import network_spec, used_networks, with_default_network
-from simswarm.dockercli.values import MOST_REPLICAS
+from simswarm.dockercli.values import MAX_REPLICAS
 from simswarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.manager.controlapi.networks import validate_network
 from simswarm.manager.controlapi.secrets_configs import validate_secret_or_config
@@ -281,8 +281,8 @@ class _Report:
 
     def check_service(self, spec: ServiceSpec) -> None:
         """Report a service that the swarm refuses, or a simulation."""
-        if isinstance(spec.mode, Replicated) and spec.mode.replicas > MOST_REPLICAS:
-            message = f"more than {MOST_REPLICAS:,} replicas of a service are not supported"
+        if isinstance(spec.mode, Replicated) and spec.mode.replicas > MAX_REPLICAS:
+            message = f"more than {MAX_REPLICAS:,} replicas of a service are not supported"
             self._add("E105", message, ("services", spec.name, "deploy", "replicas"))
         try:
             validate_service_spec(spec)

@@ -20,7 +20,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple, Optional
 
 from simswarm.dockercli.flags import BadValue
-from simswarm.dockercli.values import span
+from simswarm.dockercli.values import duration
 from simswarm.model.compose import Path, Refusal
 from simswarm.scenario.compose.client import Client
 from simswarm.scenario.compose.ports import parse_ports
@@ -559,7 +559,7 @@ def _check_scalar(found: _Result, schema: Schema, value: Any, path: Path, client
 def _has_format(name: str, value: Any, client: Client) -> bool:
     try:
         if name == "duration":
-            span(value)
+            duration(value)
         elif not client.before_28:
             # a fraction is rounded here, and refused when the file is decoded
             parse_ports(f"{value:.0f}" if isinstance(value, float) else str(value))

@@ -19,9 +19,10 @@ from typing import Annotated, TypeAlias
 
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 
+from simswarm.base.numerals import scaled
 from simswarm.base.time import HOUR, MINUTE, SECOND, Duration
 from simswarm.base.values import Value
-from simswarm.dockercli.values import MOST_REPLICAS
+from simswarm.dockercli.values import MAX_REPLICAS
 from simswarm.scenario.grammar.forms import Read, describe, text_of, wrong
 
 Millionths: TypeAlias = int
@@ -64,12 +65,6 @@ class Seeds(Value, frozen=True):
 
     def __len__(self) -> int:
         return sum(last - first + 1 for first, last in self.ranges)
-
-
-def scaled(text: str, factor: int) -> int:
-    """Multiply a decimal number by a factor, without floating point; round down."""
-    whole, _, fraction = text.partition(".")
-    return int(whole) * factor + (int(fraction) * factor // 10 ** len(fraction) if fraction else 0)
 
 
 def share(value: object) -> Millionths:
@@ -258,7 +253,7 @@ Text = Annotated[AnyText, AfterValidator(_not_empty)]
 """Some text."""
 Count = Annotated[int, BeforeValidator(_whole), Field(ge=0, le=1_000_000)]
 """A number of things."""
-Replicas = Annotated[int, BeforeValidator(_whole), Field(ge=0, le=MOST_REPLICAS)]
+Replicas = Annotated[int, BeforeValidator(_whole), Field(ge=0, le=MAX_REPLICAS)]
 """A number of tasks of a service."""
 Positive = Annotated[int, BeforeValidator(_whole), Field(ge=1, le=1_000_000_000)]
 """A number of things, at least one."""
