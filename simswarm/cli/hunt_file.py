@@ -49,8 +49,8 @@ def run(
         write_trace(trace, done.records)
     bundle = done.save(folder=out or DEFAULT_FOLDER)
     tell(done)
-    show.closing(done, asked, str(bundle))
-    show.answer(done)
+    show.footer(done, asked, str(bundle))
+    show.json_result(done)
     if differs:
         say(f"NOT DETERMINISTIC: {differs}")
         raise typer.Exit(NOT_DETERMINISTIC)
@@ -73,7 +73,7 @@ def tell(done: HuntRun, necessary: tuple[bool, ...] = (), steps: Sequence[str] =
     for line in (*done.story(), "", *steps):
         say(line)
     if done.why_undecided:
-        line = f"  {show.WORDS['undecided']}  {done.why_undecided}"
+        line = f"  {show.VERDICT_LABELS['undecided']}  {done.why_undecided}"
         if state.format == "text":
             put(line)
         else:

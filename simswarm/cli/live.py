@@ -386,7 +386,7 @@ def _report_run(done: Run, arguments: list[str], out: Path | None, trace: Path |
         say(f"  note  {unsaved}", style="bold red")
     else:
         say(f"  trace     simswarm trace {path}")
-    show.answer(done)
+    show.json_result(done)
 
 
 # ── common ───────────────────────────────────────────────────────────────────────────────────

@@ -46,7 +46,7 @@ def replay(
         raise typer.Exit(_compare(opened, done))
     tell()
     done.result["bundle"] = str(opened.path)
-    show.answer(done)
+    show.json_result(done)
     raise typer.Exit(VERDICTS[done.verdict])
 
 

@@ -250,8 +250,8 @@ def report(
     lines = Story().tell(done.records)
     show.story(lines, turning_points(lines, done.records) if predict and not state.quiet else ())
     show.verdicts(done)
-    show.closing(done, asked, str(bundle))
-    show.answer(done)
+    show.footer(done, asked, str(bundle))
+    show.json_result(done)
 
 
 def overrides(

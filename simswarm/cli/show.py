@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 REMARK_COLUMN = 64
 STYLES = {"pass": "green", "fail": "bold red", "undecided": "yellow"}
-WORDS = {"pass": "PASS", "fail": "FAIL", "undecided": "UNDECIDED"}
+VERDICT_LABELS = {"pass": "PASS", "fail": "FAIL", "undecided": "UNDECIDED"}
 
 
 def plural(count: int, word: str) -> str:
@@ -103,7 +103,7 @@ def _summary(run: Run) -> None:
 
 
 def _verdict(verdict: str, text: str) -> None:
-    _line(f"  {WORDS[verdict]}  {text}", STYLES[verdict])
+    _line(f"  {VERDICT_LABELS[verdict]}  {text}", STYLES[verdict])
 
 
 def _line(text: str, style: str = "") -> None:
@@ -128,17 +128,17 @@ def _quoted(word: str) -> str:
     return f"$'{''.join(escaped)}'"
 
 
-def closing(run: Run, asked: Sequence[str], bundle: str | None) -> None:
+def footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None:
     """Print the caveats and warnings of a run, and commands to try next.
 
     Args:
         run: The run.
-        asked: The arguments of `simswarm run` that repeat it, without a seed.
+        arguments: The arguments of `simswarm run` that repeat it, without a seed.
         bundle: The path of its bundle.
     """
-    free = all(machine.service_time == 0 for machine in run.scenario.cluster.machines)
+    is_instant = all(machine.service_time == 0 for machine in run.scenario.cluster.machines)
     remarks = ["1 seed: an example, not a probability"]
-    if free:
+    if is_instant:
         remarks.append("processing takes no time in this model")
     say("        " + " · ".join(remarks), style="dim")
     for warning in run.result["warnings"]:
@@ -147,7 +147,7 @@ def closing(run: Run, asked: Sequence[str], bundle: str | None) -> None:
     if run.scenario.look_for:
         say(f"Look for: {run.scenario.look_for.strip()}", style="cyan")
         say()
-    say(f"  again     {run_command(*asked, '--seed', run.seed)}")
+    say(f"  again     {run_command(*arguments, '--seed', run.seed)}")
     if bundle is not None:
         say(f"  exactly   simswarm replay {shlex.quote(bundle)}")
         say(f"  see it    simswarm view {shlex.quote(bundle)}")
@@ -157,7 +157,7 @@ def closing(run: Run, asked: Sequence[str], bundle: str | None) -> None:
         say(f"  this is   simswarm {__version__} engine {run.result['engine']} {run.digest}")
 
 
-def answer(run: Run) -> None:
+def json_result(run: Run) -> None:
     """Print a run's records and its result for programs, as `--format` asks."""
     from simswarm.runner.results.bundle import trace_lines
 

@@ -22,7 +22,7 @@ LATEST: Instant = 2**62
 """Later instants are cut to this one."""
 
 
-def moment_of(text: str, now: Instant) -> Instant:
+def parse_timestamp(text: str, now: Instant) -> Instant:
     """Parse a date, a duration before `now`, or seconds since 1970.
 
     Raises:

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from typing import Literal
 
 from simswarm.base.values import label, replace
-from simswarm.dockercli.errors import FROM_DAEMON, NotNamed, Refusal
+from simswarm.dockercli.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.dockercli.local_networks import (
     LOCAL_DRIVERS,
     LocalNetworks,
@@ -149,7 +149,7 @@ def _create_networks(config: Config, stack: StackName, local: LocalNetworks) -> 
         if one.external and is_user_defined(one.name):
             try:
                 pick("network", known, one.name)
-            except NotNamed as error:
+            except NameNotResolved as error:
                 if error.ambiguous:
                     raise
                 raise Refusal(_EXTERNAL_MISSING.format(one.name)) from None
@@ -202,7 +202,7 @@ def _deploy_secret_or_config(kind: SecretOrConfigKind, spec: SecretOrConfigSpec)
     """Create a secret or config, or bring the labels of the one there up to date."""
     try:
         found = pick(kind, (yield from secrets_and_configs(kind, spec.name)), spec.name)
-    except NotNamed as error:
+    except NameNotResolved as error:
         if error.ambiguous:
             raise
         create = ask(CreateSecretOrConfig(kind, spec), SecretOrConfigResult)
@@ -294,7 +294,7 @@ def _send(
         attached = [
             replace(one, target=pick("network", known, one.target).id) for one in task.networks
         ]
-    except NotNamed as error:
+    except NameNotResolved as error:
         raise Refusal(FROM_DAEMON + error.message) from None
     task = replace(task, networks=tuple(attached))
     if there is None:

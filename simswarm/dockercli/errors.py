@@ -39,7 +39,7 @@ class Refusal(Exception):
         self.error, self.output = error, output
 
 
-class NotNamed(Refusal):
+class NameNotResolved(Refusal):
     """A name means no object, or several. `message` is the engine's text, `error` the client's."""
 
     def __init__(self, kind: str, name: str, message: str, *, ambiguous: bool = False) -> None:

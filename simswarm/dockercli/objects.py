@@ -13,7 +13,7 @@ from simswarm.base.gotemplate import BadTemplate, Struct, compiled, render
 from simswarm.base.values import Value
 from simswarm.dockercli import operations
 from simswarm.dockercli.command import Command, CommandContext, Play, Scripted, Syntax
-from simswarm.dockercli.errors import NotNamed, Refusal, template_error
+from simswarm.dockercli.errors import NameNotResolved, Refusal, template_error
 from simswarm.dockercli.flags import FILTER, FORMAT, QUIET, Flag, FlagSet, Parsed, UsageError
 from simswarm.dockercli.script import Conversation, Script
 
@@ -90,7 +90,7 @@ def format_inspect(
     for one in parsed.rest:
         try:
             found.append(find(one))
-        except NotNamed as error:
+        except NameNotResolved as error:
             no = "no" if kind == "service" else "No"  # so it is recorded
             failed.append(error.error if error.ambiguous else f"Error: {no} such {kind}: {one}")
     if describe is not None and parsed.is_set("pretty"):

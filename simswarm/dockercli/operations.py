@@ -16,12 +16,12 @@ from typing import Any, TypeAlias, TypeVar
 
 from simswarm.base.engine import CONFIG_SOURCE, Windows
 from simswarm.base.values import replace
-from simswarm.dockercli.errors import FROM_DAEMON, NotNamed, Refusal
+from simswarm.dockercli.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.dockercli.script import (
     Script,
-    answer,
     ask,
     conversation,
+    expect_result,
     prefixed,
     run_all,
 )
@@ -93,7 +93,7 @@ def pick(kind: str, items: Sequence[T], wanted: str) -> T:
     """Find an object by its id, its name, or the beginning of its id.
 
     Raises:
-        NotNamed: none, or more than one.
+        NameNotResolved: none, or more than one.
     """
     for found in (
         [one for one in items if one.id == wanted],
@@ -105,8 +105,8 @@ def pick(kind: str, items: Sequence[T], wanted: str) -> T:
         if found:
             why = " based on ID prefix" if kind == "network" else ""
             text = f"{kind} {wanted} is ambiguous ({len(found)} matches found{why})"
-            raise NotNamed(kind, wanted, text, ambiguous=True)
-    raise NotNamed(kind, wanted, f"{kind} {wanted} not found")
+            raise NameNotResolved(kind, wanted, text, ambiguous=True)
+    raise NameNotResolved(kind, wanted, f"{kind} {wanted} not found")
 
 
 # ── names to objects ─────────────────────────────────────────────────────────────────────────
@@ -132,7 +132,7 @@ def networks() -> Script[Sequence[Network]]:
     result = yield ListNetworks()
     if isinstance(result, CallFailed) and result.message.startswith(NOT_A_MANAGER):
         return ()
-    return answer(result, NetworkList).networks
+    return expect_result(result, NetworkList).networks
 
 
 def secrets_and_configs(kind: SecretOrConfigKind, *names: str) -> Script[Sequence[SecretOrConfig]]:
@@ -347,7 +347,7 @@ def remove(kind: str, names: Sequence[str], *, force: bool = False) -> Script[st
         known = yield from find(name)
         try:
             found = pick(kind, known, name)
-        except NotNamed as error:
+        except NameNotResolved as error:
             if kind == "volume" and force and not error.ambiguous:
                 return name
             raise
@@ -387,11 +387,13 @@ def leave(*, force: bool) -> Script[str]:
     """
     result = yield LeaveSwarm(force)
     if not isinstance(result, CallFailed) or not result.message.startswith(_MANAGER_LEAVES):
-        answer(result, Left)
+        expect_result(result, Left)
         return "Node left the swarm."
     managers = yield ListNodes()
     # without an answer nobody can say how many managers there are
-    outlook = "" if isinstance(managers, CallFailed) else _outlook(answer(managers, NodeList))
+    outlook = (
+        "" if isinstance(managers, CallFailed) else _outlook(expect_result(managers, NodeList))
+    )
     advice = "" if outlook == _LAST else _ADVICE
     raise Refusal(f"{FROM_DAEMON}{result.message}{outlook}{advice}")
 

@@ -104,10 +104,10 @@ def conversation(script: Callable[P, Script[str]]) -> Callable[P, Conversation]:
 
 def ask(request: Request | LocalRequest | None, expected: type[R]) -> Script[R]:
     """Send a request; raise `Refusal` unless it is answered as expected."""
-    return answer((yield request), expected)
+    return expect_result((yield request), expected)
 
 
-def answer(result: Result, expected: type[R]) -> R:
+def expect_result(result: Result, expected: type[R]) -> R:
     """Return a result that is as expected; raise `Refusal` for any other."""
     if isinstance(result, expected):
         return result

@@ -17,7 +17,7 @@ from simswarm.dockercli.api_json import Json, metadata_json
 from simswarm.dockercli.filters import Filters
 from simswarm.dockercli.flags import FALSE, TRUE
 from simswarm.dockercli.formatters.units import moment
-from simswarm.dockercli.script import answer
+from simswarm.dockercli.script import expect_result
 from simswarm.engineapi.bodies import decode, parse_json
 from simswarm.engineapi.daemons import Daemon, Engines
 from simswarm.engineapi.errors import ApiError, not_simulated
@@ -179,7 +179,7 @@ class ApiRequest:
         self, message: control.Request | control.LocalRequest, expected: type[ResultT]
     ) -> ResultT:
         """Send a request to the node; raise `Refusal` unless it is answered as expected."""
-        return answer(await self.send(message), expected)
+        return expect_result(await self.send(message), expected)
 
     async def send(self, message: control.Request | control.LocalRequest) -> control.Result:
         """Send a request to the node, and return its answer.

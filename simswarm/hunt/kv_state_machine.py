@@ -100,7 +100,7 @@ def decode_answer(frame: bytes) -> Answer:
     return answer
 
 
-def command_of(frame: bytes) -> bytes:
+def entry_data(frame: bytes) -> bytes:
     """Convert a request's frame to the data of a log entry."""
     return frame[_HEAD:]
 

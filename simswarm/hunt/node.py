@@ -45,8 +45,8 @@ from simswarm.hunt.kv_state_machine import (
     Expired,
     KVStateMachine,
     Redirect,
-    command_of,
     decode_command,
+    entry_data,
     stamped,
 )
 from simswarm.hunt.plan import Change, Plan
@@ -183,7 +183,7 @@ class HuntNode:
 
     def on_call(self, call: Call) -> None:
         """Propose a client's command, or redirect the client to the leader."""
-        data = command_of(call.frame)
+        data = entry_data(call.frame)
         command = decode_command(data)
         if command.op == GET:
             self._last_read += 1

@@ -20,7 +20,7 @@ from simswarm.base.errors import InvalidSpec
 from simswarm.base.records import recover
 from simswarm.base.time import MILLISECOND, Now
 from simswarm.hunt.found import InvariantViolated
-from simswarm.hunt.kv_state_machine import Done, Redirect, command_of
+from simswarm.hunt.kv_state_machine import Done, Redirect, entry_data
 from simswarm.hunt.plan import Plan
 from simswarm.lab.tracebacks import describe_exception
 from simswarm.lab.vocabulary import (
@@ -112,7 +112,7 @@ class Adapter:
             case effects.Written():
                 return self._on_written(given)
             case effects.Call(id, _, frame):
-                return Request(id, command_of(frame))
+                return Request(id, entry_data(frame))
             case effects.Shutdown():
                 self._out.halt("asked to stop")
                 return Stop()

@@ -55,9 +55,9 @@ MAX_TEXT = 160
 """Characters of a message's description."""
 MAX_ITEMS = 9
 """Size up to which a dict or set counts as a variable worth showing."""
-_small = reprlib.Repr()
-_small.maxdict = _small.maxset = MAX_ITEMS
-_small.maxstring = 16
+_short_repr = reprlib.Repr()
+_short_repr.maxdict = _short_repr.maxset = MAX_ITEMS
+_short_repr.maxstring = 16
 
 
 def record(node: MakeNode, plan: Plan, promises: Promises = "all") -> tuple[Outcome, Transcript]:
@@ -221,11 +221,13 @@ class _RecordedNode:
                     if copy:  # all empty bytes are one object
                         trial.messages[id(copy)] = number, copy
                         requested[position] = replace(effect, data=copy)
-                    text = self._describe(data) + self._waiting(durable)
+                    text = self._describe(data) + self._durability_note(durable)
                     sent.append(Sent(number if copy else -1, to, text))
                 case Answer(request, output, durable):
                     command, asked = self._requests.get(request, (None, "an unknown request"))
-                    text = f"answers {output!r:.{MAX_TEXT}} to {asked}{self._waiting(durable)}"
+                    text = (
+                        f"answers {output!r:.{MAX_TEXT}} to {asked}{self._durability_note(durable)}"
+                    )
                     answers.append(text)
                     if command is not None:
                         number = len(trial.steps) - 1
@@ -244,7 +246,7 @@ class _RecordedNode:
         trial.amend(text=text, sent=tuple(sent), notable=step.notable or bool(answers))
         return details
 
-    def _waiting(self, durable: bool) -> str:
+    def _durability_note(self, durable: bool) -> str:
         if self.durable == self.saves:
             return ""
         return f" ({'waits' if durable else 'does not wait'} for save {self.saves})"
@@ -278,8 +280,8 @@ def describe_message(data: bytes) -> str:
 
 def _describe_field(value: object) -> str:
     if isinstance(value, list) and len(value) > 1:
-        return f"[{_small.repr(value[0])} and {len(value) - 1} more]"
-    return _small.repr(value)
+        return f"[{_short_repr.repr(value[0])} and {len(value) - 1} more]"
+    return _short_repr.repr(value)
 
 
 def _describe_command(command: Command) -> str:
@@ -300,7 +302,7 @@ def _variables(node: object, depth: int = 1) -> dict[str, str]:
         elif isinstance(value, int | str | None):
             found[name] = reprlib.repr(value)
         elif isinstance(value, set | dict) and len(value) <= MAX_ITEMS:
-            found[name] = _small.repr(value)
+            found[name] = _short_repr.repr(value)
         elif depth and not isinstance(value, Random | Registers):
             inner = _variables(value, depth - 1)
             found |= {f"{name}.{part}": text for part, text in inner.items()}

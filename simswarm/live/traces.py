@@ -1,4 +1,4 @@
-"""The trace file of a node process: lines that are written after every turn and read as they come.
+"""The trace file of a node process: lines that are written in batches and read as they come.
 
     ["observed", at, "raft.role", [["role", "leader"], …]]
     ["applied", at, 17, […]]        an entry that this manager applied: its index and changes
@@ -123,14 +123,14 @@ class TraceReader:
         self._path = path
         self._file: Any = None
         self._rest = b""
-        self._cut = False
+        self._starts_mid_line = False
         """The next line may lack its beginning."""
 
     def skip(self) -> None:
         """Skip the existing content, including a line that is just being written."""
         if self._open():
             self._file.seek(0, os.SEEK_END)
-            self._cut = True
+            self._starts_mid_line = True
 
     def _open(self) -> bool:
         if self._file is None and self._path.exists():
@@ -145,8 +145,8 @@ class TraceReader:
         whole, newline, self._rest = content.rpartition(b"\n")
         if not newline:
             return []
-        lines = whole.split(b"\n")[self._cut :]
-        self._cut = False
+        lines = whole.split(b"\n")[self._starts_mid_line :]
+        self._starts_mid_line = False
         try:
             return [_decoder.decode(text) for text in lines if not text.endswith(TORN[:-1])]
         except (msgspec.MsgspecError, ValueError) as error:

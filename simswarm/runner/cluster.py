@@ -42,7 +42,7 @@ from simswarm.runner.results.run import Trace
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.grammar.targets import WORDS, Named, Random
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.stacks import command_of
+from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.model import Event, actions
 from simswarm.sim.machine.engine import Fate
 from simswarm.viewer import Page, Recording, swarm_page
@@ -174,7 +174,7 @@ class Cluster:
         self._advance_to(self._runner.end + STEP)  # let the last action take effect first
         while not convergence.is_stable(self._runner.end):
             if self._runner.end >= end:
-                raise NotConverged(f"not converged: {convergence.what_lacks()}")
+                raise NotConverged(f"not converged: {convergence.unconverged_reason()}")
             since, now = convergence.since, self._runner.end
             remaining = SECOND if since is None else since + convergence.monitor - now
             self._advance_to(min(end, self._runner.end + max(STEP, min(remaining, SECOND))))
@@ -194,7 +194,7 @@ class Cluster:
             Unsupported: it can't be run, or never ends (`follow` is for that).
             ScenarioErrors: a stack file that it names is wrong.
         """
-        return self._run_docker(command_of(line, stdin, self._runner.scenario))
+        return self._run_docker(parse_docker_action(line, stdin, self._runner.scenario))
 
     def follow(self, line: str) -> StreamingCommand:
         """Start `service logs --follow …` or `events`, which don't end: their `lines` grow as
@@ -236,7 +236,7 @@ class Cluster:
         Raises:
             CommandFailed: it was refused.
         """
-        self._operate(drain=target)
+        self._act_and_wait(drain=target)
 
     def activate(self, target: str | Sequence[str]) -> None:
         """Set the availability of nodes to `active`.
@@ -244,9 +244,9 @@ class Cluster:
         Raises:
             CommandFailed: it was refused.
         """
-        self._operate(activate=target)
+        self._act_and_wait(activate=target)
 
-    def _operate(self, **action: Any) -> None:
+    def _act_and_wait(self, **action: Any) -> None:
         """Execute an action that sends a docker command, and wait for the answer."""
         seen, limit = len(self._runner.world.trace), self._runner.end + COMMAND_LIMIT
         self.act(**action)

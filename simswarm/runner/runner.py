@@ -221,7 +221,7 @@ class ScenarioRunner:
             if progress is not None:
                 progress(self.end, limit)
             self.advance(self.end + SECOND)
-        return "" if convergence.is_stable(self.end) else convergence.what_lacks()
+        return "" if convergence.is_stable(self.end) else convergence.unconverged_reason()
 
     def _is_converged(self) -> bool:
         return self.simulation.convergence.is_stable(self.end) and not self.simulation.clients.open

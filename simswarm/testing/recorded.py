@@ -25,7 +25,7 @@ from simswarm.base.time import MICROSECOND, MILLISECOND, Duration, Instant, form
 from simswarm.runner.client import StreamingCommand
 from simswarm.runner.cluster import Cluster
 from simswarm.runner.results.run import Run
-from simswarm.scenario.loading.stacks import command_of
+from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.loading.write import as_file
 
 OFFSETS = 400
@@ -80,7 +80,7 @@ class RecordedCluster(Cluster):
 
     def docker(self, line: str, stdin: str | bytes = b"") -> str:
         """Run a docker command line and return its output; see `simswarm.Cluster`."""
-        action = command_of(line.strip(), stdin, self._runner.scenario)
+        action = parse_docker_action(line.strip(), stdin, self._runner.scenario)
         self._action_count += 1
         self._advance_to_event()
         written = action.model_dump(exclude_none=True)

@@ -7,7 +7,7 @@ import pytest
 from simswarm.base.values import replace
 from simswarm.dockercli.api_json import node_json
 from simswarm.dockercli.api_service_json import service_json, status_json, task_json
-from simswarm.dockercli.errors import NotNamed
+from simswarm.dockercli.errors import NameNotResolved
 from simswarm.dockercli.filters import (
     NODES,
     SECRETS_AND_CONFIGS,
@@ -144,10 +144,10 @@ def test_names_ids_and_beginnings_of_ids():
     assert pick("service", [one, two], "s") is one
     assert pick("service", [one, two], "web") is one
     assert pick("service", [two], "s") is two
-    with pytest.raises(NotNamed, match=r"service x not found"):
+    with pytest.raises(NameNotResolved, match=r"service x not found"):
         pick("service", [one, two], "x")
     more = [replace(two, id="ab", spec=one.spec), replace(two, id="ac", spec=one.spec)]
-    with pytest.raises(NotNamed, match=r"service a is ambiguous \(2 matches found\)"):
+    with pytest.raises(NameNotResolved, match=r"service a is ambiguous \(2 matches found\)"):
         pick("service", more, "a")
 
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from simswarm.base.time import MILLISECOND, MINUTE, SECOND
 from simswarm.dockercli import values
-from simswarm.dockercli.dates import moment_of
+from simswarm.dockercli.dates import parse_timestamp
 from simswarm.dockercli.flags import BadValue
 from simswarm.dockercli.shell_words import shell_words
 from simswarm.model.specs import GenericResource, Mount, Port
@@ -167,7 +167,7 @@ NOW = 1_767_225_600 * SECOND
     ],
 )
 def test_moments_are_spans_before_now_or_dates_or_seconds(text, moment):
-    assert moment_of(text, NOW) == moment
+    assert parse_timestamp(text, NOW) == moment
 
 
 @pytest.mark.parametrize(
@@ -182,11 +182,11 @@ def test_moments_are_spans_before_now_or_dates_or_seconds(text, moment):
 def test_what_is_no_moment_is_refused_in_dockers_words(text, words):
     """Recorded from docker 20.10.24."""
     with pytest.raises(BadValue) as raised:
-        moment_of(text, NOW)
+        parse_timestamp(text, NOW)
     assert str(raised.value) == words
 
 
 @given(st.text("0123456789-:TZ+. hms", max_size=40))
 def test_any_text_is_a_moment_or_refused(text):
     with suppress(BadValue):
-        assert moment_of(text, NOW) < 2**64
+        assert parse_timestamp(text, NOW) < 2**64

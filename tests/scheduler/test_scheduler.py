@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from simswarm.base.time import MILLISECOND
 from simswarm.base.values import replace
 from simswarm.manager.scheduler.filters import ConstraintFilter, Pipeline
-from simswarm.manager.scheduler.nodeinfo import FAILURES_MAX, NodeInfo, Volumes
+from simswarm.manager.scheduler.nodeinfo import MAX_FAILURES, NodeInfo, Volumes
 from simswarm.manager.scheduler.scheduler import Scheduler
 from simswarm.manager.scheduler.spread import GroupPlacement
 from simswarm.manager.scheduler.tracker import Tracker
@@ -645,7 +645,7 @@ def test_the_emptiest_nodes_are_the_best_of_all(nodes, wanted):
             tracker.on_change(Created(running), 0)
         for _ in range(failures):
             info.record_failure(task("gone", web), 0)
-        free += is_ready and not own and failures < FAILURES_MAX
+        free += is_ready and not own and failures < MAX_FAILURES
     tracker.nodes_by_load.check_invariants(tracker.nodes())
     placing = GroupPlacement(Pipeline(Volumes()), pending(web, *range(wanted)), Nobody().assign, 0)
     emptiest = placing._least_loaded(tracker.nodes_by_load)

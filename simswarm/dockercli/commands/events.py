@@ -18,7 +18,7 @@ from simswarm.base.gotemplate import BadTemplate, Struct, render, to_json
 from simswarm.base.time import SECOND, Instant
 from simswarm.base.values import Value
 from simswarm.dockercli.command import Command, CommandContext, Endless, Syntax
-from simswarm.dockercli.dates import moment_of
+from simswarm.dockercli.dates import parse_timestamp
 from simswarm.dockercli.errors import FROM_DAEMON, Refusal
 from simswarm.dockercli.filters import Filters, has_label
 from simswarm.dockercli.flags import FILTER, FORMAT, BadValue, Flag, FlagSet, Parsed, UsageError
@@ -56,7 +56,7 @@ class EventsCommand(Value, frozen=True):
         """Start the command's script, which adds what it prints to `lines`."""
         try:
             since, until = (
-                moment_of(text, now) if text else None
+                parse_timestamp(text, now) if text else None
                 for text in map(self.parsed.last, ("since", "until"))
             )
         except BadValue as error:

@@ -18,8 +18,8 @@ from simswarm.base.values import Value, labels, replace
 from simswarm.dockercli import values
 from simswarm.dockercli.api_json import network_json
 from simswarm.dockercli.command import Command, CommandContext, Group, Scripted, Syntax, scripted
-from simswarm.dockercli.dates import moment_of
-from simswarm.dockercli.errors import FROM_DAEMON, NotNamed, Refusal
+from simswarm.dockercli.dates import parse_timestamp
+from simswarm.dockercli.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.dockercli.filters import NETWORKS, Test, select
 from simswarm.dockercli.flags import FORCE, BadValue, Flag, FlagSet, Parsed, UsageError
 from simswarm.dockercli.formatters.table import LABELS, Columns, ListFormat, format_list
@@ -35,7 +35,7 @@ from simswarm.dockercli.local_networks import (
 from simswarm.dockercli.new_networks import check_network, create_network
 from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax
 from simswarm.dockercli.operations import networks, pick
-from simswarm.dockercli.script import Script, answer, ask, conversation, run_all
+from simswarm.dockercli.script import Script, ask, conversation, expect_result, run_all
 from simswarm.model.networks import (
     CONFIG_FROM_LABEL,
     AddressPlan,
@@ -74,7 +74,7 @@ class CreateNetworkCommand(Value, frozen=True):
         result = yield ListNetworks(names=(self.spec.name,))
         if isinstance(result, CallFailed) and "Worker nodes can't be used" in result.message:
             raise Refusal(FROM_DAEMON + ON_A_WORKER)
-        known = (*answer(result, NetworkList).networks, *local.values())
+        known = (*expect_result(result, NetworkList).networks, *local.values())
         return (yield from create_network(self.spec, known))
 
 
@@ -95,7 +95,7 @@ class RemoveNetworksCommand(Value, frozen=True):
             raise Refusal(f"{FROM_DAEMON}{name} is a pre-defined network and cannot be removed")
         try:
             network = pick("network", (*(yield from networks()), *local.values()), name)
-        except NotNamed as error:
+        except NameNotResolved as error:
             if self.force and not error.ambiguous:
                 return ""
             raise
@@ -172,7 +172,7 @@ def _prune_filters(parsed: Parsed, now: Instant) -> Mapping[str, Test]:
     if len(moments) > 1:
         raise Refusal(f"{FROM_DAEMON}more than one until filter specified")
     try:
-        until = moment_of(moments[0], now) if moments else now
+        until = parse_timestamp(moments[0], now) if moments else now
     except BadValue as error:
         raise Refusal(f"{FROM_DAEMON}{error}") from None
     known: Mapping[str, Test] = {

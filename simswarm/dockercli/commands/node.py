@@ -13,7 +13,7 @@ from simswarm.dockercli import operations, values
 from simswarm.dockercli.api_json import node_json
 from simswarm.dockercli.command import Command, CommandContext, Group, Syntax, scripted
 from simswarm.dockercli.commands.service import task_list_syntax, task_table
-from simswarm.dockercli.errors import NO_SUCH, NotNamed
+from simswarm.dockercli.errors import NO_SUCH, NameNotResolved
 from simswarm.dockercli.filters import NODES, select
 from simswarm.dockercli.flags import FORCE, PRETTY, Flag, FlagSet, Parsed, word
 from simswarm.dockercli.formatters.nodes import described, node_list
@@ -61,7 +61,7 @@ def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
     for name in parsed.rest or (SELF,):
         try:
             wanted.append(_find(nodes, name, own).id)
-        except NotNamed as error:
+        except NameNotResolved as error:
             failed.append(error.error if error.ambiguous else f"{NO_SUCH}node: {name}")
     on_nodes = [one for one in tasks if one.node_id in wanted]
     shown = task_table(parsed, context, on_nodes, services, nodes) if on_nodes or not failed else ""

@@ -17,7 +17,7 @@ from simswarm.dockercli import operations, values
 from simswarm.dockercli.api_service_json import service_json, task_json
 from simswarm.dockercli.command import Command, CommandContext, Group, Play, Syntax
 from simswarm.dockercli.commands.service_logs import LOGS
-from simswarm.dockercli.errors import FROM_DAEMON, NotNamed, Refusal
+from simswarm.dockercli.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.dockercli.filters import SERVICES, TASKS, select
 from simswarm.dockercli.flags import (
     DETACH,
@@ -148,7 +148,7 @@ def task_table(
 def _node_id(nodes: Sequence[Node], name: str) -> str:
     try:
         return pick("node", nodes, name).id
-    except NotNamed as error:
+    except NameNotResolved as error:
         raise Refusal(FROM_DAEMON + error.message) from None
 
 
@@ -165,7 +165,7 @@ def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
     for name in parsed.rest:
         try:
             wanted.append(pick("service", services, name).id)
-        except NotNamed as error:
+        except NameNotResolved as error:
             if error.ambiguous:
                 raise Refusal(f"multiple services found with provided prefix: {name}") from None
             missing.append(f"no such service: {name}")

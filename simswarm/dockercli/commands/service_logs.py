@@ -18,19 +18,19 @@ from simswarm.base.time import Instant
 from simswarm.base.values import Value, replace
 from simswarm.dockercli import operations
 from simswarm.dockercli.command import CommandContext, Endless, Syntax
-from simswarm.dockercli.dates import moment_of
-from simswarm.dockercli.errors import FROM_DAEMON, NotNamed, Refusal, rpc_error
+from simswarm.dockercli.dates import parse_timestamp
+from simswarm.dockercli.errors import FROM_DAEMON, NameNotResolved, Refusal, rpc_error
 from simswarm.dockercli.flags import BadValue, Flag, FlagSet, Parsed
 from simswarm.dockercli.formatters.units import SHORT_ID, log_time
 from simswarm.dockercli.operations import pick
-from simswarm.dockercli.script import Conversation, Script, answer, conversation
+from simswarm.dockercli.script import Conversation, Script, conversation, expect_result
 from simswarm.model.objects import Task
 from simswarm.model.specs import Replicated
 from simswarm.wire.control import CallFailed, ListNodes, NodeList
 from simswarm.wire.logs import LogLines, LogOptions, LogSelector, LogsEnded, SubscribeLogs
 
 TTY_TEXT = "tty service logs only supported with --raw"
-_IN_STREAM = "error from daemon in stream: Error grabbing logs: "
+_STREAM_ERROR = "error from daemon in stream: Error grabbing logs: "
 _ENDLESS = Endless(
     "docker service logs --follow never ends by itself", "without --follow it prints what there is"
 )
@@ -61,7 +61,7 @@ class LogsCommand(Value, frozen=True):
         services = yield from operations.services()
         try:
             service = pick("service", services, name)
-        except NotNamed as error:
+        except NameNotResolved as error:
             if error.ambiguous:
                 raise
             task = _find_task((yield from operations.tasks()), name)
@@ -79,17 +79,19 @@ class LogsCommand(Value, frozen=True):
             names |= {one.id: one.name for one in result.nodes}
             result = yield SubscribeLogs(selector, options)
         while isinstance(result, LogLines):
-            lines += printed(result, {} if parsed.is_set("no-resolve") else names, parsed, width)
+            lines += format_lines(
+                result, {} if parsed.is_set("no-resolve") else names, parsed, width
+            )
             result = yield None
         if isinstance(result, CallFailed):
-            raise Refusal(_IN_STREAM + rpc_error(result.code, result.message), "\n".join(lines))
-        answer(result, LogsEnded)
+            raise Refusal(_STREAM_ERROR + rpc_error(result.code, result.message), "\n".join(lines))
+        expect_result(result, LogsEnded)
         return "\n".join(lines)
 
     def _options(self, now: Instant) -> LogOptions:
         since = self.parsed.last("since")
         try:
-            begin = moment_of(since, now) if since else 0
+            begin = parse_timestamp(since, now) if since else 0
         except BadValue as error:
             raise Refusal(f'invalid value for "since": {error}') from None
         return LogOptions(self.follows, _tail(self.parsed.last("tail")), max(begin, 0))
@@ -115,35 +117,37 @@ def _tail(text: str | None) -> int | None:
     return int(text)
 
 
-def printed(said: LogLines, names: Mapping[str, str], parsed: Parsed, width: int) -> Iterator[str]:
+def format_lines(
+    logs: LogLines, names: Mapping[str, str], parsed: Parsed, width: int
+) -> Iterator[str]:
     """Format a task's lines.
 
     Args:
-        said: The lines with the ids of their task, service and node.
+        logs: The lines with the ids of their task, service and node.
         names: Names of services and nodes by id; an unknown id is shown itself.
         parsed: The flags for the format.
         width: Digits of the largest slot, to align the lines of all tasks.
     """
-    before = _details(said, parsed) if parsed.is_set("raw") else _prefix(said, names, parsed, width)
-    for line in said.lines:
+    before = _details(logs, parsed) if parsed.is_set("raw") else _prefix(logs, names, parsed, width)
+    for line in logs.lines:
         moment = f"{log_time(line.at)} " if parsed.is_set("timestamps") else ""
         yield f"{moment}{before}{line.text}"
 
 
-def _prefix(said: LogLines, names: Mapping[str, str], parsed: Parsed, width: int) -> str:
-    task = f"{names.get(said.service_id, said.service_id)}.{said.slot}"
+def _prefix(logs: LogLines, names: Mapping[str, str], parsed: Parsed, width: int) -> str:
+    task = f"{names.get(logs.service_id, logs.service_id)}.{logs.slot}"
     if not parsed.is_set("no-task-ids"):
-        task += f".{said.task_id if parsed.is_set('no-trunc') else said.task_id[:SHORT_ID]}"
-    padding = " " * (width - len(str(said.slot)))
+        task += f".{logs.task_id if parsed.is_set('no-trunc') else logs.task_id[:SHORT_ID]}"
+    padding = " " * (width - len(str(logs.slot)))
     # the details are all in the name already: what is left of them is a space
     details = " " * parsed.is_set("details")
-    return f"{task}@{names.get(said.node_id, said.node_id)}{padding}    | {details}"
+    return f"{task}@{names.get(logs.node_id, logs.node_id)}{padding}    | {details}"
 
 
-def _details(said: LogLines, parsed: Parsed) -> str:
+def _details(logs: LogLines, parsed: Parsed) -> str:
     if not parsed.is_set("details"):
         return ""
-    ids = {"node": said.node_id, "service": said.service_id, "task": said.task_id}
+    ids = {"node": logs.node_id, "service": logs.service_id, "task": logs.task_id}
     return ",".join(f"com.docker.swarm.{kind}.id={id}" for kind, id in ids.items()) + " "
 
 

@@ -41,9 +41,9 @@ from simswarm.dockercli.flags import (
 from simswarm.dockercli.script import (
     Conversation,
     Script,
-    answer,
     ask,
     conversation,
+    expect_result,
     prefixed,
     run_all,
 )
@@ -157,7 +157,7 @@ class UnlockCommand(Value, frozen=True):
             raise Refusal("Error: This node is not part of a swarm")
         if message == "swarm is not locked" or message.startswith(operations.NOT_A_MANAGER):
             raise Refusal("Error: swarm is not locked")
-        answer(result, Unlocked)
+        expect_result(result, Unlocked)
         return ""
 
 

@@ -15,7 +15,7 @@ from starlette.responses import Response
 from simswarm.base.time import Instant
 from simswarm.base.values import labels
 from simswarm.dockercli.api_json import Json
-from simswarm.dockercli.dates import moment_of
+from simswarm.dockercli.dates import parse_timestamp
 from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.filters import NETWORKS, Test, select
 from simswarm.dockercli.flags import BadValue
@@ -172,7 +172,7 @@ async def _remove(request: ApiRequest) -> Response:
 
 def _instant(text: str) -> Instant:
     try:
-        return moment_of(text, time.time_ns())
+        return parse_timestamp(text, time.time_ns())
     except BadValue as error:
         raise ApiError(500, str(error)) from None
 

@@ -67,7 +67,7 @@ async def _advance(request: ApiRequest) -> Json:
             await session.advance(SECOND)
             while not convergence.is_stable(session.now):
                 if session.now >= end:
-                    raise ApiError(409, f"not converged: {convergence.what_lacks()}")
+                    raise ApiError(409, f"not converged: {convergence.unconverged_reason()}")
                 await session.advance(SECOND)
         case {"until": moment, **rest} if not rest:
             await session.advance(_duration(moment) - session.now)

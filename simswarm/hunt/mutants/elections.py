@@ -2,6 +2,7 @@
 
 `bug` replaces the functions named under `changes` by the one that it decorates, whose first
 argument is the original. `caught_by` lists invariants; at least one should be violated.
+`equivalent` explains why a bug can't be detected. PAPER is the Raft paper, THESIS is Ongaro's.
 
 Source: the reports named with each; PAPER 5.2, 5.4.1; THESIS 3.4, 3.6, 9.6.
 """

@@ -34,7 +34,7 @@ SPLIT = (
     "state machine safety",
     "no conflict with committed entries",
 )
-BEHIND = (
+STALLED = (
     "joint configurations end",
     "progress",
     "members catch up",
@@ -43,7 +43,7 @@ BEHIND = (
     "no follower is stuck",
     "learners are promoted",
 )
-ASSERTS = "no impossible state (AssertionError)"
+ASSERTION_FAILS = "no impossible state (AssertionError)"
 
 
 def _valid(raft: Raft, wanted: ConfChange) -> str:
@@ -119,7 +119,7 @@ def _new_half_decides(_: Any, votes: Mapping[int, bool], membership: Membership)
 @bug(
     "M06",
     "a joint configuration is left at the first attempt or never",
-    caught_by=BEHIND,
+    caught_by=STALLED,
     changes="raft.reconfigure.leave_joint",
     rule="every leader tries until the joint configuration has ended",
     report="https://github.com/etcd-io/etcd/issues/12359",
@@ -133,7 +133,7 @@ def _joint_is_left_once(original: Any, raft: Raft) -> None:
 @bug(
     "M07",
     "a leader that was removed stays",
-    caught_by=(*BEHIND, "quorums overlap", ASSERTS),
+    caught_by=(*STALLED, "quorums overlap", ASSERTION_FAILS),
     changes="raft.reconfigure.apply",
     rule="THESIS 4.2.2: it steps down once the change is committed",
     report="https://github.com/etcd-io/etcd/issues/11038",
@@ -150,7 +150,7 @@ def _removed_leader_stays(_: Any, raft: Raft, committed: Sequence[Entry]) -> Non
 @bug(
     "M09",
     "vote requests of removed servers are handled like those of members",
-    caught_by=("live leaders keep their followers", *BEHIND),
+    caught_by=("live leaders keep their followers", *STALLED),
     changes="raft.step._adopt_term",
     rule="THESIS 4.2.3: disruptive servers",
     report="https://github.com/hashicorp/raft/issues/524",
@@ -171,7 +171,7 @@ def _accept_repeated_change(original: Any, raft: Raft, before: Membership, entry
 @bug(
     "M11",
     "a leader applies a membership change as soon as it is in its log",
-    caught_by=(*SPLIT, ASSERTS),
+    caught_by=(*SPLIT, ASSERTION_FAILS),
     changes="raft.reconfigure.propose",
     also={"raft.reconfigure.outcome": _accept_repeated_change},
     rule="a change takes effect when it is applied: an uncommitted one can be truncated",
@@ -189,7 +189,7 @@ def _change_at_once(original: Any, raft: Raft, wanted: ConfChange) -> Any:
 @bug(
     "M13",
     "a newcomer counts as caught up from the start",
-    caught_by=BEHIND,
+    caught_by=STALLED,
     changes="raft.progress.Progress.update_round",
     rule="THESIS 4.2.1: catch up before voting",
     report="https://github.com/ongardie/dissertation",
@@ -261,7 +261,7 @@ def _old_majority_is_enough(_: Any, raft: Raft) -> None:
 bug(
     "M18",
     "a demoted voter is forgotten, not made a learner",
-    caught_by=("members agree on the configuration", *BEHIND),
+    caught_by=("members agree on the configuration", *STALLED),
     changes="raft.membership._leave",
     rule="staged learners join when the joint configuration is left",
     report="https://github.com/etcd-io/raft/blob/main/confchange/confchange.go",
@@ -284,7 +284,7 @@ bug(
 bug(
     "M20",
     "a member without a vote starts elections",
-    caught_by=("only voters start elections", *SPLIT, *BEHIND, ASSERTS),
+    caught_by=("only voters start elections", *SPLIT, *STALLED, ASSERTION_FAILS),
     changes="raft.candidate.may_campaign",
     rule="THESIS 4.2.1: only voters start elections",
 )(lambda _, raft: raft.membership.voters)

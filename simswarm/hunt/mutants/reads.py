@@ -12,7 +12,7 @@ from typing import Any
 
 from simswarm.base.effects import Call, Effect, Input
 from simswarm.base.time import MILLISECOND, Now
-from simswarm.hunt.kv_state_machine import Done, KVStateMachine, command_of, decode_command
+from simswarm.hunt.kv_state_machine import Done, KVStateMachine, decode_command, entry_data
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug, then_set
 from simswarm.hunt.node import HuntNode
 from simswarm.raft import Role, quorum, reads
@@ -40,7 +40,7 @@ CLIENTS_SEE = (
 )
 def _client_is_told_at_once(original: Any, node: HuntNode, call: Call) -> None:
     original(node, call)
-    command = decode_command(command_of(call.frame))
+    command = decode_command(entry_data(call.frame))
     if command.op in ("write", "append"):
         for index, (_, waiting) in list(node._waiting.items()):
             if waiting == call.id:

@@ -28,15 +28,15 @@ from simswarm.raft.progress import Progress
 from simswarm.raft.raft import Raft
 from simswarm.raft.step import RULES
 
-BEHIND = ("members catch up", "progress", "a leader is elected", "no follower is stuck")
+STALLED = ("members catch up", "progress", "a leader is elected", "no follower is stuck")
 """The liveness invariants that stalled replication violates."""
-ASSERTS = ("no impossible state (AssertionError)",)
+ASSERTION_FAILS = ("no impossible state (AssertionError)",)
 
 
 @bug(
     "R05",
     "stale rejections move a follower's progress back",
-    caught_by=(*ASSERTS, *BEHIND),
+    caught_by=(*ASSERTION_FAILS, *STALLED),
     changes="raft.leader._on_rejection",
     rule="a stale rejection changes nothing",
     report="https://github.com/etcd-io/etcd/pull/1207",
@@ -50,7 +50,7 @@ def _any_rejection_counts(
 bug(
     "R08",
     "no empty entry at the start of a term",
-    caught_by=BEHIND,
+    caught_by=STALLED,
     changes="raft.leader.start_leadership",
     rule="PAPER section 8: a no-op at the start of a term",
     report="https://github.com/RedisLabs/redisraft/pull/22",
@@ -60,7 +60,7 @@ bug(
 bug(
     "R09",
     "no probe is sent while the window is full",
-    caught_by=BEHIND,
+    caught_by=STALLED,
     changes="raft.leader._send_append",
     rule="a full window still probes at each heartbeat's answer",
     report="https://github.com/etcd-io/etcd/pull/7042",
@@ -74,7 +74,7 @@ bug(
 @bug(
     "R13",
     "an append without entries names the wrong previous one",
-    caught_by=BEHIND,
+    caught_by=STALLED,
     changes="raft.leader._send_append",
     rule="PAPER fig. 2: prevLogIndex precedes the new entries",
     report="https://github.com/mofa-org/mofa/issues/1126",
@@ -94,7 +94,7 @@ def _empty_append_is_refused(original: Any, raft: Raft, peer: int, progress: Pro
 @bug(
     "R15",
     "after a rejection the leader goes back one entry",
-    caught_by=("few probes per term", *BEHIND),
+    caught_by=("few probes per term", *STALLED),
     changes="raft.leader._on_rejection",
     rule="PAPER 5.3, end: one probe a term, not one an entry",
     report="https://github.com/etcd-io/raft/blob/main/raft.go",
@@ -109,7 +109,7 @@ def _one_entry_at_a_time(
 bug(
     "R18",
     "rejections are ignored",
-    caught_by=BEHIND,
+    caught_by=STALLED,
     changes="raft.leader._on_rejection",
     rule="PAPER fig. 2: on inconsistency decrement nextIndex and retry",
 )(lambda *_: None)
@@ -118,7 +118,7 @@ bug(
 @bug(
     "R19",
     "heartbeat answers renew nothing",
-    caught_by=BEHIND,
+    caught_by=STALLED,
     changes="raft.leader.on_heartbeat_reply",
     rule="PAPER 5.3: retries indefinitely",
 )
@@ -129,7 +129,7 @@ def _heartbeat_answer_renews_nothing(_: Any, raft: Raft, message: LeaderHeartbea
 @bug(
     "R24",
     "heartbeats carry no commit index",
-    caught_by=BEHIND,
+    caught_by=STALLED,
     changes="raft.leader._send_heartbeats",
     rule="PAPER fig. 2: leaderCommit in heartbeats too",
 )
@@ -161,7 +161,7 @@ WRONG_COMMITS = (
 @bug(
     "R01",
     "a stale append truncates",
-    caught_by=(*WRONG_LOGS, *ASSERTS),
+    caught_by=(*WRONG_LOGS, *ASSERTION_FAILS),
     changes="raft.log.Log.merge",
     rule="PAPER fig. 2, AppendEntries 3: only an entry that conflicts",
     report="https://github.com/ktoso/akka-raft/issues/66",
@@ -244,7 +244,7 @@ def _old_terms_are_counted(_: Any, raft: Raft) -> None:
 @bug(
     "R11",
     "entries that are cut off stay where they were",
-    caught_by=(*WRONG_LOGS, *ASSERTS, "members catch up", "progress"),
+    caught_by=(*WRONG_LOGS, *ASSERTION_FAILS, "members catch up", "progress"),
     changes="raft.log.Log._truncate",
     rule="cached indexes are truncated with the log",
     report="https://github.com/cockroachdb/cockroach/pull/63475",
@@ -260,7 +260,7 @@ def _cut_entries_stay(_: Any, log: Log, index: int) -> None:
 @bug(
     "R12",
     "heartbeats carry the leader's commit index, even beyond the follower's match",
-    caught_by=("no conflict with committed entries", "state machine safety", *ASSERTS),
+    caught_by=("no conflict with committed entries", "state machine safety", *ASSERTION_FAILS),
     changes="raft.leader._send_heartbeats",
     rule="a heartbeat's commit index is at most the follower's match index",
     report="https://github.com/etcd-io/etcd/issues/13509",
@@ -299,7 +299,7 @@ def _one_acknowledgement_commits(_: Any, raft: Raft) -> None:
 @bug(
     "R21",
     "appends of earlier terms are taken",
-    caught_by=(*WRONG_LOGS, *ASSERTS),
+    caught_by=(*WRONG_LOGS, *ASSERTION_FAILS),
     changes="raft.step._on_smaller_term",
     rule="PAPER fig. 2, AppendEntries 1",
 )
@@ -314,7 +314,7 @@ def _old_appends_are_taken(original: Any, raft: Raft, message: RaftMessage) -> N
 @bug(
     "R22",
     "acknowledgements of earlier terms are counted",
-    caught_by=(*WRONG_COMMITS, *WRONG_LOGS, *ASSERTS),
+    caught_by=(*WRONG_COMMITS, *WRONG_LOGS, *ASSERTION_FAILS),
     changes="raft.step._on_smaller_term",
     rule="PAPER 5.1: stale terms are rejected",
     report="https://github.com/etcd-io/raft/blob/main/testdata/"
@@ -331,7 +331,7 @@ def _old_acknowledgements_count(original: Any, raft: Raft, message: RaftMessage)
 @bug(
     "R23",
     "sent entries count as replicated",
-    caught_by=(*WRONG_COMMITS, *ASSERTS),
+    caught_by=(*WRONG_COMMITS, *ASSERTION_FAILS),
     changes="raft.progress.Progress.on_sent",
     rule="PAPER fig. 2: matchIndex is known to be replicated",
 )

@@ -29,7 +29,7 @@ from simswarm.raft.rawnode import RawNode
 from simswarm.raftmember.group import Capture
 from simswarm.raftmember.snapshots import Snapshotter, _Origin, snapshot_name, snapshot_records
 
-ASSERTS = "no impossible state (AssertionError)"
+ASSERTION_FAILS = "no impossible state (AssertionError)"
 LOST = (
     "committed entries are durable",
     "state machine safety",
@@ -40,7 +40,7 @@ LOST = (
     "no conflict with committed entries",
     "snapshots retain later entries",
     "entries come from leaders",
-    ASSERTS,
+    ASSERTION_FAILS,
     "no impossible state (StorageCorrupt)",
     "no impossible state (IndexError)",
 )
@@ -58,7 +58,7 @@ WRONG_MEMBERS = (
     "committed entries are durable",
     "members catch up",
 )
-BEHIND = ("members catch up", "progress", "a leader is elected", "no follower is stuck")
+STALLED = ("members catch up", "progress", "a leader is elected", "no follower is stuck")
 LARGEST = 256
 """Bytes of snapshot data that the bug N11 lets through."""
 
@@ -156,7 +156,7 @@ def _beginning_always_matches(original: Any, raft: Raft, message: AppendEntries)
 bug(
     "N06",
     "the term of the last compacted entry is forgotten",
-    caught_by=(*LOST, *BEHIND),
+    caught_by=(*LOST, *STALLED),
     changes="raft.log.Log.term_at",
     rule="PAPER section 7: last included term",
     report="https://github.com/hashicorp/raft/issues/86",
@@ -166,7 +166,7 @@ bug(
 bug(
     "N07",
     "a leader waits for ever for the reply to a lost snapshot",
-    caught_by=BEHIND,
+    caught_by=STALLED,
     changes="raft.leader._snapshot_overdue, raft.leader.report_snapshot",
     rule="after a failed snapshot the follower is probed",
     report="https://github.com/etcd-io/etcd/issues/10225",
@@ -212,7 +212,7 @@ def _snapshot_is_written_in_place(
 @bug(
     "N11",
     "a large snapshot is never sent",
-    caught_by=BEHIND,
+    caught_by=STALLED,
     changes="raft.leader._send_snapshot",
     rule="snapshots of any size are sent",
     report="https://github.com/moby/swarmkit/issues/2374",

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from simswarm.base.time import Instant
 from simswarm.manager.scheduler.filters import Filter, Pipeline, all_filters
-from simswarm.manager.scheduler.nodeinfo import FAILURES_MAX, NodeInfo, service_version
+from simswarm.manager.scheduler.nodeinfo import MAX_FAILURES, NodeInfo, service_version
 from simswarm.manager.scheduler.spread import GroupPlacement, preference_levels
 from simswarm.manager.scheduler.tracker import Tracker, by_slot, group_key, newest_first
 from simswarm.model.constraints import label_of
@@ -120,7 +120,7 @@ class _Recorder:
             failed = applicable[candidates[0].passed.index(False)]
             reason = failed.explain(1)
         preferences = tuple(task.spec.placement.preferences)
-        names = tuple(filter.about for filter in applicable)
+        names = tuple(filter.name for filter in applicable)
         return Decision(names, preferences, tuple(candidates), reason, preassigned)
 
     def _candidate(self, info: NodeInfo, applicable: list[Filter], chosen: bool) -> Candidate:
@@ -130,8 +130,8 @@ class _Recorder:
             node=info.node.name,
             passed=tuple(filter.passes(info) for filter in applicable),
             preference_values=tuple(label_of(subject, key, info.node) for subject, key in levels),
-            failures=failures if failures >= FAILURES_MAX else 0,
-            service_tasks=info.active_of(self._task.service_id),
+            failures=failures if failures >= MAX_FAILURES else 0,
+            service_tasks=info.active_tasks(self._task.service_id),
             all_tasks=info.active,
             chosen=chosen,
         )

@@ -26,9 +26,9 @@ _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 class Filter:
     """One condition for a task to run on a node."""
 
-    about = ""
+    name = ""
     """A short name, such as `resources`."""
-    text = ""
+    message = ""
     """Message for the nodes that failed: `{}` stands for their number."""
 
     def __init__(self, volumes: Volumes) -> None:
@@ -44,14 +44,14 @@ class Filter:
 
     def explain(self, nodes: int) -> str:
         """Return the message for this number of nodes that failed."""
-        return self.text.format("1 node" if nodes == 1 else f"{nodes} nodes")
+        return self.message.format("1 node" if nodes == 1 else f"{nodes} nodes")
 
 
 class ReadyFilter(Filter):
     """The node is ready and its availability is active."""
 
-    about = "ready"
-    text = "{} not available for new tasks"
+    name = "ready"
+    message = "{} not available for new tasks"
 
     def passes(self, info: NodeInfo) -> bool:
         return takes_tasks(info.node)
@@ -60,8 +60,8 @@ class ReadyFilter(Filter):
 class ResourceFilter(Filter):
     """The task's reservations fit into the node's free resources."""
 
-    about = "resources"
-    text = "insufficient resources on {}"
+    name = "resources"
+    message = "insufficient resources on {}"
 
     def prepare(self, task: Task) -> bool:
         self._wanted = task.spec.reservations
@@ -74,8 +74,8 @@ class ResourceFilter(Filter):
 class PluginFilter(Filter):
     """The node has the volume, network and log plugins that the task needs."""
 
-    about = "plugins"
-    text = "missing plugin on {}"
+    name = "plugins"
+    message = "missing plugin on {}"
 
     def prepare(self, task: Task) -> bool:
         self._networks = tuple(network.driver for network in task.networks)
@@ -109,8 +109,8 @@ class PluginFilter(Filter):
 class ConstraintFilter(Filter):
     """The node satisfies the placement constraints."""
 
-    about = "constraints"
-    text = "scheduling constraints not satisfied on {}"
+    name = "constraints"
+    message = "scheduling constraints not satisfied on {}"
 
     def prepare(self, task: Task) -> bool:
         expressions = task.spec.placement.constraints
@@ -129,8 +129,8 @@ class ConstraintFilter(Filter):
 class PlatformFilter(Filter):
     """The image exists for the node's platform."""
 
-    about = "platform"
-    text = "unsupported platform on {}"
+    name = "platform"
+    message = "unsupported platform on {}"
 
     def prepare(self, task: Task) -> bool:
         self._platforms = task.spec.placement.platforms
@@ -152,8 +152,8 @@ class PlatformFilter(Filter):
 class HostPortFilter(Filter):
     """The task's host ports are free on the node."""
 
-    about = "ports"
-    text = "host-mode port already in use on {}"
+    name = "ports"
+    message = "host-mode port already in use on {}"
 
     def prepare(self, task: Task) -> bool:
         self._ports = host_ports(task)
@@ -166,8 +166,8 @@ class HostPortFilter(Filter):
 class MaxReplicasFilter(Filter):
     """The node has fewer active tasks of the service than `max_replicas_per_node`."""
 
-    about = "max replicas"
-    text = "max replicas per node limit exceed"  # Swarm gives no number here
+    name = "max replicas"
+    message = "max replicas per node limit exceed"  # Swarm gives no number here
 
     def prepare(self, task: Task) -> bool:
         self._limit = task.spec.placement.max_replicas
@@ -175,14 +175,14 @@ class MaxReplicasFilter(Filter):
         return self._limit > 0
 
     def passes(self, info: NodeInfo) -> bool:
-        return info.active_of(self._service_id) < self._limit
+        return info.active_tasks(self._service_id) < self._limit
 
 
 class VolumesFilter(Filter):
     """One of the task's cluster volumes is available on the node."""
 
-    about = "volumes"
-    text = "cannot fulfill requested CSI volume mounts on {}"
+    name = "volumes"
+    message = "cannot fulfill requested CSI volume mounts on {}"
 
     def prepare(self, task: Task) -> bool:
         self._mounts = cluster_mounts(task)

@@ -33,7 +33,7 @@ from simswarm.model.volumes import (
 )
 
 FAILURE_WINDOW: Duration = 5 * MINUTE
-FAILURES_MAX = 5
+MAX_FAILURES = 5
 """From this number of failures of one service version within the window on, the node is used
 last."""
 
@@ -140,7 +140,7 @@ class NodeInfo:
         """True if a tracked task uses this host port."""
         return (port.protocol, port.published) in self._used_ports
 
-    def active_of(self, service_id: str) -> int:
+    def active_tasks(self, service_id: str) -> int:
         """Return the number of active tasks of a service on this node."""
         return self.active_by_service.get(service_id, 0)
 

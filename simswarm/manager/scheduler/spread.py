@@ -34,7 +34,7 @@ from heapq import heapify, heappop
 from simswarm.base.time import Instant
 from simswarm.manager.scheduler.filters import Pipeline
 from simswarm.manager.scheduler.nodeinfo import (
-    FAILURES_MAX,
+    MAX_FAILURES,
     NodeInfo,
     ServiceVersion,
     hash_of,
@@ -121,8 +121,8 @@ class GroupPlacement:
     def _rank(self, info: NodeInfo) -> Rank:
         failures = info.recent_failures(self._key, self._now)
         return (
-            failures if failures >= FAILURES_MAX else 0,
-            info.active_of(self._service_id),
+            failures if failures >= MAX_FAILURES else 0,
+            info.active_tasks(self._service_id),
             info.active,
         )
 

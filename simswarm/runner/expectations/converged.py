@@ -69,7 +69,7 @@ class StableSpan:
         """True if the span has lasted long enough."""
         return self.since is not None and now - self.since >= self.monitor
 
-    def what_lacks(self) -> str:
+    def unconverged_reason(self) -> str:
         """Describe what keeps the services from being settled."""
         selected = self._selected_services()
         if selected is None:
@@ -163,4 +163,4 @@ class Converged(EventuallyChecker):
 
     def describe_failure(self) -> str:
         """Say what keeps the services from being settled."""
-        return f"not converged ({self._span.what_lacks()})"
+        return f"not converged ({self._span.unconverged_reason()})"

@@ -219,7 +219,7 @@ def _are_paths(value: Any) -> bool:
     return is_list and all(isinstance(one, str) for one in value)
 
 
-def command_of(line: str, stdin: str | bytes, scenario: Scenario) -> Docker:
+def parse_docker_action(line: str, stdin: str | bytes, scenario: Scenario) -> Docker:
     """Return a command line that a person or a test types, as an action.
 
     Files are relative to the current folder. Stacks are read with the scenario's client and
