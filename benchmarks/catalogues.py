@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from benchmarks.situations import FAULT_KINDS, PROBES
 from simswarm.base.time import SECOND
 from simswarm.hunt.draw import PROFILES
-from simswarm.hunt.mutants import MUTANTS, OF_CONTROL_PLANE, OF_GOSSIP, Mutant
+from simswarm.hunt.mutants import CONTROL_PLANE_MUTANTS, GOSSIP_MUTANTS, MUTANTS, Mutant
 from simswarm.hunt.swarm.target import Swarm
 from simswarm.hunt.target import Managers, Target
 from simswarm.scenario.loading.load import load_scenario
@@ -76,7 +76,7 @@ def _swarm(bug: str) -> Target:
 
 CONTROL_PLANE = Catalogue(
     "control plane",
-    OF_CONTROL_PLANE,
+    CONTROL_PLANE_MUTANTS,
     {"main": _swarm},
     {"control-plane": _swarm("")},
     (),
@@ -89,7 +89,7 @@ def _gossip(bug: str) -> Target:
     return Swarm(lock(load_scenario(find_scenario("gossip"), {"x-mutant": bug} if bug else {})))
 
 
-GOSSIP = Catalogue("gossip", OF_GOSSIP, {"main": _gossip}, {"gossip": _gossip("")}, (), ())
+GOSSIP = Catalogue("gossip", GOSSIP_MUTANTS, {"main": _gossip}, {"gossip": _gossip("")}, (), ())
 CATALOGUES = (CONSENSUS, CONTROL_PLANE, GOSSIP)
 
 BUGS = {id: catalogue for catalogue in CATALOGUES for id in catalogue.bugs}

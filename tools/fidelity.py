@@ -109,8 +109,8 @@ def main() -> None:
                 print(f"{name}: {summary(found)}", flush=True)
                 text = "\n".join(section(name, found)).rstrip()
                 parts[name] = row(name, found, args.seeds), text
-                facts = [row.fields() for row in found.rows if row.verdict != "equal"]
-                data[name] = found.fields() | {"facts": facts}
+                facts = [row.to_json() for row in found.rows if row.verdict != "equal"]
+                data[name] = found.to_json() | {"facts": facts}
     parts = dict(sorted(parts.items()))
     table = [TABLE, *(line for line, _ in parts.values())]
     args.out.mkdir(parents=True, exist_ok=True)

@@ -199,5 +199,5 @@ def run(words: Sequence[str]) -> int:
         code = exits.OK
     if code == exits.USAGE:
         # typer has printed the reason to stderr
-        exits.answer_failure(code, "bad usage")
+        exits.put_failure(code, "bad usage")
     return code

@@ -31,7 +31,7 @@ def open_bundle(text: str) -> Bundle:
 
 
 @contextmanager
-def trusting(*bundles: Bundle) -> Iterator[None]:
+def reporting_damage(*bundles: Bundle) -> Iterator[None]:
     """Report errors from unexpected content in this block as damage of the bundles."""
     try:
         yield

@@ -78,7 +78,7 @@ def _report(found: dict[str, list[Problem]], errors: int) -> dict[str, Any]:
         "files": list(found),
         "errors": errors,
         "warnings": len(problems) - errors,
-        "problems": [problem.fields() for problem in problems],
+        "problems": [problem.to_json() for problem in problems],
     }
 
 

@@ -36,16 +36,16 @@ def compare(
     Random results are compared with those of the run's scenario over many seeds.
     """
     from simswarm.fidelity import judging, sides
-    from simswarm.fidelity.phases import program
+    from simswarm.fidelity.phases import shared_steps
 
     recorded = sides.open_reference(reference)
     path = Path(bundle)
     side = sides.open_compared(path if path.exists() else open_bundle(bundle).path)
     if side.given is not None:
-        program(recorded, [side.given])  # fail early if the runs had different steps
+        shared_steps(recorded, [side.given])  # fail early if the runs had different steps
     simulated = _simulate_seeds(side, read_seeds(seeds), workers)
     comparison = judging.compare(recorded, simulated, side.given)
-    answer = {"reference": str(reference), "compared": bundle, **comparison.fields()}
+    answer = {"reference": str(reference), "compared": bundle, **comparison.to_json()}
     put_result(answer, lambda: _show(reference.name, side, comparison))
     raise typer.Exit(OK if comparison.same else FAILED)
 

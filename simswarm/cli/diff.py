@@ -6,7 +6,7 @@ from typing import Annotated, Any
 
 import typer
 
-from simswarm.cli.bundles import newest, open_bundle, trusting
+from simswarm.cli.bundles import newest, open_bundle, reporting_damage
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.state import put, put_json, state
 
@@ -25,7 +25,7 @@ def diff(
         a, b = (open_bundle(text) for text in bundles)
     else:
         raise InvalidUsage("diff compares two bundles: simswarm diff A B, or --last")
-    with trusting(a, b):
+    with reporting_damage(a, b):
         found = compare(a, b)
         if state.format == "text":
             _print(found)

@@ -142,18 +142,18 @@ def _report_bug(error: Exception, saved: str, *, verbose: bool) -> NoReturn:
 def _end(code: int, text: str, problems: Sequence[Problem] = ()) -> NoReturn:
     """Print the error for people, and as JSON if that is requested; then exit."""
     sys.stderr.write(printable(text.rstrip()) + "\n")
-    answer_failure(code, text, problems)
+    put_failure(code, text, problems)
     raise typer.Exit(code)
 
 
-def answer_failure(code: int, text: str, problems: Sequence[Problem] = ()) -> None:
+def put_failure(code: int, text: str, problems: Sequence[Problem] = ()) -> None:
     """Print the JSON object of a command that has failed, if JSON is requested."""
     from simswarm.cli.state import put_json, state
 
     if state.format != "text" and not state.answered:
         answer: dict[str, Any] = {"error": text.strip(), "exit_code": code}
         if problems:
-            answer["problems"] = [problem.fields() for problem in problems]
+            answer["problems"] = [problem.to_json() for problem in problems]
         put_json(answer)
         # an unwritable stdout has been reported already
         with contextlib.suppress(OSError):

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.bundles import BUNDLE, open_bundle, trusting
+from simswarm.cli.bundles import BUNDLE, open_bundle, reporting_damage
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import duration_argument
 from simswarm.cli.state import put, put_result
@@ -62,13 +62,13 @@ def _explain_request(bundle: str, number: str) -> None:
     from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
-    with trusting(opened):
+    with reporting_damage(opened):
         sent = sum(flow["requests"] for flow in opened.result.get("traffic", ()))
     if not sent:
         raise InvalidUsage("this run has no requests: they need `traffic` in the scenario")
     if not number.isdecimal() or not 1 <= int(number) <= sent:
         raise InvalidUsage(f"there is no request {number}: this run has the numbers 1 to {sent}")
-    with trusting(opened):
+    with reporting_damage(opened):
         lines = explain_request(list(opened.records()), int(number))
     if lines is None and "live" not in opened.result:
         end = round(float(opened.result["simulated_seconds"]) * 1e9)

@@ -22,8 +22,8 @@ from simswarm.cli.exits import (
     OK,
     UNDECIDED,
     InvalidUsage,
-    answer_failure,
     guarded,
+    put_failure,
     sigterm_interrupts,
 )
 from simswarm.cli.progress import activity, time_left
@@ -148,21 +148,21 @@ def hunt(
 
 def _managers(profile: str, mutant: str) -> Target:
     from simswarm.hunt.draw import PROFILES
-    from simswarm.hunt.mutants import MUTANTS, OF_SWARMS
+    from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
     from simswarm.hunt.target import Managers
 
     _require_known("--profile", profile, PROFILES)
     if mutant:
         _require_known(
-            "--mutant", mutant.upper(), (*MUTANTS, *OF_SWARMS), "--mutant list shows all"
+            "--mutant", mutant.upper(), (*MUTANTS, *SWARM_MUTANTS), "--mutant list shows all"
         )
     return Managers(profile, mutant.upper())
 
 
 def _needs_whole_swarm(mutant: str) -> bool:
-    from simswarm.hunt.mutants import OF_SWARMS
+    from simswarm.hunt.mutants import SWARM_MUTANTS
 
-    return mutant.upper() in OF_SWARMS
+    return mutant.upper() in SWARM_MUTANTS
 
 
 def _swarm(
@@ -240,9 +240,9 @@ def _range(seeds: str | None, *, endless: bool) -> tuple[int, int]:
 
 
 def _list_mutants() -> None:
-    from simswarm.hunt.mutants import MUTANTS, OF_SWARMS
+    from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
 
-    every = (*MUTANTS.values(), *OF_SWARMS.values())
+    every = (*MUTANTS.values(), *SWARM_MUTANTS.values())
     if state.format != "text":
         put_json(
             [
@@ -298,7 +298,7 @@ def _search(
             raise
         except NotReproducible as error:
             say(f"NOT DETERMINISTIC: {error.message}")
-            answer_failure(NOT_DETERMINISTIC, error.message)
+            put_failure(NOT_DETERMINISTIC, error.message)
             raise typer.Exit(NOT_DETERMINISTIC) from None
     _report(search, found)
 

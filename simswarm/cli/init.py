@@ -10,7 +10,7 @@ import typer
 
 from simswarm.base.errors import Unavailable
 from simswarm.base.printable import printable
-from simswarm.cli.exits import LIVE, InvalidUsage, answer_failure, guarded
+from simswarm.cli.exits import LIVE, InvalidUsage, guarded, put_failure
 from simswarm.cli.state import put, put_json, say, state
 
 EXAMPLE = {
@@ -59,7 +59,7 @@ def init(
             copy = SwarmCopy(read_swarm(context), with_env=with_env, with_configs=with_configs)
         except Unavailable as error:
             sys.stderr.write(f"error: {printable(error.message)}\n")
-            answer_failure(LIVE, error.message)
+            put_failure(LIVE, error.message)
             raise typer.Exit(LIVE) from None
         files = copy.files()
         notes = [

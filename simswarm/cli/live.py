@@ -102,7 +102,7 @@ def check(
     if state.format == "text":
         _print_check(file, backend, problems, len(refused))
     else:
-        found = [problem.fields() for problem in problems]
+        found = [problem.to_json() for problem in problems]
         put_json({"file": file, "backend": backend, "refused": len(refused), "problems": found})
     if refused or not backend["reachable"]:
         raise typer.Exit(LIVE)

@@ -15,8 +15,11 @@ if TYPE_CHECKING:
     from simswarm.report.figure import Drawing
     from simswarm.runner.results.bundle import Bundle
 
-OF_GOSSIP = ("spread", "views", "stale")
-OF_SWEEP, OF_RUN = ("ecdf",), ("tasks", "roles", "requests", "exposure", "topology", *OF_GOSSIP)
+GOSSIP_KINDS = ("spread", "views", "stale")
+OF_SWEEP, OF_RUN = (
+    ("ecdf",),
+    ("tasks", "roles", "requests", "exposure", "topology", *GOSSIP_KINDS),
+)
 
 
 @guarded
@@ -140,19 +143,19 @@ def _topology(source: Path) -> Drawing:
 
 
 def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
-    from simswarm.cli.bundles import open_bundle, trusting
+    from simswarm.cli.bundles import open_bundle, reporting_damage
     from simswarm.cli.run import duration_argument
     from simswarm.report.gossip_plots import spread, views
     from simswarm.report.plots import PLOTS
 
     kept = open_bundle(str(bundle))
-    with trusting(kept):
+    with reporting_damage(kept):
         records = list(kept.records())
         end = float(kept.result["simulated_seconds"])
         seconds = None if at is None else duration_argument(at, "--at") / 1e9
         if seconds is not None and seconds > end:
             raise InvalidUsage(f"--at {at}: the run ends at {end:g} s")
-        if kind in OF_GOSSIP and all(record["kind"] != "overlay.network" for record in records):
+        if kind in GOSSIP_KINDS and all(record["kind"] != "overlay.network" for record in records):
             records = _with_gossip(kept, end)
         if seconds is None:
             return PLOTS[kind](records, end)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.cli.bundles import open_bundle, trusting
+from simswarm.cli.bundles import open_bundle, reporting_damage
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import SET, duration_argument, perform, repeat_arguments, settings
 from simswarm.cli.state import put, put_result, say
@@ -61,7 +61,7 @@ def view(
         raise InvalidUsage("--between selects steps of Raft: add --raft, or use --at")
     recordings = [_with_full_trace(bundle) if raft else _read(bundle) for bundle in bundles]
     try:
-        with trusting(*bundles):
+        with reporting_damage(*bundles):
             if raft:
                 page = raft_page(recordings[0], between=window, at=moment)
             else:
@@ -116,7 +116,7 @@ def _read(bundle: Bundle) -> Recording:
     from simswarm.scenario.loading.load import load_locked
     from simswarm.viewer import Recording
 
-    with trusting(bundle):
+    with reporting_damage(bundle):
         return Recording(load_locked(bundle.lock), bundle.result, bundle.trace(), _command(bundle))
 
 

@@ -26,7 +26,7 @@ from simswarm.fidelity.network_facts import (
     network_facts,
     unobserved,
 )
-from simswarm.fidelity.phases import Phase, Program, differing, program, split_into_phases
+from simswarm.fidelity.phases import Phase, SharedSteps, differing, shared_steps, split_into_phases
 from simswarm.fidelity.recorded import POLL
 
 LOW, HIGH = 0.005, 0.995
@@ -46,7 +46,7 @@ class Row:
     verdict: Verdict
     why: str = ""
 
-    def fields(self) -> dict[str, Any]:
+    def to_json(self) -> dict[str, Any]:
         """Return the row as JSON."""
         return {
             "act": self.phase,
@@ -78,7 +78,7 @@ class Comparison:
         """True if nothing differs."""
         return not self.differences and not self.steps
 
-    def fields(self) -> dict[str, Any]:
+    def to_json(self) -> dict[str, Any]:
         """Return the comparison as JSON."""
         return {
             "same": self.same,
@@ -86,7 +86,7 @@ class Comparison:
             "seeds": self.seeds,
             "steps_that_differ": list(self.steps),
             "differences": len(self.differences),
-            "facts": [row.fields() for row in self.rows],
+            "facts": [row.to_json() for row in self.rows],
         }
 
 
@@ -103,10 +103,10 @@ def compare(
     simulated = [as_observed(history, recorded[0]) for history in simulated]
     given = None if given is None else as_observed(given, recorded[0])
     sides = [*simulated, *([given] if given else [])]
-    played = program(recorded, sides)
+    steps = shared_steps(recorded, sides)
     differences = _step_differences(recorded, sides)
-    judge = _Judge(played, recorded, simulated, given)
-    rows = [row for number in range(len(played.titles)) for row in judge.phase(number)]
+    judge = _Judge(steps, recorded, simulated, given)
+    rows = [row for number in range(len(steps.titles)) for row in judge.phase(number)]
     return Comparison(len(recorded), len(simulated), tuple(rows), differences)
 
 
@@ -132,14 +132,14 @@ class _Judge:
 
     def __init__(
         self,
-        played: Program,
+        steps: SharedSteps,
         recorded: Sequence[History],
         simulated: Sequence[History],
         given: History | None,
     ) -> None:
-        self._recorded = [split_into_phases(played, history) for history in recorded]
-        self._simulated = [split_into_phases(played, history) for history in simulated]
-        self._given = split_into_phases(played, given) if given else None
+        self._recorded = [split_into_phases(steps, history) for history in recorded]
+        self._simulated = [split_into_phases(steps, history) for history in simulated]
+        self._given = split_into_phases(steps, given) if given else None
 
     def phase(self, number: int) -> list[Row]:
         """Return the rows for all facts of one phase."""

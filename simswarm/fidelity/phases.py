@@ -35,7 +35,7 @@ class Phase:
 
 
 @dataclass(frozen=True)
-class Program:
+class SharedSteps:
     """The steps that all recorded runs have."""
 
     keys: tuple[Key, ...]
@@ -50,7 +50,7 @@ def keys(history: History) -> list[Key]:
     return [_key(history, step) for step in history.steps]
 
 
-def program(recorded: Sequence[History], simulated: Sequence[History]) -> Program:
+def shared_steps(recorded: Sequence[History], simulated: Sequence[History]) -> SharedSteps:
     """Return the steps that all runs of both sides share, and where phases begin.
 
     Raises:
@@ -80,7 +80,7 @@ def program(recorded: Sequence[History], simulated: Sequence[History]) -> Progra
         "; ".join(step.words for step in placed[0][start:stop])
         for start, stop in pairwise([*opens, len(shared)])
     ]
-    return Program(tuple(shared), tuple(opens), tuple(titles))
+    return SharedSteps(tuple(shared), tuple(opens), tuple(titles))
 
 
 def differing(recorded: Sequence[History], simulated: History) -> tuple[list[Key], list[Key]]:
@@ -94,20 +94,20 @@ def differing(recorded: Sequence[History], simulated: History) -> tuple[list[Key
     return _without(shared, common), more
 
 
-def split_into_phases(program: Program, history: History) -> tuple[History, list[Phase]]:
+def split_into_phases(shared_steps: SharedSteps, history: History) -> tuple[History, list[Phase]]:
     """Return the phases of a run, and the run with only the program's steps.
 
     A phase ends at the next step, even if that is not part of the program.
     """
-    steps = _placed(history, program.keys)
+    steps = _placed(history, shared_steps.keys)
     others = [step.t for step in history.steps if step not in steps]
-    starts = [steps[number].effect for number in program.opens]
-    lasts = [steps[number - 1].effect for number in (*program.opens[1:], len(steps))]
+    starts = [steps[number].effect for number in shared_steps.opens]
+    lasts = [steps[number - 1].effect for number in (*shared_steps.opens[1:], len(steps))]
     ends = [
         min([end, *(t for t in others if last < t)])
         for last, end in zip(lasts, [*starts[1:], history.end], strict=True)
     ]
-    parts = zip(program.titles, starts, lasts, ends, strict=True)
+    parts = zip(shared_steps.titles, starts, lasts, ends, strict=True)
     return replace(history, steps=tuple(steps)), [Phase(*part) for part in parts]
 
 

@@ -158,7 +158,7 @@ class TableObserver(Protocol):
     """Follows the tables and nodes as other nodes change them."""
 
     def on_entry(self, change: Change, place: Key, value: str) -> None:
-        """Handle a change that another node has made. Its own changes a node knows."""
+        """Handle a change that another node has made. The node's own changes aren't reported."""
 
     def on_node(self, address: str, *, is_up: bool) -> None:
         """Handle a node that came, or one that is gone."""
@@ -238,7 +238,7 @@ class NetworkDB:
         return None
 
     def _retire(self, node: GossipNode, state: NodeState) -> None:
-        """Forget what a node has that failed or left."""
+        """Forget the networks and entries of a node that failed or left."""
         if node.state is state:
             return
         node.state = state

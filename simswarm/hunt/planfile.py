@@ -53,7 +53,7 @@ from simswarm.hunt.planevents import (
     unit_of,
 )
 from simswarm.scenario.grammar.durations import signed_duration
-from simswarm.scenario.grammar.forms import Frozen, Read, describe, wrong
+from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, format_error
 from simswarm.scenario.grammar.quantities import AnyText, Flag, Integer
 from simswarm.scenario.loading.load import read as read_scenario
 from simswarm.scenario.loading.reading import Reading
@@ -169,7 +169,7 @@ def _read(
 def _milliseconds(value: object) -> int:
     whole, rest = divmod(signed_duration(value), MILLISECOND)
     if rest:
-        raise wrong("E105", "a hunt counts in whole milliseconds")
+        raise format_error("E105", "a hunt counts in whole milliseconds")
     return whole
 
 
@@ -177,19 +177,19 @@ def _percent(value: object) -> int:
     text = str(value).strip()
     number = text.removesuffix("%").strip()
     if not text.endswith("%") or not number.removeprefix("-").isdecimal():
-        raise wrong("E111", "a percentage is a whole number with a %, such as 5%")
+        raise format_error("E111", "a percentage is a whole number with a %, such as 5%")
     return int(number)
 
 
 _UNITS: dict[str, Any] = {
-    "Milliseconds": Annotated[int, Read(_milliseconds, None, {})],
-    "Percent": Annotated[int, Read(_percent, None, {})],
+    "Milliseconds": Annotated[int, CustomSyntax(_milliseconds, None, {})],
+    "Percent": Annotated[int, CustomSyntax(_percent, None, {})],
 }
 _TYPES: dict[Any, Any] = {int: Integer, bool: Flag, str: AnyText}
 
 
 @cache
-def _model_of(kind: type[Value]) -> type[Frozen]:
+def _model_of(kind: type[Value]) -> type[FrozenModel]:
     """Return the model of the part of the file that describes a plan or a fault."""
     fields: dict[str, Any] = {}
     for field in msgspec.structs.fields(kind):
@@ -197,7 +197,7 @@ def _model_of(kind: type[Value]) -> type[Frozen]:
             unit = _UNITS.get(unit_of(kind, field.name))
             annotation = unit or _TYPES.get(field.type, field.type)
             fields[field.name] = (annotation, ... if field.required else field.default)
-    return create_model(kind.__name__, __base__=Frozen, **fields)
+    return create_model(kind.__name__, __base__=FrozenModel, **fields)
 
 
 class _Reader:

@@ -11,7 +11,7 @@ from typing import Any
 
 from simswarm.hunt.planfile import read
 from simswarm.hunt.result import HuntRun, perform
-from simswarm.runner.determinism import elsewhere
+from simswarm.runner.determinism import ask_new_process
 
 
 def difference(run: HuntRun) -> str:
@@ -20,7 +20,7 @@ def difference(run: HuntRun) -> str:
     Raises:
         SimswarmError: the second process failed.
     """
-    other = played_elsewhere(run.lock())
+    other = run_in_new_process(run.lock())
     if other["digest"] == run.digest and other["trace_digest"] == run.result["trace_digest"]:
         return ""
     mine = [record.line().decode() for record in run.records]
@@ -32,14 +32,14 @@ def difference(run: HuntRun) -> str:
     return f"the traces are equal; digest {run.digest} here, {other['digest']} there"
 
 
-def played_elsewhere(text: str, hash_seed: int | None = None) -> dict[str, Any]:
+def run_in_new_process(text: str, hash_seed: int | None = None) -> dict[str, Any]:
     """Run a hunt's file in a new process; return `digest`, `trace_digest`, `invariant`, `trace`.
 
     Args:
         text: The file's text.
         hash_seed: Its PYTHONHASHSEED; by default another one than here.
     """
-    return elsewhere({"text": text}, "simswarm.hunt.verify", hash_seed)
+    return ask_new_process({"text": text}, "simswarm.hunt.verify", hash_seed)
 
 
 def _answer(text: str) -> dict[str, Any]:

@@ -65,7 +65,7 @@ _PLAN_NAMES = (
     *("BadClock", "BadDisk", "Crash", "CrashOnEvent", "Isolate", "Late", "Link", "Partition"),
     *("Pause", "Plan", "PowerLoss", "Replay", "Reset", "Slow"),
 )
-_HOMES = {
+_LAZY_MODULES = {
     **dict.fromkeys(_PLAN_NAMES, "simswarm.hunt.plan"),
     "Outcome": "simswarm.hunt.run",
     "read_plan": "simswarm.lab.planning",
@@ -93,10 +93,10 @@ _FORMER_NAMES = {
 def __getattr__(name: str) -> Any:
     if name in _FORMER_NAMES:
         return getattr(importlib.import_module(__name__), _FORMER_NAMES[name])
-    if name in _HOMES:
-        return getattr(importlib.import_module(_HOMES[name]), name)
+    if name in _LAZY_MODULES:
+        return getattr(importlib.import_module(_LAZY_MODULES[name]), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def __dir__() -> list[str]:
-    return sorted([*globals(), *_HOMES])
+    return sorted([*globals(), *_LAZY_MODULES])

@@ -84,7 +84,7 @@ START_SECONDS = 120.0
 REPORT_SECONDS = 2
 """Time for which a failed process may try to report the reason before the system ends it."""
 MAX_LINE_BYTES = 64 * 1024 * 1024
-STOPPED, REFUSED, HALTED, BUG, UNTRACED = 0, 2, 3, 70, 74
+STOPPED, START_FAILED, HALTED, BUG, TRACE_FAILED = 0, 2, 3, 70, 74
 
 FULL_ONLY = ("raft.commit", "raft.apply")
 """Kinds that a trace of level `normal` doesn't contain."""
@@ -106,7 +106,7 @@ class NodeProcess:
         self._endpoint: Endpoint = ("", 0)
         self._server: asyncio.Server | None = None
         self._ports: asyncio.Task[None] | None = None
-        self._over: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        self._exit_code: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._engine = _engine(config)
         world = World(
             clock=self._clock,
@@ -129,17 +129,17 @@ class NodeProcess:
         self._server = await asyncio.start_unix_server(
             self._serve, self._config.socket, limit=MAX_LINE_BYTES
         )
-        loop.call_later(START_SECONDS, self._give_up)
-        code = await self._over
+        loop.call_later(START_SECONDS, self._on_start_timeout)
+        code = await self._exit_code
         if code == STOPPED:
             with contextlib.suppress(OSError):
                 (Path(self._config.folder) / STOPPED_FILE).touch()
         await self._close()
         return code
 
-    def _give_up(self) -> None:
+    def _on_start_timeout(self) -> None:
         if self._driver.node is None:
-            self._end(REFUSED)
+            self._end(START_FAILED)
 
     async def _close(self) -> None:
         if self._ports is not None:
@@ -153,7 +153,7 @@ class NodeProcess:
         try:
             self._trace.close()
         except OSError as error:
-            self._abort(UNTRACED, f"can't write its trace: {describe_os_error(error)}")
+            self._abort(TRACE_FAILED, f"can't write its trace: {describe_os_error(error)}")
 
     def _stop(self) -> None:
         """Stop gracefully, or by force after `STOP_SECONDS`."""
@@ -165,8 +165,8 @@ class NodeProcess:
         asyncio.get_running_loop().call_later(STOP_SECONDS, self._end, STOPPED)
 
     def _end(self, code: int) -> None:
-        if not self._over.done():
-            self._over.set_result(code)
+        if not self._exit_code.done():
+            self._exit_code.set_result(code)
 
     def _on_bug(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")
@@ -216,7 +216,7 @@ class NodeProcess:
         try:
             self._trace.flush()
         except OSError as error:
-            self._abort(UNTRACED, f"can't write its trace: {describe_os_error(error)}")
+            self._abort(TRACE_FAILED, f"can't write its trace: {describe_os_error(error)}")
 
     def replied(self, call: int, frame: bytes, last: bool) -> None:
         """Send an answer to the client."""
@@ -245,17 +245,17 @@ class NodeProcess:
         self._report(writer, Listening(name, os.getpid(), self._endpoint, booted))
         try:
             while text := await reader.readline():
-                self._follow_order(writer, read_order(text))
+                self._execute(writer, read_order(text))
         except (RemoteProtocolError, OSError, ValueError) as error:
             _log(f"control connection: {error}")
         except asyncio.CancelledError:
             pass  # The process is ending; Python 3.11 reports a cancelled handler as a failure.
         finally:
             self._connections.remove(writer)
-            self._forget(writer)
+            self._cancel_calls_of(writer)
             writer.close()
 
-    def _forget(self, writer: asyncio.StreamWriter) -> None:
+    def _cancel_calls_of(self, writer: asyncio.StreamWriter) -> None:
         """Cancel the calls of a supervisor that has disconnected."""
         for call in [call for call, (owner, _) in self._calls.items() if owner is writer]:
             del self._calls[call]
@@ -266,7 +266,7 @@ class NodeProcess:
         if not writer.is_closing():
             writer.write(line(report))
 
-    def _follow_order(self, writer: asyncio.StreamWriter, order: Order) -> None:
+    def _execute(self, writer: asyncio.StreamWriter, order: Order) -> None:
         match order:
             case Start(endpoints):
                 self._driver.transport.update_endpoints(dict(endpoints))
@@ -298,13 +298,15 @@ class NodeProcess:
         try:
             self._driver.boot(SystemEntropy())
         except OSError as error:
-            self._abort(REFUSED, f"can't read its disk: {describe_os_error(error)}")
+            self._abort(START_FAILED, f"can't read its disk: {describe_os_error(error)}")
 
     def _boot_node(
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
     ) -> tuple[WatchedNode, list[Effect]]:
         """Boot the node, and record its Raft activity for the supervisor."""
-        watched, effects = boot_watched(config, disk, entropy, now, self._seen, self._managing)
+        watched, effects = boot_watched(
+            config, disk, entropy, now, self._on_raft_activity, self._on_manager_started
+        )
         if self._config.engine == "docker":
             self._start_networks(watched.node)
         return watched, effects
@@ -323,12 +325,12 @@ class NodeProcess:
         address = node_address(config.swarm, config.node.name)
         self._ports = spawn(PublishedPorts(address, node, self._driver, engine.address_of).serve())
 
-    def _managing(self, manager: Manager) -> None:
+    def _on_manager_started(self, manager: Manager) -> None:
         """Record the changes that this node's manager applies."""
         self._store = manager.store
         self._store.watch(self)
 
-    def _seen(self, seen: RaftSeen) -> None:
+    def _on_raft_activity(self, seen: RaftSeen) -> None:
         """Record an activity of this manager's Raft."""
         self._trace.add(Seen(self._clock.now().mono, seen))
         self._flush_soon()
@@ -359,7 +361,7 @@ async def _serve(config: ProcessConfig) -> int:
         _log(f"can't start: {error}")
     except OSError as error:
         _log(f"can't start: {describe_os_error(error)}")
-    return REFUSED
+    return START_FAILED
 
 
 def main(path: str) -> int:
@@ -368,7 +370,7 @@ def main(path: str) -> int:
         config = read_config(Path(path).read_bytes())
     except (OSError, SimswarmError) as error:
         _log(f"{path}: {error}")
-        return REFUSED
+        return START_FAILED
     return asyncio.run(_serve(config))
 
 

@@ -38,7 +38,7 @@ class LeftData:
     """The nodes that have the data; empty for volumes without a name."""
     message: str
 
-    def fields(self) -> dict[str, Any]:
+    def to_json(self) -> dict[str, Any]:
         """Return it as JSON."""
         return {
             "at": self.t / 1e9,
@@ -65,7 +65,7 @@ class LeftDataFinder:
         """Replicated jobs, whose first slot has no number in records."""
         self._existing: dict[str, list[str]] = {}
         """Volume → the nodes that had data of it before the scenario began."""
-        self._told: dict[str, None] = {}
+        self._reported: dict[str, None] = {}
         """Services whose unnamed volumes were reported."""
 
     def on_record(self, record: TraceRecord) -> LeftData | None:
@@ -111,38 +111,40 @@ class LeftDataFinder:
             folders = tuple(folder for folder in folders if folder in (lacking or moved))
             if lacking:
                 verb = "runs on" if is_new else "has moved to"
-                message = f"{name} {verb} {node}; {_elsewhere(node, volumes, folders, left)}"
+                message = f"{name} {verb} {node}; {_describe_missing(node, volumes, folders, left)}"
             else:
                 message = f"{name} is back on {node} with its earlier data in "
-                message += f"{_listed((*volumes, *folders))}; newer data is on {_listed(left)}"
-        elif unnamed and not is_new and service not in self._told:
-            self._told[service] = None
+                message += (
+                    f"{_join_names((*volumes, *folders))}; newer data is on {_join_names(left)}"
+                )
+        elif unnamed and not is_new and service not in self._reported:
+            self._reported[service] = None
             volumes, folders = unnamed, ()
             message = f"each new container of {service} gets an empty volume at "
-            message += f"{_listed(unnamed)}, because that volume has no name"
+            message += f"{_join_names(unnamed)}, because that volume has no name"
         else:
             return None
         return LeftData(t, service, slot, node, volumes, folders, tuple(left), message)
 
 
-def _elsewhere(
+def _describe_missing(
     node: str, volumes: Sequence[str], folders: Sequence[str], left: Iterable[str]
 ) -> str:
     """Say which data of a task isn't on its node, but on those in `left`."""
     parts = []
     if volumes:
         many = len(volumes) > 1
-        what = f"volumes {_listed(volumes)} are" if many else f"volume {volumes[0]} is"
-        parts.append(f"its {what} on {_listed(left)}")
+        what = f"volumes {_join_names(volumes)} are" if many else f"volume {volumes[0]} is"
+        parts.append(f"its {what} on {_join_names(left)}")
     if folders:
-        parts.append(f"it uses {_listed(folders)} of {node}, not of {_listed(left)}")
+        parts.append(f"it uses {_join_names(folders)} of {node}, not of {_join_names(left)}")
     return ", and ".join(parts)
 
 
-def _listed(names: Iterable[str]) -> str:
+def _join_names(names: Iterable[str]) -> str:
     """Return `a`, `a and b`, or `a, b and c`."""
-    *most, last = names
-    return f"{', '.join(most)} and {last}" if most else last
+    *others, last = names
+    return f"{', '.join(others)} and {last}" if others else last
 
 
 def left_data(records: Iterable[TraceRecord]) -> list[LeftData]:

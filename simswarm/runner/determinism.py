@@ -50,7 +50,7 @@ def check_again(run: Run, lock: str) -> Difference | None:
     Returns:
         None if both are the same.
     """
-    other = elsewhere({"lock": lock})
+    other = ask_new_process({"lock": lock})
     if other["digest"] == run.digest and other["trace_digest"] == run.result["trace_digest"]:
         return None
     if other["digest"] == run.digest:
@@ -69,7 +69,8 @@ def _first_different_step(run: Run, lock: str, checkpoints: Sequence[Checkpoint]
         window = (last + 1, last + 10 * INTERVAL)
     request = {"lock": lock, "window": window}
     mine, other = (
-        msgspec.convert(run(request)["records"], list[StepRecord]) for run in (answer, elsewhere)
+        msgspec.convert(run(request)["records"], list[StepRecord])
+        for run in (answer, ask_new_process)
     )
     number = first_difference(mine, other)
     if number is None:
@@ -85,7 +86,7 @@ def _describe_step(records: Sequence[StepRecord], number: int) -> str:
     return "(the run is over)"
 
 
-def elsewhere(
+def ask_new_process(
     request: Json, module: str = "simswarm.runner.determinism", hash_seed: int | None = None
 ) -> Json:
     """Send a JSON request to a module that runs as a second process, by default with another

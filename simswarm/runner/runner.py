@@ -304,7 +304,7 @@ class ScenarioRunner:
             "expectations": [expectation_json(outcome) for outcome in self.expectations],
             "invariants": [invariant_json(invariant) for invariant in invariants],
             **state_json(view),
-            "data_left_behind": [one.fields() for one in left],
+            "data_left_behind": [one.to_json() for one in left],
             **traffic_json(self.simulation.traffic),
             **nemesis_json(self.scenario),
             "timing": {

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from simswarm.cli.app import run
-from simswarm.hunt.mutants import MUTANTS, OF_SWARMS
+from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
 from simswarm.hunt.search import Chunk, Search, run_chunk
 from simswarm.hunt.target import Managers
 
@@ -188,7 +188,7 @@ def lines_of(journals: list[Path]) -> int:
 def test_all_mutants_are_listed(capsys):
     assert run(["hunt", "--mutant", "list"]) == 0
     rows = [line.split("  ", 1) for line in capsys.readouterr().out.splitlines()]
-    assert [name.strip() for name, _ in rows] == [*MUTANTS, *OF_SWARMS]
+    assert [name.strip() for name, _ in rows] == [*MUTANTS, *SWARM_MUTANTS]
 
 
 @pytest.mark.parametrize(
@@ -224,11 +224,11 @@ def test_a_wrong_word_is_answered_with_the_nearest(capsys):
 
 def test_help_names_every_profile(capsys):
     from simswarm.hunt.draw import PROFILES
-    from simswarm.hunt.swarm.target import PROFILES as OF_SWARMS
+    from simswarm.hunt.swarm.target import PROFILES as SWARM_MUTANTS
 
     assert run(["hunt", "--help"]) == 0
     words = capsys.readouterr().out.replace("│", " ").replace(",", " ").replace(";", " ").split()
-    assert {*PROFILES, *OF_SWARMS} <= set(words)
+    assert {*PROFILES, *SWARM_MUTANTS} <= set(words)
 
 
 def test_a_counterexample_comes_with_its_steps_and_a_page(capsys, tmp_path, monkeypatch):

@@ -34,7 +34,7 @@ from simswarm.hunt.plan import (
 from simswarm.hunt.planfile import Finding, check, read, write
 from simswarm.hunt.result import INVARIANTS
 from simswarm.hunt.run import play
-from simswarm.hunt.verify import difference, played_elsewhere
+from simswarm.hunt.verify import difference, run_in_new_process
 from simswarm.lab.strategies import hunt_plans
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import check as check_scenario
@@ -291,7 +291,7 @@ def test_a_fresh_process_with_other_hashes_plays_the_same():
     run = simswarm.run(write(Finding(plan_of(11, "swarm"))))
     assert difference(run) == ""
     other = simswarm.run(write(Finding(plan_of(12, "swarm"))))
-    other.result["trace_digest"] = played_elsewhere(run.lock())["trace_digest"]
+    other.result["trace_digest"] = run_in_new_process(run.lock())["trace_digest"]
     assert difference(other).startswith("the traces are equal")
 
 

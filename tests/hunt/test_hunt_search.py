@@ -254,7 +254,7 @@ REPLAYED = ("R07", "D03", "E04", "R02")
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", REPLAYED)
 def test_a_shrunk_counterexample_reproduces_100_times_out_of_100(mutant):
-    from simswarm.hunt.verify import played_elsewhere
+    from simswarm.hunt.verify import run_in_new_process
 
     target = Managers("swarm", mutant)
     caught = target.make_small(probe(target).seed)
@@ -263,6 +263,6 @@ def test_a_shrunk_counterexample_reproduces_100_times_out_of_100(mutant):
         digests = {play(finding.plan).digest for _ in range(100)}
     assert digests == {caught.digest}
     for hash_seed in (0, 1, 4242):
-        other = played_elsewhere(caught.text, hash_seed)
+        other = run_in_new_process(caught.text, hash_seed)
         assert (other["digest"], other["invariant"]) == (caught.digest, caught.invariant)
     assert json.loads(json.dumps(caught.text)) == caught.text

@@ -30,7 +30,7 @@ from simswarm.live.control import (
     read_report,
     write_config,
 )
-from simswarm.live.node_process import STOPPED, UNTRACED
+from simswarm.live.node_process import STOPPED, TRACE_FAILED
 from simswarm.live.supervisor.following import LONGEST_SILENCE, TraceFollower, Unobserved
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.traces import Reached, TraceReader, TraceWriter
@@ -120,7 +120,7 @@ def test_a_node_that_can_write_neither_trace_nor_log_says_so_and_ends(tmp_path: 
         connection.sendall(line(Mark()))
         with connection.makefile("rb") as reports:
             said = [read_report(text) for text in reports][-1]
-    assert process.wait(60) == UNTRACED
+    assert process.wait(60) == TRACE_FAILED
     assert isinstance(said, Halted)
     assert "No space left on device" in said.reason
 

@@ -5,12 +5,12 @@ import pytest
 import simswarm
 from benchmarks.catalogues import GOSSIP
 from simswarm.base.time import SECOND
-from simswarm.hunt.mutants import OF_GOSSIP
+from simswarm.hunt.mutants import GOSSIP_MUTANTS
 from simswarm.hunt.swarm.failures import run_scenario
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("id", OF_GOSSIP)
+@pytest.mark.parametrize("id", GOSSIP_MUTANTS)
 def test_a_hunt_finds_the_planted_bug(id):
     target = GOSSIP.targets["main"](id)
     short = (
@@ -18,7 +18,7 @@ def test_a_hunt_finds_the_planted_bug(id):
     )
     failures = (run_scenario(scenario, digest=False).failure for scenario in short)
     found = next(failure for failure in failures if failure and failure.kind != "expectation")
-    assert found.name in OF_GOSSIP[id].caught_by
+    assert found.name in GOSSIP_MUTANTS[id].caught_by
 
 
 @pytest.mark.slow
@@ -32,4 +32,4 @@ def test_every_invariant_of_gossip_has_a_bug_that_breaks_it():
         {rule.name for rule in simswarm.run(f"simswarm: 1\nuntil: 1s\n{cluster}").invariants}
         for cluster in ("", "cluster: {gossip: on}")
     )
-    assert on - off == {name for bug in OF_GOSSIP.values() for name in bug.caught_by}
+    assert on - off == {name for bug in GOSSIP_MUTANTS.values() for name in bug.caught_by}

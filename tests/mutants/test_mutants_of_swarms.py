@@ -6,7 +6,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.hunt.mutants import OF_CONTROL_PLANE, planted
+from simswarm.hunt.mutants import CONTROL_PLANE_MUTANTS, planted
 from simswarm.runner.results.run import Run
 
 UPDATE = '{id: new, at: 10s, update: {service: web, image: "w:2"}}'
@@ -366,17 +366,17 @@ def broken(run: Run) -> list[str]:
     return names + [one.name for one in run.expectations if one.verdict == "fail"]
 
 
-@pytest.mark.parametrize("id", OF_CONTROL_PLANE)
+@pytest.mark.parametrize("id", CONTROL_PLANE_MUTANTS)
 def test_a_planted_bug_is_caught_by_the_invariant_it_breaks(id):
     assert broken(simswarm.run(SHOWN[id])) == [], "the right code"
     with planted(id):
         found = broken(simswarm.run(SHOWN[id]))
     assert found
-    assert found[0] in OF_CONTROL_PLANE[id].caught_by
+    assert found[0] in CONTROL_PLANE_MUTANTS[id].caught_by
 
 
 def test_every_invariant_of_the_control_plane_has_a_bug_that_breaks_it():
     watched = {one.name for one in simswarm.run(SHOWN["O28"]).invariants}
     watched -= OF_RAFT
-    shown = {name for mutant in OF_CONTROL_PLANE.values() for name in mutant.caught_by}
+    shown = {name for mutant in CONTROL_PLANE_MUTANTS.values() for name in mutant.caught_by}
     assert watched - shown == set()

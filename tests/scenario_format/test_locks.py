@@ -9,7 +9,7 @@ from pydantic import TypeAdapter
 
 from simswarm.hunt.api import is_hunt
 from simswarm.hunt.swarm.target import Swarm
-from simswarm.scenario.grammar.forms import Frozen
+from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.shipped import find_scenario, shipped_scenarios
@@ -17,7 +17,7 @@ from simswarm.scenario.shipped import find_scenario, shipped_scenarios
 SHIPPED = {name: path for name, path in shipped_scenarios().items() if not is_hunt(path)}
 
 
-def parts(base: type[Frozen] = Frozen) -> Iterator[type[Frozen]]:
+def parts(base: type[FrozenModel] = FrozenModel) -> Iterator[type[FrozenModel]]:
     """Every part of the scenario format."""
     for part in base.__subclasses__():
         if part.__module__.startswith("simswarm.scenario."):  # hunts have a writer of their own

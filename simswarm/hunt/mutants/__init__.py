@@ -35,18 +35,18 @@ from simswarm.hunt.mutants import (  # noqa: F401 - they fill the table
 )
 from simswarm.hunt.mutants.patch import ALL, Mutant, Patch
 
-OF_CONTROL_PLANE: dict[str, Mutant] = {id: ALL[id] for id in ALL if id.startswith("O")}
-OF_GOSSIP: dict[str, Mutant] = {id: ALL[id] for id in ALL if id.startswith("Q")}
-OF_SWARMS = OF_CONTROL_PLANE | OF_GOSSIP
+CONTROL_PLANE_MUTANTS: dict[str, Mutant] = {id: ALL[id] for id in ALL if id.startswith("O")}
+GOSSIP_MUTANTS: dict[str, Mutant] = {id: ALL[id] for id in ALL if id.startswith("Q")}
+SWARM_MUTANTS = CONTROL_PLANE_MUTANTS | GOSSIP_MUTANTS
 """Those that are hunted in whole swarms."""
-MUTANTS: dict[str, Mutant] = {id: ALL[id] for id in sorted(ALL) if id not in OF_SWARMS}
+MUTANTS: dict[str, Mutant] = {id: ALL[id] for id in sorted(ALL) if id not in SWARM_MUTANTS}
 """Those that are hunted in managers alone."""
 
 __all__ = [
+    "CONTROL_PLANE_MUTANTS",
+    "GOSSIP_MUTANTS",
     "MUTANTS",
-    "OF_CONTROL_PLANE",
-    "OF_GOSSIP",
-    "OF_SWARMS",
+    "SWARM_MUTANTS",
     "Mutant",
     "Patch",
     "mutant",
@@ -62,7 +62,9 @@ def mutant(id: str) -> Mutant:
     """
     found = ALL.get(id.upper())
     if found is None:
-        raise InvalidSpec(f"hunt: no mutant {id!r}; there are {', '.join((*MUTANTS, *OF_SWARMS))}")
+        raise InvalidSpec(
+            f"hunt: no mutant {id!r}; there are {', '.join((*MUTANTS, *SWARM_MUTANTS))}"
+        )
     return found
 
 

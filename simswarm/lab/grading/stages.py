@@ -10,14 +10,14 @@ from pydantic import Field, ValidationError
 
 from simswarm.lab.planning import ELECTION_TICKS, MAX_ELECTION_TIMEOUT
 from simswarm.lab.run import Promises
-from simswarm.scenario.grammar.forms import Frozen
+from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.text.errors import ScenarioErrors
 from simswarm.scenario.text.files import read_text
 from simswarm.scenario.text.positions import Document
 from simswarm.scenario.text.translate import Translator
 
 
-class Stage(Frozen):
+class Stage(FrozenModel):
     """The points for one hunt; the other fields are arguments of `lab.hunt`."""
 
     name: str
@@ -41,7 +41,7 @@ class Stage(Frozen):
         return range(first, first + self.seeds)
 
 
-class Assignment(Frozen):
+class Assignment(FrozenModel):
     """A file of stages."""
 
     stages: tuple[Stage, ...]

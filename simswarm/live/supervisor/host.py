@@ -40,7 +40,7 @@ from simswarm.live.control import (
     read_report,
     write_config,
 )
-from simswarm.live.node_process import BUG, MAX_LINE_BYTES, REFUSED, STOPPED, UNTRACED
+from simswarm.live.node_process import BUG, MAX_LINE_BYTES, START_FAILED, STOPPED, TRACE_FAILED
 from simswarm.live.sharedkey import Endpoint
 from simswarm.live.supervisor.state import MODULE, StateFolder
 from simswarm.live.supervisor.takedown import is_running, left_running, send_signal
@@ -191,18 +191,18 @@ class LiveHost:
                 reason = "its process was killed"
             case _ if code < 0:
                 reason = f"its process was killed by {signal.Signals(-code).name}"
-            case _ if code == UNTRACED:
+            case _ if code == TRACE_FAILED:
                 reason = f"can't write its trace: {self._state.trace_file(self.name)}"
             case _ if code == BUG:
                 reason = f"a bug in simswarm (see {log})"
-            case _ if code == REFUSED:
+            case _ if code == START_FAILED:
                 reason = f"it could not start (see {log})"
             case _:
                 reason = f"its process ended with code {code}"
         if halted is not None:
             reason = halted.reason
         return Ending(
-            reason, was_stopped=code == STOPPED, is_trace_incomplete=code in (BUG, UNTRACED)
+            reason, was_stopped=code == STOPPED, is_trace_incomplete=code in (BUG, TRACE_FAILED)
         )
 
     def _on_exit(self, reason: str) -> None:

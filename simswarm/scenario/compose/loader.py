@@ -44,7 +44,7 @@ DeclaredT = TypeVar(
     "DeclaredT", compose.NetworkConfig, compose.VolumeConfig, compose.FileObjectConfig
 )
 FileKind = Literal["env_file", "secret", "config"]
-Read = Callable[[FileKind, str], bytes]
+ReadFile = Callable[[FileKind, str], bytes]
 FileObjects = tuple[tuple[str, compose.FileObjectConfig], ...]
 MOST_PORTS = 400_000
 """Both ends of a mapping count: 8000-8010:80-90 are 20."""
@@ -102,7 +102,7 @@ def load(
     files: Sequence[ComposeFile],
     environment: Mapping[str, str],
     client: str,
-    read: Read,
+    read: ReadFile,
     folder: str = "/",
     purpose: Purpose = "deploy",
 ) -> Config:
@@ -224,7 +224,7 @@ class _Loader(NamedTuple):
     client: Client
     version: str
     environment: Mapping[str, str]
-    read: Read
+    read: ReadFile
     folder: str
     file: int
     remarks: list[Remark]

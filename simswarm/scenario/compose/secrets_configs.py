@@ -21,7 +21,7 @@ from pydantic import Field
 from simswarm.model.secrets_configs import SecretOrConfigKind, fingerprint, stand_in
 from simswarm.scenario.compose.client import DEFAULT_CLIENT, ClientChoice
 from simswarm.scenario.compose.loader import FileKind
-from simswarm.scenario.grammar.forms import Frozen
+from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.grammar.quantities import AnyText, Text
 from simswarm.userfiles import open_file
 
@@ -33,7 +33,7 @@ _OTHERS = 0o044
 """The right to read, of a file's group and of everybody."""
 
 
-class Payload(Frozen):
+class Payload(FrozenModel):
     """The entry of a locked scenario in place of a file."""
 
     sha256: Text | None = None
@@ -71,7 +71,7 @@ class NoPayload(Exception):
     """There is no payload; the text says why."""
 
 
-class LockedFiles(Frozen):
+class LockedFiles(FrozenModel):
     """The files of a stack in a locked scenario."""
 
     files: Mapping[FileKind, Mapping[str, Payload]] = {}

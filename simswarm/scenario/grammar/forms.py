@@ -1,11 +1,11 @@
 """Base classes of the scenario format: frozen models, small syntaxes, short forms.
 
 A part of the file is a pydantic model that allows no unknown key. A small syntax (a duration, a
-target) is a `Read` in an annotation: one function that reads, one that writes, one JSON Schema.
-A `Short` model may be written as one value (`crash: leader`) instead of a mapping.
+target) is a `CustomSyntax` in an annotation: a reader, a writer and a JSON Schema.
+A `ShorthandModel` model may be written as one value (`crash: leader`) instead of a mapping.
 
 Invariants:
-    I1. A validator that refuses raises `wrong(...)`: our code, our words, never pydantic's.
+    I1. A validator that refuses raises `format_error(...)`: our code, our words, never pydantic's.
     I2. What `write` makes reads back as the same value.
 
 Not here: where an error stands in the file (`positions.py`), its code's meaning (`codes.py`).
@@ -31,7 +31,7 @@ T = TypeVar("T")
 JsonSchema: TypeAlias = dict[str, Any]
 
 
-def wrong(code: str, message: str, hint: str = "", **place: Any) -> PydanticCustomError:
+def format_error(code: str, message: str, hint: str = "", **place: Any) -> PydanticCustomError:
     """Create an error about the scenario format.
 
     Args:
@@ -54,11 +54,11 @@ def each(read: Callable[[object], T], values: Sequence[object]) -> tuple[T, ...]
         except PydanticCustomError as error:
             context = dict(error.context or {})
             item = (index, *context.pop("item", ()))
-            raise wrong(error.type, **context, item=item) from None
+            raise format_error(error.type, **context, item=item) from None
     return tuple(found)
 
 
-class Read:
+class CustomSyntax:
     """Annotation of a field with a syntax of its own."""
 
     def __init__(
@@ -93,7 +93,7 @@ class OneOrMany:
     def __get_pydantic_core_schema__(
         self, source: Any, handler: GetCoreSchemaHandler
     ) -> CoreSchema:
-        return core_schema.no_info_before_validator_function(self._spread, handler(source))
+        return core_schema.no_info_before_validator_function(self._as_list, handler(source))
 
     def __get_pydantic_json_schema__(
         self, schema: CoreSchema, handler: GetJsonSchemaHandler
@@ -101,10 +101,10 @@ class OneOrMany:
         whole = handler(schema)
         return {"anyOf": [whole["items"], whole]}
 
-    def _spread(self, value: object) -> object:
+    def _as_list(self, value: object) -> object:
         if isinstance(value, list | tuple):
             if not value and not self._may_be_empty:
-                raise wrong("E103", "an empty list: at least one is needed")
+                raise format_error("E103", "an empty list: at least one is needed")
             return value
         return [value]
 
@@ -115,7 +115,7 @@ ManyOrNone = Annotated[tuple[T, ...], OneOrMany(may_be_empty=True)]
 """The same where an empty list has a meaning, as the default `()` has."""
 
 
-class Frozen(BaseModel):
+class FrozenModel(BaseModel):
     """Base of every part of a scenario: frozen, and unknown keys are errors."""
 
     model_config = ConfigDict(
@@ -126,12 +126,12 @@ class Frozen(BaseModel):
         defer_build=True,
     )
 
-    also: ClassVar[tuple[JsonSchema, ...]] = ()
+    other_shapes: ClassVar[tuple[JsonSchema, ...]] = ()
     """Other shapes that a validator of the part takes, for the JSON Schema."""
 
     @classmethod
     def _shapes(cls, whole: JsonSchema) -> list[JsonSchema]:
-        return [*cls.also, whole]
+        return [*cls.other_shapes, whole]
 
     @classmethod
     def __get_pydantic_json_schema__(
@@ -143,7 +143,7 @@ class Frozen(BaseModel):
         return reference if shapes == [whole] else {"anyOf": shapes}
 
 
-class Short(Frozen):
+class ShorthandModel(FrozenModel):
     """A part that may be written as one value: that of the field named by `short`."""
 
     short: ClassVar[str]
@@ -158,7 +158,7 @@ class Short(Frozen):
 
     @classmethod
     def _shapes(cls, whole: JsonSchema) -> list[JsonSchema]:
-        return [whole["properties"][cls.short], *cls.also, whole]
+        return [whole["properties"][cls.short], *cls.other_shapes, whole]
 
 
 def describe(value: object) -> str:

@@ -18,7 +18,7 @@ from typing import Annotated, TypeAlias
 from simswarm.base.time import Duration, format_duration
 from simswarm.base.values import Value
 from simswarm.scenario.grammar.durations import duration
-from simswarm.scenario.grammar.forms import Read, describe, wrong
+from simswarm.scenario.grammar.forms import CustomSyntax, describe, format_error
 
 END = "end"
 NEMESIS = "nemesis"
@@ -73,9 +73,11 @@ def event_id(value: object) -> str:
     """Read the id of an event."""
     if not isinstance(value, str) or not _ID.fullmatch(value):
         hint = "an id is a word of letters, digits, - and _ that starts with a letter"
-        raise wrong("E123", f"{describe(value)} can't be an id", hint)
+        raise format_error("E123", f"{describe(value)} can't be an id", hint)
     if value in RESERVED_IDS:
-        raise wrong("E123", f"the id '{value}' is reserved", f"'{value}' has a meaning of its own")
+        raise format_error(
+            "E123", f"the id '{value}' is reserved", f"'{value}' has a meaning of its own"
+        )
     return value
 
 
@@ -84,7 +86,7 @@ def after(value: object) -> AfterEvent:
     found = _AFTER.fullmatch(value) if isinstance(value, str) else None
     if found is None or found[1] == END:
         hint = "write the id of an event, perhaps with a delay: crash + 30s"
-        raise wrong("E110", f"{describe(value)} is no moment after an event", hint)
+        raise format_error("E110", f"{describe(value)} is no moment after an event", hint)
     return AfterEvent(found[1], duration(found[2]) if found[2] else 0)
 
 
@@ -111,7 +113,9 @@ def moment(value: object) -> Moment:
 def window(value: object) -> Window:
     """Read what an expectation's `during` names."""
     if not isinstance(value, str):
-        raise wrong("E110", f"{describe(value)} is no window", "such as noise, good..end, or end")
+        raise format_error(
+            "E110", f"{describe(value)} is no window", "such as noise, good..end, or end"
+        )
     first, dots, last = (part.strip() for part in value.partition(".."))
     if dots:
         return Between(moment(first), moment(last))
@@ -119,7 +123,7 @@ def window(value: object) -> Window:
         return Finally()
     if not _ID.fullmatch(first):
         hint = "write an event's id, or two moments with .. between: good..end"
-        raise wrong("E110", f"{describe(value)} is no window", hint)
+        raise format_error("E110", f"{describe(value)} is no window", hint)
     return Throughout(first)
 
 
@@ -133,17 +137,21 @@ def write_window(value: Window) -> str:
     return END
 
 
-EventId = Annotated[str, Read(event_id, None, {"type": "string", "pattern": f"^{ID_PATTERN}$"})]
+EventId = Annotated[
+    str, CustomSyntax(event_id, None, {"type": "string", "pattern": f"^{ID_PATTERN}$"})
+]
 """A field that holds the id of an event."""
 After = Annotated[
-    AfterEvent, Read(after, write_moment, {"type": "string", "examples": ["crash", "crash + 30s"]})
+    AfterEvent,
+    CustomSyntax(after, write_moment, {"type": "string", "examples": ["crash", "crash + 30s"]}),
 ]
 """A field that holds a moment after an event."""
 MomentField = Annotated[
-    Moment, Read(moment, write_moment, {"type": "string", "examples": ["crash", "crash + 30s"]})
+    Moment,
+    CustomSyntax(moment, write_moment, {"type": "string", "examples": ["crash", "crash + 30s"]}),
 ]
 """A field that holds a moment."""
 WindowField = Annotated[
-    Window, Read(window, write_window, {"type": "string", "examples": ["good..end", "end"]})
+    Window, CustomSyntax(window, write_window, {"type": "string", "examples": ["good..end", "end"]})
 ]
 """A field that holds a window."""

@@ -17,7 +17,7 @@ from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import CoreSchema
 from pydantic_core.core_schema import ModelSchema
 
-from simswarm.scenario.grammar.forms import Frozen
+from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.model import Scenario
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
@@ -58,7 +58,7 @@ def _descriptions(model: type[BaseModel]) -> dict[str, str]:
     """
     below: dict[str, str] = {}
     for base in reversed(model.__mro__):
-        if issubclass(base, Frozen):
+        if issubclass(base, FrozenModel):
             below.update(_strings_below_fields(base))
     return {
         field.alias or name: below[name]
@@ -67,7 +67,7 @@ def _descriptions(model: type[BaseModel]) -> dict[str, str]:
     }
 
 
-def _strings_below_fields(model: type[Frozen]) -> dict[str, str]:
+def _strings_below_fields(model: type[FrozenModel]) -> dict[str, str]:
     definition = ast.parse(textwrap.dedent(inspect.getsource(model))).body[0]
     assert isinstance(definition, ast.ClassDef)
     found = {}

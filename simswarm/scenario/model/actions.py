@@ -27,7 +27,15 @@ from simswarm.base.errors import RemoteProtocolError, Unsupported
 from simswarm.base.values import Value
 from simswarm.dockercli import CommandLine, UsageError, parse
 from simswarm.scenario.grammar.durations import SignedSpan, Span, Spread
-from simswarm.scenario.grammar.forms import Frozen, JsonSchema, Many, Read, Short, describe, wrong
+from simswarm.scenario.grammar.forms import (
+    CustomSyntax,
+    FrozenModel,
+    JsonSchema,
+    Many,
+    ShorthandModel,
+    describe,
+    format_error,
+)
 from simswarm.scenario.grammar.quantities import (
     AnyText,
     Drift,
@@ -58,7 +66,7 @@ EVERYWHERE: tuple[Target, ...] = (Group.ALL,)
 # ── operator ─────────────────────────────────────────────────────────────────────────────────
 
 
-class Remove(Short):
+class Remove(ShorthandModel):
     """Remove services, or nodes that have left. A bare name is a node's if there is such a node."""
 
     short: ClassVar[str] = "service"
@@ -67,7 +75,7 @@ class Remove(Short):
     force: Flag = False
 
 
-class OnNodes(Short):
+class OnNodes(ShorthandModel):
     """Base of actions on nodes."""
 
     short: ClassVar[str] = "target"
@@ -86,13 +94,15 @@ class Activate(OnNodes):
     """Set the availability of nodes to active."""
 
 
-class Label(Frozen):
+class Label(FrozenModel):
     """Change node labels.
 
     `{target: w1, add: {disk: ssd}, remove: [old]}`, or `{w1: {disk: ssd, old: null}}`.
     """
 
-    also = ({"type": "object", "maxProperties": 1, "additionalProperties": {"type": "object"}},)
+    other_shapes = (
+        {"type": "object", "maxProperties": 1, "additionalProperties": {"type": "object"}},
+    )
     target: Targets
     add: Mapping[str, AnyText] = Field(default_factory=dict)
     remove: Many[Text] | None = None
@@ -104,10 +114,12 @@ class Label(Frozen):
             return data
         if len(data) != 1:
             hint = "one event for each, or label: {target: [w1, w2], add: {disk: ssd}}"
-            raise wrong("E110", "label takes one target, or {NODE: {KEY: VALUE}}", hint)
+            raise format_error("E110", "label takes one target, or {NODE: {KEY: VALUE}}", hint)
         ((target, labels),) = data.items()
         if not isinstance(labels, Mapping):
-            raise wrong("E103", f"expected labels, found {describe(labels)}", "such as {disk: ssd}")
+            raise format_error(
+                "E103", f"expected labels, found {describe(labels)}", "such as {disk: ssd}"
+            )
         return {
             "target": target,
             "add": {key: value for key, value in labels.items() if value is not None},
@@ -127,7 +139,7 @@ class Demote(OnNodes):
     """Make managers workers."""
 
 
-class Join(Short):
+class Join(ShorthandModel):
     """A node joins the swarm; it keeps the name of one that left and was removed before."""
 
     short: ClassVar[str] = "node"
@@ -139,7 +151,7 @@ class Leave(OnNodes):
     """Nodes leave the swarm."""
 
 
-class Docker(Short):
+class Docker(ShorthandModel):
     """Run a docker command line, without delaying the timeline."""
 
     short: ClassVar[str] = "command"
@@ -177,27 +189,29 @@ def _read_request(value: object) -> Value:
     if isinstance(value, Request | LocalRequest):
         return value
     hint = "simswarm serve --record writes them; by hand, use docker: COMMAND"
-    raise wrong("E110", "this is not an encoded request", hint)
+    raise format_error("E110", "this is not an encoded request", hint)
 
 
 def _write_request(request: Value) -> str:
     return base64.b64encode(zlib.compress(codec.encode(request))).decode()
 
 
-class Call(Frozen):
+class Call(FrozenModel):
     """Send one request of the control API to a node, as recorded by `simswarm serve`."""
 
     node: Text
     text: AnyText = ""
     """The HTTP request that caused it."""
-    request: Annotated[Value, Read(_read_request, _write_request, {"type": "string"})] | None = None
+    request: (
+        Annotated[Value, CustomSyntax(_read_request, _write_request, {"type": "string"})] | None
+    ) = None
     cancel: Text | None = None
     """Instead of a request: the id of an earlier event whose client disconnects."""
 
     @model_validator(mode="after")
     def _does_one_thing(self) -> Call:
         if (self.request is None) == (self.cancel is None):
-            raise wrong("E102", "a call needs either request or cancel")
+            raise format_error("E102", "a call needs either request or cancel")
         return self
 
 
@@ -253,18 +267,20 @@ class Crash(OnNodes):
     def _can_be(self) -> Crash:
         if self.containers != "die" and (self.lose != "nothing" or self.at_effect is not None):
             hint = "a machine that loses power takes them with it"
-            raise wrong("E125", "containers run on only where dockerd alone dies", hint)
+            raise format_error("E125", "containers run on only where dockerd alone dies", hint)
         if self.graceful and (self.lose, self.at_effect, self.containers) != (
             "nothing",
             None,
             "die",
         ):
             hint = "leave out lose, at_effect and containers"
-            raise wrong("E125", "a graceful stop loses nothing, and ends all containers", hint)
+            raise format_error(
+                "E125", "a graceful stop loses nothing, and ends all containers", hint
+            )
         if sum(key is not None for key in (self.at_effect, self.on, self.corrupt)) > 1:
-            raise wrong("E125", "a crash has only one of at_effect, on and corrupt")
+            raise format_error("E125", "a crash has only one of at_effect, on and corrupt")
         if self.nth is not None and self.on is None:
-            raise wrong("E102", "nth counts events: it needs on", "on: vote, nth: 2")
+            raise format_error("E102", "nth counts events: it needs on", "on: vote, nth: 2")
         return self
 
 
@@ -280,7 +296,7 @@ class Resume(OnNodes):
     """Let paused processes go on."""
 
 
-class Slow(Frozen):
+class Slow(FrozenModel):
     """Make nodes slow: each of their steps takes this time, and later inputs wait."""
 
     target: Targets
@@ -290,7 +306,7 @@ class Slow(Frozen):
 # ── network ──────────────────────────────────────────────────────────────────────────────────
 
 
-class Partition(Short):
+class Partition(ShorthandModel):
     """Cut the network into groups. One group is cut off from all other nodes; nodes in none of
     several groups form one more."""
 
@@ -328,13 +344,15 @@ class LinkFault(Link):
         rest = self.model_fields_set - {"source", "target", "oneway", "only"}
         if not rest:
             keys = ", ".join(_LINK_KEYS)
-            raise wrong("E102", "a link fault needs something to do", f"one of: {keys}")
+            raise format_error("E102", "a link fault needs something to do", f"one of: {keys}")
         for kind in self.drop or ():
             if kind not in KINDS and kind not in FORMER_KINDS:
                 hint = did_you_mean(kind, KINDS) or "such as AppendEntries, LeaderHeartbeat"
-                raise wrong("E104", f"unknown kind of message '{kind}'", hint, key="drop")
+                raise format_error("E104", f"unknown kind of message '{kind}'", hint, key="drop")
         if self.burst is not None and self.loss is None:
-            raise wrong("E102", "burst says how losses come: it needs loss", "loss: 5%, burst: 20")
+            raise format_error(
+                "E102", "burst says how losses come: it needs loss", "loss: 5%, burst: 20"
+            )
         return self
 
 
@@ -349,7 +367,7 @@ class Reset(OnNodes):
     """The other ends notice it only when they next send something."""
 
 
-class Replay(Frozen):
+class Replay(FrozenModel):
     """Deliver messages of Raft a second time, `delay` later."""
 
     delay: Span
@@ -358,11 +376,11 @@ class Replay(Frozen):
     """The share of the messages that are repeated; by default all."""
 
 
-class Heal(Short):
+class Heal(ShorthandModel):
     """Undo network faults: all, those on nodes, a partition's, or those of an event."""
 
     short: ClassVar[str] = "target"
-    also = ({"type": "array", "items": {"type": "array"}},)
+    other_shapes = ({"type": "array", "items": {"type": "array"}},)
     target: Targets | None = None
     groups: Groups | None = None
     event: Text | None = None
@@ -397,7 +415,7 @@ class DiskFault(OnNodes):
     def _does_something(self) -> DiskFault:
         if not (self.model_fields_set - {"target"}):
             hint = "such as disk: {target: m1, full: true}"
-            raise wrong("E102", "a disk fault needs slow, full, error or corrupt", hint)
+            raise format_error("E102", "a disk fault needs slow, full, error or corrupt", hint)
         return self
 
 
@@ -414,7 +432,7 @@ class ClockFault(OnNodes):
     def _does_something(self) -> ClockFault:
         if not (self.model_fields_set - {"target"}):
             hint = "such as clock: {target: m1, jump: 1h}"
-            raise wrong("E102", "a clock fault needs skew, drift, jump or late", hint)
+            raise format_error("E102", "a clock fault needs skew, drift, jump or late", hint)
         return self
 
 
@@ -459,7 +477,7 @@ def _container(value: object) -> Container:
     found = _CONTAINER.fullmatch(str(getattr(value, "text", value)))
     if found is None:
         hint = "SERVICE.SLOT, such as web.3; SERVICE.NODE for a global service"
-        raise wrong("E130", f"{describe(value)} names no container", hint)
+        raise format_error("E130", f"{describe(value)} names no container", hint)
     is_slot = found[2].isdecimal()
     return Container(
         found[1], int(found[2][:9]) if is_slot else None, None if is_slot else found[2]
@@ -470,13 +488,13 @@ def _write_container(value: Container) -> str:
     return f"{value.service}.{value.slot if value.node is None else value.node}"
 
 
-class ExitContainer(Short):
+class ExitContainer(ShorthandModel):
     """Make one container exit."""
 
     short: ClassVar[str] = "target"
     target: Annotated[
         Container,
-        Read(_container, _write_container, {"type": "string", "examples": ["web.3"]}),
+        CustomSyntax(_container, _write_container, {"type": "string", "examples": ["web.3"]}),
     ]
     exit: Annotated[Integer, Field(ge=0, le=255)] = 1
     """Its exit code."""
@@ -487,7 +505,7 @@ MembershipChange = Literal["add", "learn", "promote", "demote", "remove", "repla
 joint configuration."""
 
 
-class RaftRequest(Frozen):
+class RaftRequest(FrozenModel):
     """Ask Raft directly for a change of the membership, a transfer of the leadership, an election,
     a new encryption key, or `count` writes at once."""
 

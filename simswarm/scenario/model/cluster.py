@@ -25,13 +25,12 @@ from simswarm.model.versions import version
 from simswarm.scenario.compose.client import DEFAULT_ENGINE, ClientChoice
 from simswarm.scenario.grammar.durations import Fixed, SignedSpan, Span, Spread
 from simswarm.scenario.grammar.forms import (
-    Frozen,
+    CustomSyntax,
+    FrozenModel,
     ManyOrNone,
-    Read,
-    Short,
+    ShorthandModel,
     describe,
     text_of,
-    wrong,
 )
 from simswarm.scenario.grammar.quantities import (
     AnyText,
@@ -52,7 +51,7 @@ from simswarm.sim.network.topology import PhysicalNetwork
 Profile: TypeAlias = Literal["perfect", "lan", "wan", "flaky"]
 
 
-class Link(Frozen):
+class Link(FrozenModel):
     """The effects of a link on its messages; parts that are not given stay as they are."""
 
     latency: Spread | None = None
@@ -65,14 +64,14 @@ class Link(Frozen):
     bandwidth: Bandwidth | None = None
 
 
-class Network(Short, Link):
+class Network(ShorthandModel, Link):
     """The network: a profile, and what differs from it."""
 
     short: ClassVar[str] = "profile"
     profile: Profile = "lan"
 
 
-class Clock(Frozen):
+class Clock(FrozenModel):
     """The error of a node's clock from the start."""
 
     skew: SignedSpan = 0
@@ -86,14 +85,16 @@ def _amount(value: object) -> int | tuple[str, ...]:
         return value
     if isinstance(value, list | tuple) and value and all(isinstance(one, str) for one in value):
         return tuple(value)
-    raise wrong("E103", "a generic resource is a count, or a list of the pieces' names")
+    raise format_error("E103", "a generic resource is a count, or a list of the pieces' names")
 
 
-Amount = Annotated[int | tuple[str, ...], Read(_amount, None, {"type": ["integer", "array"]})]
+Amount = Annotated[
+    int | tuple[str, ...], CustomSyntax(_amount, None, {"type": ["integer", "array"]})
+]
 """A generic resource: a count, or the names of the pieces."""
 
 
-class NodeSettings(Frozen):
+class NodeSettings(FrozenModel):
     """The settings of one node."""
 
     labels: Mapping[str, AnyText] = Field(default_factory=dict)
@@ -107,7 +108,7 @@ class NodeSettings(Frozen):
     """The duration of a step; 0: processing is free."""
 
 
-class VolumePlugin(Frozen):
+class VolumePlugin(FrozenModel):
     """The behaviour of a plugin for cluster volumes (CSI)."""
 
     time: Spread = Fixed(SECOND)
@@ -116,7 +117,7 @@ class VolumePlugin(Frozen):
     """The requests that fail."""
 
 
-class SecretDriver(Frozen):
+class SecretDriver(FrozenModel):
     """The behaviour of a plugin that provides secrets."""
 
     time: Spread = Fixed(100 * MILLISECOND)
@@ -127,7 +128,7 @@ class SecretDriver(Frozen):
     """True: tasks share a payload; false: each gets its own."""
 
 
-class RaftTuning(Frozen):
+class RaftTuning(FrozenModel):
     """Raft's settings as Swarm names them; `tick` scales its clock."""
 
     tick: Annotated[Span, Field(ge=1_000_000)] = defaults.RAFT_TICK
@@ -144,7 +145,7 @@ class RaftTuning(Frozen):
             message = "election_tick must be larger than heartbeat_tick"
             given = self.model_fields_set
             key = "election_tick" if "election_tick" in given else "heartbeat_tick"
-            raise wrong("E105", message, "Swarm has 10 and 1", key=key)
+            raise format_error("E105", message, "Swarm has 10 and 1", key=key)
         return self
 
 
@@ -172,10 +173,12 @@ def _address_pool(value: object) -> str:
     try:
         return str(IPv4Network(text_of(value)))
     except ValueError:
-        raise wrong("E110", f"{describe(value)} is no subnet", "such as 10.0.0.0/8") from None
+        raise format_error(
+            "E110", f"{describe(value)} is no subnet", "such as 10.0.0.0/8"
+        ) from None
 
 
-AddressPool = Annotated[str, Read(_address_pool, None, {"type": "string"})]
+AddressPool = Annotated[str, CustomSyntax(_address_pool, None, {"type": "string"})]
 
 
 def _volumes(value: object) -> Mapping[str, tuple[str, ...]]:
@@ -185,19 +188,23 @@ def _volumes(value: object) -> Mapping[str, tuple[str, ...]]:
         return dict.fromkeys(value, ())
     if not isinstance(value, Mapping):
         hint = "[data], or {data: w1} where its data is on one node"
-        raise wrong("E103", f"expected names of volumes, found {describe(value)}", hint)
+        raise format_error("E103", f"expected names of volumes, found {describe(value)}", hint)
     found: dict[str, tuple[str, ...]] = {}
     for name, nodes in value.items():
         listed = nodes if isinstance(nodes, list | tuple) else [] if nodes is None else [nodes]
         if not all(isinstance(one, str) for one in listed):
-            raise wrong("E103", f"expected the node of the volume '{name}'", f"{{{name}: w1}}")
+            raise format_error(
+                "E103", f"expected the node of the volume '{name}'", f"{{{name}: w1}}"
+            )
         found[name] = tuple(listed)
     return found
 
 
 ExistingVolumes = Annotated[
     Mapping[str, tuple[str, ...]],
-    Read(_volumes, None, {"type": ["array", "object", "string"], "examples": [{"data": "w1"}]}),
+    CustomSyntax(
+        _volumes, None, {"type": ["array", "object", "string"], "examples": [{"data": "w1"}]}
+    ),
 ]
 
 
@@ -214,7 +221,7 @@ def _checked(name: str, check: Callable[[], None]) -> str:
     try:
         check()
     except InvalidSpec as error:
-        raise wrong("E110", f"the swarm refuses {describe(name)}: {error.message}") from None
+        raise format_error("E110", f"the swarm refuses {describe(name)}: {error.message}") from None
     return name
 
 
@@ -222,7 +229,7 @@ NetworkName = Annotated[Text, AfterValidator(_network_name)]
 SecretOrConfigName = Annotated[Text, AfterValidator(_file_name)]
 
 
-class Existing(Frozen):
+class Existing(FrozenModel):
     """Parts of the swarm from before the first stack is deployed."""
 
     networks: ManyOrNone[NetworkName] = ()
@@ -244,14 +251,16 @@ def client_choice(cluster: object) -> ClientChoice:
 
 def _client(value: object) -> str:
     if version(text_of(value)) is None:
-        raise wrong("E110", f"{describe(value)} is no version of docker", "such as 20.10 or 28")
+        raise format_error(
+            "E110", f"{describe(value)} is no version of docker", "such as 20.10 or 28"
+        )
     return text_of(value)
 
 
-ClientField = Annotated[str, Read(_client, None, {"type": ["string", "number"]})]
+ClientField = Annotated[str, CustomSyntax(_client, None, {"type": ["string", "number"]})]
 
 
-class Cluster(Frozen):
+class Cluster(FrozenModel):
     """The swarm at the start of the run."""
 
     managers: Annotated[Count, Field(ge=1, le=99)] = 3
@@ -298,20 +307,24 @@ class Cluster(Frozen):
         existing = self.existing
         if not self.formed and (existing.networks or existing.secrets or existing.configs):
             message = "without a swarm there are no networks, secrets and configs"
-            raise wrong("E105", message, "create them by events, or form the swarm", key="existing")
+            raise format_error(
+                "E105", message, "create them by events, or form the swarm", key="existing"
+            )
         known = (*self.manager_names, *self.worker_names)
         for name, nodes in existing.volumes.items():
             for node in nodes:
                 if node not in known:
                     message = f"the volume '{name}' can't be on '{node}': there is no such node"
-                    raise wrong("E105", message, "nodes are m1 …, w1 …", key="existing")
+                    raise format_error("E105", message, "nodes are m1 …, w1 …", key="existing")
         return self
 
     @model_validator(mode="after")
     def _subnets_fit_in_the_pool(self) -> Cluster:
         if self.prefix <= IPv4Network(self.address_pool).prefixlen:
             message = f"{self.address_pool} can't be cut in subnets of /{self.prefix}"
-            raise wrong("E105", message, "a larger pool, or smaller subnets", key="address_pool")
+            raise format_error(
+                "E105", message, "a larger pool, or smaller subnets", key="address_pool"
+            )
         return self
 
     @property

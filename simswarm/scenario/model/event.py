@@ -21,7 +21,7 @@ from simswarm.scenario.grammar.durations import (
     Spread,
     Uniform,
 )
-from simswarm.scenario.grammar.forms import JsonSchema, Short, wrong
+from simswarm.scenario.grammar.forms import JsonSchema, ShorthandModel, format_error
 from simswarm.scenario.grammar.moments import After, AfterEvent, At, EventId
 from simswarm.scenario.grammar.quantities import Positive
 from simswarm.scenario.model import actions
@@ -39,7 +39,7 @@ def _shape(schema: JsonSchema) -> None:
     ]
 
 
-class Every(Short):
+class Every(ShorthandModel):
     """Again and again. The first time is one period after `start`."""
 
     short: ClassVar[str] = "period"
@@ -54,7 +54,7 @@ class Every(Short):
         match period:
             case Fixed(typical) | Uniform(high=typical) | Quantiles(p50=typical):
                 if typical < SHORTEST:
-                    raise wrong("E105", "an event repeats every millisecond at most")
+                    raise format_error("E105", "an event repeats every millisecond at most")
         return period
 
 
@@ -121,18 +121,22 @@ class Event(Located):
             if len(found) > 1:
                 listed = " and ".join(found)
                 hint = "make them two events"
-                raise wrong("E110", f"one {thing} per event, found {listed}: {hint}")
+                raise format_error("E110", f"one {thing} per event, found {listed}: {hint}")
             if not found:
-                raise wrong("E110", f"an event needs one {thing}", f"one of: {', '.join(keys)}")
+                raise format_error(
+                    "E110", f"an event needs one {thing}", f"one of: {', '.join(keys)}"
+                )
             if data[found[0]] is None:
-                raise wrong("E103", f"'{found[0]}' has no value", key=found[0])
+                raise format_error("E103", f"'{found[0]}' has no value", key=found[0])
         return data
 
     @model_validator(mode="after")
     def _can_be_undone(self) -> Event:
         if self.undo_after is not None and not isinstance(self.action, actions.UNDOABLE):
             hint = "for undoes faults, drain, pause_node and image"
-            raise wrong("E124", f"'{self.verb}' can't be undone after a time", hint, key="for")
+            raise format_error(
+                "E124", f"'{self.verb}' can't be undone after a time", hint, key="for"
+            )
         return self
 
     @property

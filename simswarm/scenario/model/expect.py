@@ -21,7 +21,13 @@ from simswarm.base.time import Duration
 from simswarm.base.values import Value
 from simswarm.scenario.grammar.cel import Condition, ConditionField
 from simswarm.scenario.grammar.durations import Span
-from simswarm.scenario.grammar.forms import Frozen, JsonSchema, Many, Short, wrong
+from simswarm.scenario.grammar.forms import (
+    FrozenModel,
+    JsonSchema,
+    Many,
+    ShorthandModel,
+    format_error,
+)
 from simswarm.scenario.grammar.moments import (
     Finally,
     Moment,
@@ -50,7 +56,7 @@ Witness: TypeAlias = Literal["managers", "engines"]
 """The source of a task's state: the managers' committed state, or the engines' containers."""
 
 
-class Reached(Frozen):
+class Reached(FrozenModel):
     """Base: to be reached within a time after a moment."""
 
     after: MomentField | None = None
@@ -59,7 +65,7 @@ class Reached(Frozen):
     """Default: until the end of the run."""
 
 
-class Converged(Short, Reached):
+class Converged(ShorthandModel, Reached):
     """The services (default: all) have what they should have, and stay so."""
 
     short: ClassVar[str] = "service"
@@ -68,13 +74,13 @@ class Converged(Short, Reached):
     """The time that it must stay so; default: the longest `monitor` of the services."""
 
 
-class LeaderElected(Short, Reached):
+class LeaderElected(ShorthandModel, Reached):
     """There is a leader again."""
 
     short: ClassVar[str] = "within"
 
 
-class Latency(Frozen):
+class Latency(FrozenModel):
     """Upper limits for the latency of successful requests."""
 
     p50: Span | None = None
@@ -89,7 +95,7 @@ class Latency(Frozen):
         return {percent: limit for percent, limit in found.items() if limit is not None}
 
 
-class Availability(Short):
+class Availability(ShorthandModel):
     """Enough tasks of a service run and are healthy, by what the engines know."""
 
     short: ClassVar[str] = "service"
@@ -121,7 +127,7 @@ class Running(Reached):
     @model_validator(mode="after")
     def _has_a_number(self) -> Running:
         if self.at_least is None and self.at_most is None and self.exactly is None:
-            raise wrong("E102", "running needs at_least, at_most or exactly")
+            raise format_error("E102", "running needs at_least, at_most or exactly")
         return self
 
 
@@ -144,7 +150,7 @@ class UpdateReaches(Reached):
     state: UpdateStateName
 
 
-class Raft(Frozen):
+class Raft(FrozenModel):
     """Maxima of what may go wrong in Raft."""
 
     leader_changes: Count | None = None
@@ -154,7 +160,7 @@ class Raft(Frozen):
     @model_validator(mode="after")
     def _has_a_number(self) -> Raft:
         if self.leader_changes is None and self.committed_lost is None:
-            raise wrong("E102", "raft needs leader_changes or committed_lost")
+            raise format_error("E102", "raft needs leader_changes or committed_lost")
         return self
 
 
@@ -170,11 +176,11 @@ class Placement(Reached):
     @model_validator(mode="after")
     def _has_a_place(self) -> Placement:
         if self.only is None and self.never is None:
-            raise wrong("E102", "placement needs only or never")
+            raise format_error("E102", "placement needs only or never")
         return self
 
 
-class Exposure(Frozen):
+class Exposure(FrozenModel):
     """On which nodes a secret or config is known: nowhere but on these."""
 
     secret: Text | None = None
@@ -185,7 +191,7 @@ class Exposure(Frozen):
     @model_validator(mode="after")
     def _is_about_one(self) -> Exposure:
         if (self.secret is None) == (self.config is None):
-            raise wrong("E102", "exposure needs a secret or a config")
+            raise format_error("E102", "exposure needs a secret or a config")
         return self
 
 
@@ -269,17 +275,19 @@ class Expectation(Located):
         found = [key for key in data if key in KINDS]
         if len(found) > 1:
             listed = " and ".join(found)
-            raise wrong("E110", f"one kind per expectation, found {listed}: make them two")
+            raise format_error("E110", f"one kind per expectation, found {listed}: make them two")
         if not found:
             suggestions = (did_you_mean(str(key), KINDS) for key in data)
             hint = next(filter(None, suggestions), f"one of: {', '.join(KINDS)}")
-            raise wrong("E110", "an expectation needs one kind", hint)
+            raise format_error("E110", "an expectation needs one kind", hint)
         kind = found[0]
         if data[kind] is None:
-            raise wrong("E103", f"'{kind}' has no value", key=kind)
+            raise format_error("E103", f"'{kind}' has no value", key=kind)
         for key in ("after", "within", "during"):
             if key in data and key not in _BESIDE.get(kind, ()):
-                raise wrong("E125", f"'{key}' has no meaning here", _belongs(kind, key), key=key)
+                raise format_error(
+                    "E125", f"'{key}' has no meaning here", _belongs(kind, key), key=key
+                )
         return data
 
     @property

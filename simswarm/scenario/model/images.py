@@ -12,7 +12,7 @@ from pydantic import Field
 
 from simswarm.base.time import MILLISECOND, SECOND
 from simswarm.scenario.grammar.durations import Distribution, Fixed, Spread, SpreadOr
-from simswarm.scenario.grammar.forms import Frozen, Short
+from simswarm.scenario.grammar.forms import FrozenModel, ShorthandModel
 from simswarm.scenario.grammar.quantities import Integer
 
 Pull = Annotated[Distribution | Literal["missing"], SpreadOr("missing", "there is no such image")]
@@ -32,7 +32,7 @@ After = Annotated[
 ]
 
 
-class Exit(Short):
+class Exit(ShorthandModel):
     """The container ends by itself."""
 
     short: ClassVar[str] = "after"
@@ -41,7 +41,7 @@ class Exit(Short):
     code: Annotated[Integer, Field(ge=0, le=255)] = 0
 
 
-class ImageChange(Frozen):
+class ImageChange(FrozenModel):
     """The changes by an `image` event; parts that are not given stay as they were."""
 
     pull: Pull | None = None
@@ -53,7 +53,7 @@ class ImageChange(Frozen):
     exit: Exit | None = None
 
 
-class ImageBehaviour(Frozen):
+class ImageBehaviour(FrozenModel):
     """The behaviour of containers of one image. Ranges are drawn for each container."""
 
     pull: Pull = Fixed(2 * SECOND)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from pydantic import PrivateAttr
 
-from simswarm.scenario.grammar.forms import Frozen
+from simswarm.scenario.grammar.forms import FrozenModel
 
 
 @dataclass(frozen=True)
@@ -19,7 +19,7 @@ class Origin:
     warnings: tuple[str, ...] = field(default=(), compare=False)
 
 
-class Located(Frozen):
+class Located(FrozenModel):
     """Base of parts that know the line of the file at which they begin."""
 
     _origin: Origin = PrivateAttr(default_factory=Origin)

@@ -11,7 +11,14 @@ from pydantic import ConfigDict, Field
 from simswarm.model.specs import ServiceSpec
 from simswarm.scenario.grammar.durations import Span, TimeRangeField
 from simswarm.scenario.grammar.durations import Spread as DurationDistribution
-from simswarm.scenario.grammar.forms import Frozen, Many, ManyOrNone, Read, describe, wrong
+from simswarm.scenario.grammar.forms import (
+    CustomSyntax,
+    FrozenModel,
+    Many,
+    ManyOrNone,
+    describe,
+    format_error,
+)
 from simswarm.scenario.grammar.quantities import (
     AnyText,
     Flag,
@@ -38,14 +45,14 @@ def _name(value: object) -> str:
     if isinstance(value, str) and re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,79}", value):
         return value
     hint = "letters, digits, dots, - and _; it becomes part of file names"
-    raise wrong("E110", f"{describe(value)} can't be the name of a scenario", hint)
+    raise format_error("E110", f"{describe(value)} can't be the name of a scenario", hint)
 
 
-Name = Annotated[str, Read(_name, None, {"type": "string", "pattern": "^[A-Za-z0-9]"})]
+Name = Annotated[str, CustomSyntax(_name, None, {"type": "string", "pattern": "^[A-Za-z0-9]"})]
 """A name that can be part of a file's name."""
 
 
-class Nemesis(Frozen):
+class Nemesis(FrozenModel):
     """Random faults in a window, drawn from the seed."""
 
     between: TimeRangeField
@@ -58,7 +65,7 @@ class Nemesis(Frozen):
     """True if its faults are among the events already, as `nemesis-1` and so on."""
 
 
-class Sweep(Frozen):
+class Sweep(FrozenModel):
     """Many runs: seeds times every combination of the grid."""
 
     seeds: SeedsField = Seeds(((1, 100),))
@@ -68,7 +75,7 @@ class Sweep(Frozen):
     """Kinds or names of expectations, or `leader_changes` and other metrics."""
 
 
-class Live(Frozen):
+class Live(FrozenModel):
     """Further settings of a live run."""
 
     model_config = ConfigDict(extra="ignore")

@@ -8,7 +8,14 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import ConfigDict, Field, RootModel
 
 from simswarm.scenario.grammar.durations import Span
-from simswarm.scenario.grammar.forms import Frozen, Many, Read, Short, describe, wrong
+from simswarm.scenario.grammar.forms import (
+    CustomSyntax,
+    FrozenModel,
+    Many,
+    ShorthandModel,
+    describe,
+    format_error,
+)
 from simswarm.scenario.grammar.quantities import (
     AnyText,
     Count,
@@ -24,13 +31,13 @@ from simswarm.scenario.model.stack import StackField
 def _ratio(value: object) -> float:
     if isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value <= 1:
         return float(value)
-    raise wrong("E110", f"a failure ratio is a number from 0 to 1, not {describe(value)}")
+    raise format_error("E110", f"a failure ratio is a number from 0 to 1, not {describe(value)}")
 
 
-Ratio = Annotated[float, Read(_ratio, None, {"type": "number", "minimum": 0, "maximum": 1})]
+Ratio = Annotated[float, CustomSyntax(_ratio, None, {"type": "number", "minimum": 0, "maximum": 1})]
 
 
-class UpdateConfig(Frozen):
+class UpdateConfig(FrozenModel):
     """The settings of an update or a rollback."""
 
     parallelism: Count | None = None
@@ -42,7 +49,7 @@ class UpdateConfig(Frozen):
     order: Literal["stop-first", "start-first"] | None = None
 
 
-class RestartPolicy(Frozen):
+class RestartPolicy(FrozenModel):
     """The rules for replacing ended tasks."""
 
     condition: Literal["none", "on-failure", "any"] | None = None
@@ -51,27 +58,27 @@ class RestartPolicy(Frozen):
     window: Span | None = None
 
 
-class Resources(Frozen):
+class Resources(FrozenModel):
     """Limits or reservations of a task."""
 
     cpus: Cpus | None = None
     memory: Memory | None = None
 
 
-class Deploy(Frozen):
+class Deploy(FrozenModel):
     """Create or update the services of a stack, as `docker stack deploy` does.
 
     With a name they are prefixed `NAME_`; without (`deploy: ./stack.yml`) they are not, as those
     of the scenario's own `stack`. `prune` removes services that the stack no longer has.
     """
 
-    also = ({"type": "string"}, {"type": "object"})  # the short forms, for the JSON Schema
+    other_shapes = ({"type": "string"}, {"type": "object"})  # the short forms, for the JSON Schema
     stack: StackField
     name: Text | None = None
     prune: Flag = False
 
 
-class Update(Short):
+class Update(ShorthandModel):
     """Change a service, as `docker service update` does. What is not given stays as it is."""
 
     short: ClassVar[str] = "service"  # `update: web` means `update: {service: web}`
@@ -106,7 +113,7 @@ class Scale(RootModel[Mapping[str, Replicas]]):
         return self.root
 
 
-class Rollback(Short):
+class Rollback(ShorthandModel):
     """Back to the previous spec of these services, as `docker service rollback` does."""
 
     short: ClassVar[str] = "service"

@@ -13,7 +13,7 @@ from typing import Annotated, Any, NamedTuple
 from simswarm.model.compose import Config
 from simswarm.model.specs import ServiceSpec
 from simswarm.scenario.compose.secrets_configs import SecretOrConfigData
-from simswarm.scenario.grammar.forms import JsonSchema, Read, wrong
+from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, format_error
 
 
 class Stack(NamedTuple):
@@ -44,13 +44,13 @@ _ONE: JsonSchema = {
 def _stack(value: object) -> Stack:
     if isinstance(value, Stack):
         return value
-    raise wrong("E103", "a stack is the path of a stack file, or its content")
+    raise format_error("E103", "a stack is the path of a stack file, or its content")
 
 
 def _stacks(value: object) -> tuple[Stack, ...]:
     if isinstance(value, tuple) and all(isinstance(one, Stack) for one in value):
         return value
-    raise wrong("E103", "a stack is the path of a stack file, its content, or {name: path}")
+    raise format_error("E103", "a stack is the path of a stack file, its content, or {name: path}")
 
 
 def _write_stack(value: Stack) -> Any:
@@ -66,7 +66,7 @@ def _write_stacks(value: tuple[Stack, ...]) -> Any:
 def _secret_or_config_data(value: object) -> SecretOrConfigData:
     if isinstance(value, SecretOrConfigData):
         return value
-    raise wrong("E103", "this is written into locked scenarios alone")
+    raise format_error("E103", "this is written into locked scenarios alone")
 
 
 def _write_secret_or_config_data(value: SecretOrConfigData) -> Any:
@@ -75,10 +75,10 @@ def _write_secret_or_config_data(value: SecretOrConfigData) -> Any:
 
 SecretOrConfigDataField = Annotated[
     SecretOrConfigData,
-    Read(_secret_or_config_data, _write_secret_or_config_data, {"type": "object"}),
+    CustomSyntax(_secret_or_config_data, _write_secret_or_config_data, {"type": "object"}),
 ]
 """A field that holds the data of a secret or config."""
-StackField = Annotated[Stack, Read(_stack, _write_stack, _ONE)]
+StackField = Annotated[Stack, CustomSyntax(_stack, _write_stack, _ONE)]
 """A field that holds one stack."""
-StacksField = Annotated[tuple[Stack, ...], Read(_stacks, _write_stacks, _ONE)]
+StacksField = Annotated[tuple[Stack, ...], CustomSyntax(_stacks, _write_stacks, _ONE)]
 """A field that holds the stacks that are deployed at the start."""

@@ -11,12 +11,12 @@ from typing import Annotated
 from pydantic import Field
 
 from simswarm.scenario.grammar.durations import Span
-from simswarm.scenario.grammar.forms import Frozen, Many, ManyOrNone
+from simswarm.scenario.grammar.forms import FrozenModel, Many, ManyOrNone
 from simswarm.scenario.grammar.quantities import Bandwidth, Text
 from simswarm.sim.network.topology import Cable, PhysicalNetwork
 
 
-class PhysicalLinks(Frozen):
+class PhysicalLinks(FrozenModel):
     """A link, in both directions, from each of some racks, switches or nodes to each of others."""
 
     source: Annotated[Many[Text], Field(alias="from")]
@@ -26,7 +26,7 @@ class PhysicalLinks(Frozen):
     bandwidth: Bandwidth | None = None
 
 
-class Topology(Frozen):
+class Topology(FrozenModel):
     """The physical network."""
 
     racks: Mapping[Text, ManyOrNone[Text]] = Field(default_factory=dict)

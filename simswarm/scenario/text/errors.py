@@ -58,7 +58,7 @@ class Problem(NamedTuple):
         """`error` or `warning`."""
         return "error" if self.is_error else "warning"
 
-    def fields(self) -> dict[str, str | int]:
+    def to_json(self) -> dict[str, str | int]:
         """Return the problem as JSON, without the excerpt."""
         names = ("code", "severity", "message", "hint", "file", "line", "column", "length")
         return {name: getattr(self, name) for name in names}
