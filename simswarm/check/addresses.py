@@ -125,7 +125,7 @@ class AddressesAreUnique(HistoryInvariant):
                 kind, scope, value = allocation
                 of = f" of {scope}" if kind == "port" else self._of_network(scope)
                 names = " and ".join(owners.values())
-                self.broken(f"{kind} {value}{of} is allocated to {names}")
+                self.fail(f"{kind} {value}{of} is allocated to {names}")
 
     def _check_unchanged(self, old: StoredObject, new: StoredObject) -> None:
         """Report an address or port that was replaced by another one."""
@@ -135,7 +135,7 @@ class AddressesAreUnique(HistoryInvariant):
         for place, value in after.items():
             had = before.get(place, value)
             if had != value:
-                self.broken(f"{display_name(new)} got {place[0]} {value} instead of {had}")
+                self.fail(f"{display_name(new)} got {place[0]} {value} instead of {had}")
 
     def _add_owner(self, item: StoredObject) -> dict[Allocation, None]:
         got: dict[Allocation, None] = {}
@@ -165,7 +165,7 @@ class AddressesAreUnique(HistoryInvariant):
         for other in self._networks.values():
             if other.id != network.id and _share_addresses(network, other):
                 names = f"{network.spec.name} and {other.spec.name}"
-                self.broken(f"networks {names} have overlapping subnets")
+                self.fail(f"networks {names} have overlapping subnets")
 
     def _of_network(self, id: str) -> str:
         network = self._networks.get(id)
@@ -210,5 +210,5 @@ class AddressesAreReleased(Invariant):
         self.checked += 1
         lost = allocated - self._addresses.allocated
         if lost > 0 and lost != self._reported:
-            self.broken(f"{name} holds {lost} addresses or ports that nothing uses")
+            self.fail(f"{name} holds {lost} addresses or ports that nothing uses")
         self._reported = max(lost, 0)

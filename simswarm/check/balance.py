@@ -27,7 +27,12 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 
 from simswarm.base.time import MINUTE, Duration, Instant
-from simswarm.check.committed_history import CommittedHistory, HistoryInvariant, is_live, on_node
+from simswarm.check.committed_history import (
+    CommittedHistory,
+    HistoryInvariant,
+    is_desired,
+    occupies_node,
+)
 from simswarm.check.placement import has_room, obstacle
 from simswarm.check.tasks import describe
 from simswarm.model.constraints import Subject, label_key, label_of
@@ -155,7 +160,7 @@ class TasksAreSpreadEvenly(HistoryInvariant):
                 continue
             went = f"{nodes[chosen].name} with {tree.counts[here]} of its service"
             other = f"{nodes[id].name} with {tree.counts[there]}"
-            self.broken(f"{describe(task)} went to {went}, not to {other}")
+            self.fail(f"{describe(task)} went to {went}, not to {other}")
             return
 
     def _fills_up(self, chosen: str, other: str, placed: Mapping[str, Sequence[Task]]) -> bool:
@@ -196,7 +201,7 @@ class TasksAreSpreadEvenly(HistoryInvariant):
             if better is not None:
                 names = f"{history.nodes[node_id].name}, not to {history.nodes[better].name}"
                 message = f"went to {names}, though {len(failed)} have just failed there"
-                self.broken(f"{describe(task)} {message}")
+                self.fail(f"{describe(task)} {message}")
 
     def _failed(self, task: Task, node_id: str) -> Sequence[Instant]:
         """Return when the last tasks of the same version failed on a node."""
@@ -241,4 +246,4 @@ def _fails(old: Task, task: Task) -> bool:
 
 def _is_active(task: Task | None) -> bool:
     """Return True if the scheduler counts this task when it compares nodes."""
-    return task is not None and on_node(task) and is_live(task)
+    return task is not None and occupies_node(task) and is_desired(task)

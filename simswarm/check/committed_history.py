@@ -29,7 +29,7 @@ SlotKey = tuple[str, int, str]
 """Service id, slot, and the node id for tasks of global services."""
 
 
-def wait_of_fast_clock(duration: Duration) -> Duration:
+def earliest_timeout(duration: Duration) -> Duration:
     """Return the shortest time after which a leader's timer of this duration can fire: in hunts,
     clocks run up to 30 % too fast."""
     return duration * 3 // 4
@@ -45,12 +45,12 @@ def slot_of(task: Task) -> SlotKey:
     return task.service_id, task.slot, "" if task.slot else task.node_id
 
 
-def is_live(task: Task) -> bool:
+def is_desired(task: Task) -> bool:
     """Return True if a task is desired to run or to complete, whatever its state is."""
     return task.desired_state <= TaskState.COMPLETE
 
 
-def on_node(task: Task) -> bool:
+def occupies_node(task: Task) -> bool:
     """Return True if a task uses resources of a node, and may run there."""
     return bool(task.node_id) and TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
 
@@ -198,7 +198,7 @@ class CommittedHistory:
         decisions wait while it is stalled."""
         return at > 0 and self.clock() - max(at, self._stalls.until) <= RACE_WINDOW
 
-    def neighbours(self, new: Task) -> list[Task]:
+    def slot_siblings(self, new: Task) -> list[Task]:
         """Return the other tasks of a slot as they were before this entry."""
         others = (task for task in self.tasks_in(slot_of(new)) if task.id != new.id)
         return [self.before(task) for task in others]
@@ -213,9 +213,9 @@ class CommittedHistory:
 
     def tasks_on(self, node_id: str) -> Iterator[Task]:
         """Return the tasks that use resources of a node."""
-        return (task for task in self.all_on(node_id) if on_node(task))
+        return (task for task in self.all_tasks_on(node_id) if occupies_node(task))
 
-    def all_on(self, node_id: str) -> Iterator[Task]:
+    def all_tasks_on(self, node_id: str) -> Iterator[Task]:
         """Return all tasks that were assigned to a node, ended ones included."""
         return (self.tasks[id] for id in self._by_node.get(node_id, ()))
 

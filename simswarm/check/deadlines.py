@@ -110,7 +110,7 @@ class Deadlines:
         if (invariant.name, key) not in self._expected:
             self._push(self._clock() + within, invariant, key, within)
 
-    def met(self, invariant: Invariant, key: str) -> None:
+    def cancel(self, invariant: Invariant, key: str) -> None:
         """Cancel a scheduled check."""
         self._expected.pop((invariant.name, key), None)
 
@@ -139,7 +139,7 @@ class Deadlines:
                 self._push(earliest_overdue, invariant, key, within)
                 continue
             del self._expected[invariant.name, key]
-            notify(invariant, invariant.overdue, key)
+            notify(invariant, invariant.on_deadline, key)
         self.next = self._heap[0][0] if self._heap else NEVER
 
     def _push(self, due: Instant, invariant: Invariant, key: str, within: Duration) -> None:

@@ -30,7 +30,7 @@ from simswarm.raft.messages import (
 )
 from simswarm.wire import codec
 
-PROMISES = codec.tags(RequestVote, RequestVoteReply, AppendEntriesReply)
+PROMISE_TAGS = codec.tags(RequestVote, RequestVoteReply, AppendEntriesReply)
 """Tags of messages that may contain a promise. A request for votes rests on the sender's own
 vote."""
 
@@ -114,7 +114,7 @@ class DurableBeforeAcknowledged(Invariant):
     def sent(self, manager: str, send: Send) -> None:
         """Check a message that a manager sends, maybe after a write."""
         disk = self._disks.get(manager)
-        if disk is None or codec.tag_of(send.frame) not in PROMISES:
+        if disk is None or codec.tag_of(send.frame) not in PROMISE_TAGS:
             return
         reached = disk.durable if disk.durable > send.after else send.after
         message = codec.decode(send.frame)
@@ -144,4 +144,4 @@ class DurableBeforeAcknowledged(Invariant):
             self._early(manager, f"its vote in term {term} before it was durable")
 
     def _early(self, manager: str, what: str) -> None:
-        self.broken(f"{manager} confirmed {what}")
+        self.fail(f"{manager} confirmed {what}")

@@ -115,7 +115,7 @@ class GossipMonitor:
         invariant = self._rules[rule]
         invariant.checked += 1
         if not holds:
-            invariant.broken(message.format(*values))
+            invariant.fail(message.format(*values))
 
     # ── members ──────────────────────────────────────────────────────────────────────────────
 

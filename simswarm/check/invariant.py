@@ -1,6 +1,6 @@
 """The base class of invariants: a name, a counter, and the violations found.
 
-An invariant receives events (a step, a committed entry, a crash) and calls `broken(message)`
+An invariant receives events (a step, a committed entry, a crash) and calls `fail(message)`
 when its rule is violated. It reads state and never changes it.
 
 Invariants:
@@ -50,7 +50,7 @@ class Invariant:
         self.announce: Announce | None = None
         """Called for every violation that is kept."""
 
-    def broken(self, message: str) -> None:
+    def fail(self, message: str) -> None:
         """Record a violation at this time."""
         if self.muted:
             return
@@ -62,7 +62,7 @@ class Invariant:
         if self.announce is not None:
             self.announce(self, violation)
 
-    def overdue(self, key: str) -> None:
+    def on_deadline(self, key: str) -> None:
         """Check whether the change that `Deadlines.expect` waited for is missing and still
         needed."""
         raise NotImplementedError

@@ -22,7 +22,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from simswarm.base.time import SECOND, Duration
-from simswarm.check.committed_history import CommittedHistory, HistoryInvariant, is_live
+from simswarm.check.committed_history import CommittedHistory, HistoryInvariant, is_desired
 from simswarm.check.tasks import describe
 from simswarm.model.objects import Service, Task, TaskState
 from simswarm.model.specs import GlobalJob, ReplicatedJob
@@ -57,12 +57,12 @@ class JobsStayWithinLimits(HistoryInvariant):
         for id in grown:
             self._check_limits(self._history.services[id])
 
-    def overdue(self, key: str) -> None:
+    def on_deadline(self, key: str) -> None:
         """Report a failed task that isn't shut down."""
         task = self._history.tasks.get(key)
         if task is not None and _has_failed(task) and self._job_of(task) is not None:
             self.checked += 1
-            self.broken(f"{describe(task)} has failed but is not shut down")
+            self.fail(f"{describe(task)} has failed but is not shut down")
 
     def _job_of(self, task: Task) -> Service | None:
         """Return the task's job if it can be checked, and if this is its present iteration."""
@@ -84,18 +84,18 @@ class JobsStayWithinLimits(HistoryInvariant):
         ]
         taken: dict[str | int, Task] = {}
         for task in tasks:
-            if is_live(task):
+            if is_desired(task):
                 place = task.node_id if isinstance(mode, GlobalJob) else task.slot
                 other = taken.setdefault(place, task)
                 if other is not task:
-                    self.broken(f"{describe(task)} shares its slot or node with {describe(other)}")
+                    self.fail(f"{describe(task)} shares its slot or node with {describe(other)}")
         if not isinstance(mode, ReplicatedJob):
             return
         if len(tasks) > (limit := mode.total_completions):
-            self.broken(f"job {name} has {len(tasks)} tasks but needs only {limit} completions")
+            self.fail(f"job {name} has {len(tasks)} tasks but needs only {limit} completions")
         at_once = sum(task.status.state != TaskState.COMPLETE for task in tasks)
         if at_once > (limit := mode.max_concurrent):
-            self.broken(f"job {name} runs {at_once} tasks at once (limit {limit})")
+            self.fail(f"job {name} runs {at_once} tasks at once (limit {limit})")
 
 
 def _has_failed(task: Task) -> bool:
@@ -104,4 +104,4 @@ def _has_failed(task: Task) -> bool:
 
 
 def _is_counted(task: Task) -> bool:
-    return task.status.state == TaskState.COMPLETE or is_live(task)
+    return task.status.state == TaskState.COMPLETE or is_desired(task)

@@ -61,7 +61,7 @@ class ContainersStartOnce(HistoryInvariant):
         task = record.get("task")
         if task in self._started:
             name = f"{record.get('service')}.{record.get('slot')}"
-            self.broken(f"task {task} of {name} is started on {record.node} again")
+            self.fail(f"task {task} of {name} is started on {record.node} again")
         self._started[task] = record.node
 
 
@@ -91,7 +91,7 @@ class NodesForgetDeletedTasks(HistoryInvariant):
         self._stale[agent.node_id] = stale
         since = min(stale.values(), default=now)
         if now - since > TIME_LIMIT:
-            self.broken(f"{name} still remembers {len(stale)} tasks that were deleted long ago")
+            self.fail(f"{name} still remembers {len(stale)} tasks that were deleted long ago")
 
 
 class SecretsOnlyWhereNeeded(HistoryInvariant):
@@ -135,9 +135,9 @@ class SecretsOnlyWhereNeeded(HistoryInvariant):
                 continue
             shown = f"{kind} '{item.spec.name}'"
             if (kind, id) not in entitled:
-                self.broken(f"{name} got {shown}: no task there ever needed it")
+                self.fail(f"{name} got {shown}: no task there ever needed it")
             elif (kind, id) not in used:
-                self.broken(f"{name} still has {shown}: no task there needs it")
+                self.fail(f"{name} still has {shown}: no task there needs it")
 
 
 class OnlyLeaderRunsControlLoops(HistoryInvariant):
@@ -154,4 +154,4 @@ class OnlyLeaderRunsControlLoops(HistoryInvariant):
             if hasattr(watcher, "on_timer")
         ]
         if left:
-            self.broken(f"{manager} is no longer the leader but still runs {', '.join(left)}")
+            self.fail(f"{manager} is no longer the leader but still runs {', '.join(left)}")

@@ -26,11 +26,11 @@ from simswarm.check.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
-    is_live,
+    earliest_timeout,
+    is_desired,
     keeps_tasks,
-    on_node,
+    occupies_node,
     slot_of,
-    wait_of_fast_clock,
 )
 from simswarm.check.placement import first_unmet
 from simswarm.check.tasks import describe
@@ -38,7 +38,7 @@ from simswarm.model.objects import STATE_NAMES, Issuance, Node, NodeState, Servi
 from simswarm.model.specs import Availability, Replicated
 from simswarm.store import Change, Created, Deleted, Updated
 
-REAPED_WITHIN = 2
+REAPER_SLACK = 2
 """Ended tasks that a slot may briefly have beyond the limit: one that is about to be deleted, and
 one left by a leader that crashed."""
 TIME_LIMIT: Duration = 5 * SECOND
@@ -63,7 +63,7 @@ class TasksKeepNodeAndSpec(HistoryInvariant):
                 self.checked += 1
                 wrong = self._invalid_creation(task) if old is None else _invalid_change(task, old)
                 if wrong:
-                    self.broken(f"{describe(task)} {wrong}")
+                    self.fail(f"{describe(task)} {wrong}")
 
     def _invalid_creation(self, task: Task) -> str:
         if task.status.state != TaskState.NEW:
@@ -99,7 +99,7 @@ class VersionsOnlyIncrease(HistoryInvariant):
                 self.checked += 1
                 if item.meta.version <= change.old.meta.version:
                     versions = f"{item.meta.version} after {change.old.meta.version}"
-                    self.broken(f"{type(item).__name__} {item.id}: {versions}")
+                    self.fail(f"{type(item).__name__} {item.id}: {versions}")
             seen[item.id] = None
 
 
@@ -124,20 +124,20 @@ class RunningTasksAreNotDeleted(HistoryInvariant):
                 continue
             self.checked += 1
             if (
-                on_node(task)
+                occupies_node(task)
                 and task.node_id in history.nodes
                 and task.service_id in history.services
                 and self._is_needed(task)
             ):
                 state = STATE_NAMES[task.status.state]
-                self.broken(f"{describe(task)} is deleted while it is {state}")
+                self.fail(f"{describe(task)} is deleted while it is {state}")
 
     def _follow(self, new: Task) -> None:
         """Remember slots that are used again. Swarm deletes an abandoned slot with all its tasks,
         whatever their state, even if the slot gets a new task at that moment."""
         slot, reused = slot_of(new), self._reused
-        others = self._history.neighbours(new)
-        if others and not any(map(is_live, others)):
+        others = self._history.slot_siblings(new)
+        if others and not any(map(is_desired, others)):
             reused.pop(slot, None)
             reused[slot] = self._history.now
         while reused and not self._is_fresh(first := next(iter(reused))):
@@ -150,12 +150,12 @@ class RunningTasksAreNotDeleted(HistoryInvariant):
         return reused is not None and not self._history.is_past(reused + RACE_WINDOW)
 
     def _is_needed(self, task: Task) -> bool:
-        if is_live(task):
+        if is_desired(task):
             return True
         slot = slot_of(task)
         # a new iteration of a job abandons the slots of the last one
         lives_on = any(
-            is_live(other) and other.job_iteration == task.job_iteration
+            is_desired(other) and other.job_iteration == task.job_iteration
             for other in self._history.tasks_in(slot)
         )
         return lives_on and not self._is_fresh(slot)
@@ -190,7 +190,7 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
             # with start-first, a slot may have a pending task beside a running one
             placed = {other.slot: None for other in left if other.node_id}
             if any(other.slot not in placed for other in left):
-                self.broken(f"{describe(task)} is removed, but one without a node stays")
+                self.fail(f"{describe(task)} is removed, but one without a node stays")
         for service_id in removed:
             new = {task.id for task in history.new_tasks()}
             self._check_order(history.services[service_id], new)
@@ -215,11 +215,11 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
             return  # the next entry removes more
         name = service.spec.name
         if any(max(stay.get(node, [(False, 0)])) > min(ranks) for node, ranks in go.items()):
-            self.broken(f"{name} loses a task that should outlive another one on its node")
+            self.fail(f"{name} loses a task that should outlive another one on its node")
         most = max(map(len, stay.values()), default=0)
         fewest = min(len(stay.get(node, ())) for node in go)
         if most > fewest + 1:
-            self.broken(
+            self.fail(
                 f"{name} keeps {most} tasks on one node and loses some on another with {fewest}"
             )
 
@@ -236,15 +236,15 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
         deadlines = self._history.deadlines
         for change in changes:
             if not isinstance(change, Created) and isinstance(change.object, Node):
-                deadlines.met(self, change.object.id)
+                deadlines.cancel(self, change.object.id)
                 deadlines.expect(self, change.object.id, TIME_LIMIT)
             if isinstance(change, Deleted) and isinstance(change.object, Node):
                 self.checked += 1
                 for task in self._history.tasks_on(change.object.id):
                     message = f"{describe(task)} is not orphaned with its node {change.object.name}"
-                    self.broken(message)
+                    self.fail(message)
 
-    def overdue(self, key: str) -> None:
+    def on_deadline(self, key: str) -> None:
         """Check the tasks on a node that has changed."""
         node = self._history.nodes.get(key)
         if node is None:
@@ -253,23 +253,23 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
             self._check(node)
 
     def _check_removed(self, node_id: str) -> None:
-        for task in self._history.all_on(node_id):
+        for task in self._history.all_tasks_on(node_id):
             service = self._history.services.get(task.service_id)
             if service is None or service.job is not None:
                 continue
             self.checked += 1
             # an update of a global service may create a task for a node after its removal
             if task.desired_state == TaskState.RUNNING and task.status.state > TaskState.PENDING:
-                self.broken(f"{describe(task)} should still run on a removed node")
+                self.fail(f"{describe(task)} should still run on a removed node")
 
     def _check(self, node: Node) -> None:
-        there = self._history.all_on(node.id)
-        if any(task.generic and is_live(task) for task in there):
+        there = self._history.all_tasks_on(node.id)
+        if any(task.generic and is_desired(task) for task in there):
             return  # Docker 20.10 may stop looking at the first of these, even if it has finished
         for task in self._history.tasks_on(node.id):
             service = self._history.services.get(task.service_id)
             newer = service is not None and service.meta.version >= node.meta.version
-            if service is None or newer or not is_live(task):
+            if service is None or newer or not is_desired(task):
                 continue
             if task.desired_state < TaskState.RUNNING:
                 continue  # a replacement that waits for its restart delay; replaced after it
@@ -280,7 +280,7 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
                 # Swarm's orchestrator of jobs ignores changes of nodes
                 why = "is down or drained" if service.job is None else ""
             if why:
-                self.broken(f"{describe(task)} stays on {node.name}, which {why}")
+                self.fail(f"{describe(task)} stays on {node.name}, which {why}")
 
 
 class HistoryLimitIsRespected(HistoryInvariant):
@@ -309,12 +309,12 @@ class HistoryLimitIsRespected(HistoryInvariant):
             1
             for other in self._history.tasks_in(slot_of(task))
             if other.status.state > TaskState.RUNNING
-            and not is_live(other)
+            and not is_desired(other)
             and (other.status.applied_at or other.status.timestamp) < since
         )
-        if ended > limit + REAPED_WITHIN:
+        if ended > limit + REAPER_SLACK:
             name = service.spec.name
-            self.broken(f"a slot of {name} has {ended} ended tasks (limit {limit})")
+            self.fail(f"a slot of {name} has {ended} ended tasks (limit {limit})")
 
 
 class DownNodesMissedHeartbeats(HistoryInvariant):
@@ -338,11 +338,11 @@ class DownNodesMissedHeartbeats(HistoryInvariant):
             period = 5 * SECOND
             if history.cluster is not None:
                 period = history.cluster.spec.dispatcher_heartbeat
-            missed = wait_of_fast_clock(MISSED_HEARTBEATS * max(period - EPSILON, period // 2))
+            missed = earliest_timeout(MISSED_HEARTBEATS * max(period - EPSILON, period // 2))
             # a leader from before the beginning of the run may have missed heartbeats then
             if history.led_since and history.now - history.led_since < missed:
                 led = (history.now - history.led_since) / 1e9
-                self.broken(f"{node.name} is marked down by a leader elected {led:.1f} s ago")
+                self.fail(f"{node.name} is marked down by a leader elected {led:.1f} s ago")
 
 
 class CertificatesAreRenewedInBatches(HistoryInvariant):
@@ -361,7 +361,7 @@ class CertificatesAreRenewedInBatches(HistoryInvariant):
             for change in changes
         )
         if notified > MAX_RENEWALS:
-            self.broken(f"{notified} nodes are told at once to renew their certificates")
+            self.fail(f"{notified} nodes are told at once to renew their certificates")
 
 
 def _must_renew(item: object) -> bool:

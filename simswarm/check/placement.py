@@ -32,8 +32,8 @@ from simswarm.check.committed_history import (
     RACE_WINDOW,
     CommittedHistory,
     HistoryInvariant,
-    is_live,
-    on_node,
+    is_desired,
+    occupies_node,
 )
 from simswarm.check.tasks import describe
 from simswarm.model.objects import Node, NodeDescription, NodeState, Service, Task, TaskState
@@ -51,7 +51,7 @@ _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 def newly_assigned(history: CommittedHistory) -> Iterator[Task]:
     """Return the tasks that the latest committed Raft entry assigns to a node."""
     for task, old, is_deleted in history.task_changes:
-        if not is_deleted and on_node(task) and (old is None or not on_node(old)):
+        if not is_deleted and occupies_node(task) and (old is None or not occupies_node(old)):
             yield task
 
 
@@ -75,9 +75,9 @@ class NodeResources(HistoryInvariant):
             memory = sum(reserved.memory_bytes for reserved in taken)
             brings = f"{describe(task)} brings the reservations on {node.name} to"
             if wanted.nano_cpus and cpus > capacity.nano_cpus:
-                self.broken(f"{brings} {cpus / 1e9:g} of {capacity.nano_cpus / 1e9:g} CPUs")
+                self.fail(f"{brings} {cpus / 1e9:g} of {capacity.nano_cpus / 1e9:g} CPUs")
             if wanted.memory_bytes and memory > capacity.memory_bytes:
-                self.broken(f"{brings} {memory} of {capacity.memory_bytes} bytes of memory")
+                self.fail(f"{brings} {memory} of {capacity.memory_bytes} bytes of memory")
 
 
 class ConstraintsHold(HistoryInvariant):
@@ -95,14 +95,14 @@ class ConstraintsHold(HistoryInvariant):
             self.checked += 1
             node = history.nodes.get(task.node_id)
             if node is None:
-                self.broken(f"{describe(task)} is assigned to a node that doesn't exist")
+                self.fail(f"{describe(task)} is assigned to a node that doesn't exist")
                 continue
             failed = first_unmet(constraints, node)
             before, changed_at = history.earlier[node.id]
             if failed and before is not None and history.now - changed_at <= RACE_WINDOW:
                 failed = first_unmet(constraints, before)
             if failed:
-                self.broken(f"{describe(task)} on {node.name} violates {failed}")
+                self.fail(f"{describe(task)} on {node.name} violates {failed}")
 
 
 def first_unmet(constraints: Sequence[str], node: Node) -> str | None:
@@ -168,7 +168,7 @@ class TasksGoToEligibleNodes(HistoryInvariant):
             recent = history.now - changed_at <= RACE_WINDOW
             if before is None or not recent or obstacle(history, task, before, later):
                 name = task.node_id if node is None else node.name
-                self.broken(f"{describe(task)} is assigned to {name}, which {why}")
+                self.fail(f"{describe(task)} is assigned to {name}, which {why}")
 
 
 class PendingTasksAreScheduled(HistoryInvariant):
@@ -190,7 +190,7 @@ class PendingTasksAreScheduled(HistoryInvariant):
                 self._waiting[task.id] = None
             else:
                 self._forget(task.id)
-            self._has_new_room = self._has_new_room or waits or not on_node(task)
+            self._has_new_room = self._has_new_room or waits or not occupies_node(task)
         for change in changes:
             if isinstance(change.object, Node):
                 self._has_new_room = True
@@ -205,7 +205,7 @@ class PendingTasksAreScheduled(HistoryInvariant):
     def _forget(self, task_id: str) -> None:
         if task_id in self._waiting:
             del self._waiting[task_id]
-            self._history.deadlines.met(self, task_id)
+            self._history.deadlines.cancel(self, task_id)
 
     def _is_current(self, task: Task) -> bool:
         """Return True if a task has its service's spec version. Swarm's scheduler forgets others
@@ -218,17 +218,17 @@ class PendingTasksAreScheduled(HistoryInvariant):
         deadlines = self._history.deadlines
         for task_id in list(self._waiting)[:MAX_EXAMINED]:
             if self._node_for(task_id) is None:
-                deadlines.met(self, task_id)
+                deadlines.cancel(self, task_id)
             else:
                 deadlines.expect(self, task_id, TIME_LIMIT)
 
-    def overdue(self, key: str) -> None:
+    def on_deadline(self, key: str) -> None:
         """Report a task that fitted on a node and is still pending."""
         node = self._node_for(key)
         if node is not None:
             self.checked += 1
             message = f"is still pending after {TIME_LIMIT // SECOND} s, but fits on {node.name}"
-            self.broken(f"{describe(self._history.tasks[key])} {message}")
+            self.fail(f"{describe(self._history.tasks[key])} {message}")
 
     def _node_for(self, task_id: str) -> Node | None:
         """Return a node that the task fits on."""
@@ -241,7 +241,7 @@ class PendingTasksAreScheduled(HistoryInvariant):
 
 
 def _is_pending(task: Task) -> bool:
-    return task.status.state == TaskState.PENDING and not task.node_id and is_live(task)
+    return task.status.state == TaskState.PENDING and not task.node_id and is_desired(task)
 
 
 def has_room(history: CommittedHistory, task: Task, node: Node) -> bool:
@@ -297,7 +297,7 @@ def _conflict_with_tasks(
         for other in history.tasks_on(node.id)
         if other.id != task.id and other.id not in later
     ]
-    same = [other for other in others if other.service_id == task.service_id and is_live(other)]
+    same = [other for other in others if other.service_id == task.service_id and is_desired(other)]
     if limit and len(same) >= limit:
         return f"already has {len(same)} of its tasks (limit {limit})"
     if any(port in _host_ports(other) for other in others for port in ports):

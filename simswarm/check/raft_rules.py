@@ -31,7 +31,7 @@ from hashlib import blake2b
 
 from simswarm.base.effects import Send, Write, Written
 from simswarm.check.ballots import Ballots
-from simswarm.check.durability import PROMISES, DurableBeforeAcknowledged
+from simswarm.check.durability import PROMISE_TAGS, DurableBeforeAcknowledged
 from simswarm.check.invariant import Invariant
 from simswarm.check.raft_safety import Heads, RaftSafety
 from simswarm.raft.log import Log
@@ -148,7 +148,7 @@ class RaftRules:
     def sent(self, name: str, send: Send) -> None:
         """Check a message that a manager sends."""
         tag = codec.tag_of(send.frame)
-        if tag in PROMISES:
+        if tag in PROMISE_TAGS:
             self._durability.sent(name, send)
             if tag in BALLOTS:
                 self._rules["one vote per term"].checked += 1
@@ -214,7 +214,7 @@ class RaftRules:
     # ── rules ────────────────────────────────────────────────────────────────────────────────
 
     def _broken(self, rule: str, message: str) -> None:
-        self._rules[rule].broken(message)
+        self._rules[rule].fail(message)
 
     def _voted_twice(self, _: str, message: str) -> None:
         self._broken("one vote per term", message)

@@ -222,7 +222,7 @@ class RaftSafety:
         first = self._applied.setdefault(index, digest)
         if digest != first:
             message = f"{manager} applied other changes at index {index} than the first manager"
-            self.machines.broken(message)
+            self.machines.fail(message)
 
     def _append(
         self, log: FollowedLog, records: Sequence[bytes], heads: Heads | None = None
@@ -237,7 +237,7 @@ class RaftSafety:
                 continue
             place = entry.index - log.floor - 1
             if place > len(chain):
-                self.matching.broken(f"{log.name} wrote entry {entry.index} to a log of {log.last}")
+                self.matching.fail(f"{log.name} wrote entry {entry.index} to a log of {log.last}")
                 return
             if place < 0:
                 # The entry is part of the snapshot; the write has replaced everything after it.
@@ -253,7 +253,7 @@ class RaftSafety:
         self.matching.checked += 1
         first = self._seen.setdefault((entry.index, entry.term), value)
         if first != value:
-            self.matching.broken(
+            self.matching.fail(
                 f"{log.name}'s log differs from another with the same entry "
                 f"{entry.index} of term {entry.term}"
             )
@@ -270,7 +270,7 @@ class RaftSafety:
         self.machines.checked += 1
         if self._seen.get((index, start.term), log.base) != log.base:
             message = f"{log.name} has a snapshot up to entry {index} of term {start.term}"
-            self.machines.broken(f"{message}, and another entry is committed there")
+            self.machines.fail(f"{message}, and another entry is committed there")
 
     def _advance(self, log: FollowedLog, commit: Index, term: Term) -> None:
         """Check a commit index that has changed, or was read from disk."""
@@ -280,14 +280,14 @@ class RaftSafety:
         self.machines.checked += 1
         committed = self._committed
         if commit > log.last:
-            self.machines.broken(f"{log.name} committed up to {commit}, its log ends at {log.last}")
+            self.machines.fail(f"{log.name} committed up to {commit}, its log ends at {log.last}")
             return
         known = min(commit, len(committed))
         if known > log.floor and log.at(known) != committed[known - 1]:
             index = _first_difference(log, committed, known)
             self.committed_lost += known - index + 1
             message = f"{log.name} committed another entry {index} than was committed before"
-            self.machines.broken(message)
+            self.machines.fail(message)
             return
         if commit > len(committed):
             committed.extend(log.chain[len(committed) - log.floor : commit - log.floor])
@@ -300,7 +300,7 @@ class RaftSafety:
         self.election.checked += 1
         other = self._leaders.setdefault(term, log.name)
         if other != log.name:
-            self.election.broken(f"{log.name} and {other} both lead term {term}")
+            self.election.fail(f"{log.name} and {other} both lead term {term}")
         if not log.known:
             return
         self.completeness.checked += 1
@@ -311,7 +311,7 @@ class RaftSafety:
         index = _first_difference(log, self._committed, upto)
         self.committed_lost += upto - index + 1
         message = f"{log.name} leads term {term} without entry {index}, which was committed"
-        self.completeness.broken(message)
+        self.completeness.fail(message)
 
 
 def _valid_records(records: Sequence[bytes], heads: Heads) -> tuple[list[bytes], Heads]:

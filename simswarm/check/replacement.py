@@ -26,10 +26,10 @@ from simswarm.check.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
-    is_live,
+    earliest_timeout,
+    is_desired,
     keeps_tasks,
     slot_of,
-    wait_of_fast_clock,
 )
 from simswarm.check.placement import first_unmet
 from simswarm.check.tasks import describe
@@ -78,7 +78,7 @@ class Replacement:
         self.since: Instant = history.now
         self.leadership = history.leadership
         others = (task for task in history.tasks_in(slot_of(new)) if task.id != new.id)
-        crowded = any(is_live(task) for task in others)
+        crowded = any(is_desired(task) for task in others)
         # An updater starts its tasks at once, even if the update is over when they are written:
         # tasks of another spec and, in a slot with several tasks, the one that it keeps.
         updated = any(task.spec != new.spec for task in old)
@@ -111,7 +111,7 @@ def replacements(history: CommittedHistory) -> list[Replacement]:
     """Return the replacements in this entry."""
     ended: dict[SlotKey, list[Task]] = {}
     for task, old, _ in history.task_changes:
-        if old is not None and is_live(old) and not is_live(task):
+        if old is not None and is_desired(old) and not is_desired(task):
             ended.setdefault(slot_of(old), []).append(old)
     return [
         Replacement(change.task, ended[slot_of(change.task)], history)
@@ -144,10 +144,10 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
                 ]
         for task, old, is_deleted in self._history.task_changes:
             if task.id not in self._pending:
-                if old is not None and is_live(old) and not is_live(task):
+                if old is not None and is_desired(old) and not is_desired(task):
                     self._await_also(old)
                 continue
-            if is_deleted or not is_live(task):
+            if is_deleted or not is_desired(task):
                 del self._pending[task.id]
             elif task.desired_state > TaskState.READY:
                 self._check(task, self._pending.pop(task.id))
@@ -170,16 +170,16 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
             delay = min(delay, restart_delay(task))
         waited = max(history.now - replacement.since, task.meta.updated_at - begun)
         service = history.services.get(task.service_id)
-        if service is not None and not is_updating(service) and waited < wait_of_fast_clock(delay):
+        if service is not None and not is_updating(service) and waited < earliest_timeout(delay):
             message = f"starts {waited / 1e9:.1f} s into its restart delay of {delay / 1e9:g} s"
-            self.broken(f"{describe(task)} {message}")
+            self.fail(f"{describe(task)} {message}")
         if not same_leader:
             return
         runs_on = bool(replacement.awaited) and all(
             self._still_runs(old) for old in replacement.awaited
         )
-        if waited < wait_of_fast_clock(TIME_LIMIT) and runs_on:
-            self.broken(f"{describe(task)} starts while its predecessor is still running")
+        if waited < earliest_timeout(TIME_LIMIT) and runs_on:
+            self.fail(f"{describe(task)} starts while its predecessor is still running")
 
     def _still_runs(self, old: Task) -> bool:
         task = self._history.tasks.get(old.id)
@@ -219,7 +219,7 @@ class RestartsFollowPolicy(HistoryInvariant):
             ].spec_version == replacement.new.spec_version and not _should_restart(
                 replacement.old[0]
             ):
-                self.broken(
+                self.fail(
                     f"{describe(replacement.new)} replaces a task that its policy doesn't restart",
                 )
             # Swarm records the restarts of global jobs under a key that it never finds again
@@ -239,7 +239,7 @@ class RestartsFollowPolicy(HistoryInvariant):
             if len(counted) >= policy.max_attempts:
                 message = f"is restart {len(counted) + 1} of its slot"
                 message += f" (max_attempts {policy.max_attempts})"
-                self.broken(f"{describe(replacement.new)} {message}")
+                self.fail(f"{describe(replacement.new)} {message}")
             # else it is the first task of its version, which a new leader doesn't count
             times = [*times, replacement.new.meta.created_at]
         self._restarts[key] = (version, times)
@@ -266,7 +266,7 @@ class EndedTasksAreRestarted(HistoryInvariant):
                 self._created.setdefault(slot_of(task), []).append(new)
             elif (
                 old is not None
-                and is_live(old)
+                and is_desired(old)
                 and task.desired_state == TaskState.SHUTDOWN
                 and old.status.state > TaskState.RUNNING
             ):
@@ -279,9 +279,9 @@ class EndedTasksAreRestarted(HistoryInvariant):
         self.checked += 1
         slot = self._history.tasks_in(slot_of(task))
         must_restart = _should_restart(task) and self._has_attempts(task)
-        if must_restart and not any(map(is_live, slot)):
+        if must_restart and not any(map(is_desired, slot)):
             state = STATE_NAMES[task.status.state]
-            self.broken(f"{describe(task)} is {state}, and is not replaced")
+            self.fail(f"{describe(task)} is {state}, and is not replaced")
 
     def _has_attempts(self, ended: Task) -> bool:
         """Return True if the policy surely allows another restart: count every task of the slot
@@ -354,7 +354,7 @@ class NoReplacementWithoutReason(HistoryInvariant):
         if first_unmet(placement.constraints, node) is not None:
             return
         # ended tasks count as long as they were meant to run
-        there = [other for other in history.all_on(node.id) if is_live(other)]
+        there = [other for other in history.all_tasks_on(node.id) if is_desired(other)]
         wanted, has = [other.spec.reservations for other in there], node.description.resources
         if any(other.generic for other in there):
             return  # Docker 20.10 rejects the tasks whose named resources are still there
@@ -363,7 +363,7 @@ class NoReplacementWithoutReason(HistoryInvariant):
             sum(reserved.nano_cpus for reserved in wanted) <= has.nano_cpus
             and sum(reserved.memory_bytes for reserved in wanted) <= has.memory_bytes
         ):
-            self.broken(f"{describe(task)} is rejected, though {node.name} is still suitable")
+            self.fail(f"{describe(task)} is rejected, though {node.name} is still suitable")
 
     def _follow(self, service: Service, *, gone: bool) -> None:
         """Note the start of an update. Writing an unchanged spec clears the status of an update in
@@ -383,7 +383,7 @@ class NoReplacementWithoutReason(HistoryInvariant):
 
     def _check(self, new: Task) -> None:
         history = self._history
-        wanted = [task for task in history.neighbours(new) if is_live(task)]
+        wanted = [task for task in history.slot_siblings(new) if is_desired(task)]
         if len(wanted) != 1 or wanted[0].status.state != TaskState.RUNNING:
             return
         (old,) = wanted
@@ -405,4 +405,4 @@ class NoReplacementWithoutReason(HistoryInvariant):
         same = replace(old.spec, placement=placement) == new.spec
         same = same and old.endpoint_spec == new.endpoint_spec
         if same and first_unmet(placement.constraints, node) is None:
-            self.broken(f"{describe(new)} replaces a healthy task of the same spec")
+            self.fail(f"{describe(new)} replaces a healthy task of the same spec")

@@ -28,9 +28,9 @@ from simswarm.check.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
-    is_live,
+    is_desired,
     keeps_tasks,
-    on_node,
+    occupies_node,
     slot_of,
     wait_of_slow_clock,
 )
@@ -90,18 +90,18 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         for change in changes:
             item = change.object
             if type(item) is Task:
-                if item.slot and not is_live(item):
+                if item.slot and not is_desired(item):
                     deadlines.expect(self, item.service_id, TIME_LIMIT)
                 elif isinstance(change, Deleted):
                     if item.slot:  # a check that is due now would come before the new task
-                        deadlines.met(self, item.service_id)
+                        deadlines.cancel(self, item.service_id)
                         deadlines.expect(self, item.service_id, TIME_LIMIT)
                     else:
                         self._deleted[slot_of(item)] = None
             elif type(item) is Service or type(item) is Node:
                 if type(item) is Node and keeps_tasks(item):
                     self._inherited.pop(item.id, None)
-                deadlines.met(self, item.id)
+                deadlines.cancel(self, item.id)
                 deadlines.expect(self, item.id, TIME_LIMIT)
                 for slot in [slot for slot in self._deleted if item.id in slot]:
                     del self._deleted[slot]
@@ -111,7 +111,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
 
     def _note_if_abandoned(self, slot: SlotKey) -> None:
         """Note if a slot has lost its last live task."""
-        if not any(map(is_live, self._history.tasks_in(slot))):
+        if not any(map(is_desired, self._history.tasks_in(slot))):
             self._abandoned[slot] = None
 
     def _on_new_leader(self) -> None:
@@ -128,7 +128,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
             if not keeps_tasks(node) and not keeps_tasks(history.earlier[id][0])
         }
 
-    def overdue(self, key: str) -> None:
+    def on_deadline(self, key: str) -> None:
         """Check a service, or all global services on a node."""
         history = self._history
         service, node = history.services.get(key), history.nodes.get(key)
@@ -146,12 +146,12 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
     def _check_replicas(self, service: Service, replicas: int) -> None:
         """Check the number of live tasks of a replicated service."""
         self.checked += 1
-        live = {task.slot for task in self._history.tasks_of(service.id) if is_live(task)}
+        live = {task.slot for task in self._history.tasks_of(service.id) if is_desired(task)}
         abandoned = {slot for id, slot, _ in self._abandoned if id == service.id}
         too_few = len(live | abandoned) < replicas
         too_few = too_few and _always_restarts(service.spec.task) and not is_updating(service)
         if too_few or len(live) > replicas:
-            self.broken(f"{service.spec.name} has {len(live)} live tasks instead of {replicas}")
+            self.fail(f"{service.spec.name} has {len(live)} live tasks instead of {replicas}")
 
     def _check_job(self, job: Service, iteration: int) -> None:
         """Check the tasks of a job, of the present iteration and of earlier ones. Swarm compares a
@@ -159,19 +159,19 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         self.checked += 1
         history, mode, current = self._history, job.spec.mode, list[Task]()
         for task in history.tasks_of(job.id):
-            if not is_live(task):
+            if not is_desired(task):
                 continue
             if task.job_iteration == iteration:
                 current.append(task)
             elif task.status.state <= TaskState.RUNNING:
-                self.broken(f"{describe(task)} still runs, but its job has a new iteration")
+                self.fail(f"{describe(task)} still runs, but its job has a new iteration")
         if isinstance(mode, ReplicatedJob):
             if not _always_restarts(job.spec.task):
                 return
             least = min(mode.max_concurrent, mode.total_completions)
             if len(current) < least:
                 message = f"job {job.spec.name} has {len(current)} tasks instead of {least} at once"
-                self.broken(message)
+                self.fail(message)
             return
         there = {task.node_id: task for task in current}
         for node in history.nodes.values():
@@ -185,13 +185,13 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
                     and node.spec.availability == Availability.ACTIVE
                 )
                 if is_old and is_fit and _always_restarts(job.spec.task):
-                    self.broken(f"job {job.spec.name} has no task on {node.name}")
+                    self.fail(f"job {job.spec.name} has no task on {node.name}")
             elif (
-                on_node(present)
+                occupies_node(present)
                 and (is_old or node.id in self._inherited)
                 and not keeps_tasks(node)
             ):
-                self.broken(f"{describe(present)} stays on {node.name}, which is down or drained")
+                self.fail(f"{describe(present)} stays on {node.name}, which is down or drained")
 
     def _check_global(self, service: Service, node: Node) -> None:
         """Check a global service on one node."""
@@ -209,8 +209,8 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
             return
         self.checked += 1
         there = history.tasks_in((service.id, 0, node.id))
-        if not any(map(is_live, there)):
-            self.broken(f"{service.spec.name} has no live task on {node.name}")
+        if not any(map(is_desired, there)):
+            self.fail(f"{service.spec.name} has no live task on {node.name}")
 
 
 def _always_restarts(spec: TaskSpec) -> bool:
@@ -255,8 +255,10 @@ class DelayedTasksAreStarted(HistoryInvariant):
                     waits[task.id] = _Wait(running, history.now, history.leadership)
                     self._expect(task)
             elif waits and waits.pop(task.id, None) is not None:
-                history.deadlines.met(self, task.id)
-            elif waits and change.old is not None and is_live(change.old) and not is_live(task):
+                history.deadlines.cancel(self, task.id)
+            elif (
+                waits and change.old is not None and is_desired(change.old) and not is_desired(task)
+            ):
                 self._await(task)
 
     def _await(self, stopped: Task) -> None:
@@ -275,7 +277,7 @@ class DelayedTasksAreStarted(HistoryInvariant):
         delay = max(restart_delay(other) for other in self._history.tasks_in(slot_of(task)))
         self._history.deadlines.expect(self, task.id, wait_of_slow_clock(delay) + TIME_LIMIT)
 
-    def overdue(self, key: str) -> None:
+    def on_deadline(self, key: str) -> None:
         """Report a task that still waits. Its predecessor may have stopped a moment ago, so the
         task is late only if its start was already possible at the last check."""
         history, wait = self._history, self._waits[key]
@@ -287,7 +289,7 @@ class DelayedTasksAreStarted(HistoryInvariant):
         is_free = is_over or all(map(self._ended, wait.awaited))
         if is_free and wait.was_free:
             self.checked += 1
-            self.broken(f"{describe(task)} has still not started")
+            self.fail(f"{describe(task)} has still not started")
         else:
             wait.was_free = is_free
             self._expect(task)
@@ -310,17 +312,17 @@ class EndedTasksAreReaped(HistoryInvariant):
         """Schedule checks for tasks that should stop or be deleted, and for removed services."""
         deadlines = self._history.deadlines
         for task, _, is_deleted in self._history.task_changes:
-            if is_live(task):
+            if is_desired(task):
                 continue
             if is_deleted:
-                deadlines.met(self, task.id)
-                deadlines.met(self, STOP + task.id)
+                deadlines.cancel(self, task.id)
+                deadlines.cancel(self, STOP + task.id)
             elif _is_deletable(task):
                 deadlines.expect(self, task.id, TIME_LIMIT)
-            elif on_node(task):
+            elif occupies_node(task):
                 self._expect_end(task)
             else:
-                deadlines.met(self, STOP + task.id)
+                deadlines.cancel(self, STOP + task.id)
         for change in changes:
             item = change.object
             if type(item) is Service and isinstance(change, Deleted) and item.job is None:
@@ -335,7 +337,7 @@ class EndedTasksAreReaped(HistoryInvariant):
         """Report a task that was told to stop and still runs, if its node and the leader were able
         to work."""
         history = self._history
-        if task is None or not on_node(task):
+        if task is None or not occupies_node(task):
             return
         node = history.nodes.get(task.node_id)
         if node is None:
@@ -345,9 +347,9 @@ class EndedTasksAreReaped(HistoryInvariant):
             self._expect_end(task)
             return
         self.checked += 1
-        self.broken(f"{describe(task)} was told to stop but still runs")
+        self.fail(f"{describe(task)} was told to stop but still runs")
 
-    def overdue(self, key: str) -> None:
+    def on_deadline(self, key: str) -> None:
         """Report a task that should be deleted by now, or tasks of a removed service."""
         if key.startswith(STOP):
             self._check_stopped(self._history.tasks.get(key.removeprefix(STOP)))
@@ -356,10 +358,10 @@ class EndedTasksAreReaped(HistoryInvariant):
         task = self._history.tasks.get(key)
         if task is not None:
             state = STATE_NAMES[task.status.state]
-            self.broken(f"{describe(task)} is {state} and marked for removal, but is not deleted")
+            self.fail(f"{describe(task)} is {state} and marked for removal, but is not deleted")
         for task in self._history.tasks_of(key):
             if task.desired_state < TaskState.REMOVE:
-                self.broken(f"{describe(task)} is not removed, but its service was")
+                self.fail(f"{describe(task)} is not removed, but its service was")
 
 
 def _is_deletable(task: Task) -> bool:

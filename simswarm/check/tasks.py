@@ -58,7 +58,7 @@ class StatesOnlyMoveForward(HistoryInvariant):
             ):
                 if now < was:
                     path = f"from {STATE_NAMES[was]} to {STATE_NAMES[now]}"
-                    self.broken(f"{what} of {describe(task)} went back {path}")
+                    self.fail(f"{what} of {describe(task)} went back {path}")
 
 
 class OneLiveTaskPerSlot(HistoryInvariant):
@@ -109,9 +109,9 @@ class OneLiveTaskPerSlot(HistoryInvariant):
             last = None
         if service is None or not _may_start_first(service):
             if not before + 1 == count == 2 or self._filled.pop(key, -1) != task.spec_version:
-                self.broken(f"{describe(task)} is one of {count} live tasks in its slot")
+                self.fail(f"{describe(task)} is one of {count} live tasks in its slot")
         elif count > before + 1 or last == update:
-            self.broken(f"{describe(task)} is again an additional live task: its slot has {count}")
+            self.fail(f"{describe(task)} is again an additional live task: its slot has {count}")
         self._grown[key, task.spec_version] = update
 
 

@@ -68,7 +68,7 @@ class NodesTrustEachOther(HistoryInvariant):
             # verify at a time within the certificate's life: other checks cover expiry
             verify(chain, trust, validity_of(chain)[1])
         except Untrusted as error:
-            self.broken(
+            self.fail(
                 f"{target.name} does not accept the certificate of {source.name}: {error.message}"
             )
 
@@ -103,7 +103,7 @@ class RemovedNodesAreNotServed(HistoryInvariant):
             return
         message = codec.decode(frame)
         if type(message) is not Assignments or message.kind is AssignmentsKind.COMPLETE:
-            self.broken(f"{manager} still serves the removed node {target.name}")
+            self.fail(f"{manager} still serves the removed node {target.name}")
 
 
 class DemotedManagersDeleteTheirState(HistoryInvariant):
@@ -121,10 +121,10 @@ class DemotedManagersDeleteTheirState(HistoryInvariant):
             return
         self.checked += 1
         if own.new_swarm is not None:
-            self.broken(f"{host.name} is a worker but has the root CA's key")
+            self.fail(f"{host.name} is a worker but has the root CA's key")
         elif membership.manager_files and not membership.is_clearing:
             files = ", ".join(membership.manager_files)
-            self.broken(f"{host.name} is a worker but keeps a manager's {files}")
+            self.fail(f"{host.name} is a worker but keeps a manager's {files}")
 
 
 class Trust:

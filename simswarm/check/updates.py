@@ -28,10 +28,10 @@ from simswarm.base.time import SECOND, Duration, Instant
 from simswarm.check.committed_history import (
     CommittedHistory,
     HistoryInvariant,
-    is_live,
+    earliest_timeout,
+    is_desired,
     keeps_tasks,
     slot_of,
-    wait_of_fast_clock,
 )
 from simswarm.check.replacement import is_updating
 from simswarm.check.tasks import describe
@@ -107,7 +107,7 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
         # an automatic rollback clears the previous spec; a manual one sets it
         by_hand = service.previous_spec is not None and now == UpdateState.ROLLBACK_STARTED
         if now not in _NEXT.get(was, ()) and not by_hand:
-            self.broken(f"update of {service.spec.name} went from {was.name} to {now.name}".lower())
+            self.fail(f"update of {service.spec.name} went from {was.name} to {now.name}".lower())
         if not by_hand and now in _BY_FAILURE:
             self._check_failure_action(service, old, now)
 
@@ -118,12 +118,12 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
         if action != _BY_FAILURE[now]:
             message = f"update of {service.spec.name} is {now.name}"
             message += f", but its failure action is {action.name}"
-            self.broken(message.lower())
+            self.fail(message.lower())
         elif now == UpdateState.ROLLBACK_STARTED and service.spec != old.previous_spec:
             message = (
                 f"update of {service.spec.name} rolls back to a spec other than the previous one"
             )
-            self.broken(message)
+            self.fail(message)
 
 
 class _Tally(NamedTuple):
@@ -184,7 +184,7 @@ class UpdatesTolerateFailures(HistoryInvariant):
             state = _state(service).name.lower()
             message = f"is {state} after {failed} failures in {tally.slots} slots"
             message += f" (max_failure_ratio {ratio:g})"
-            self.broken(f"update of {service.spec.name} {message}")
+            self.fail(f"update of {service.spec.name} {message}")
 
     def _outdated(self, service: Service) -> int:
         """Return the number of slots that had a live task with another container spec before this
@@ -245,36 +245,36 @@ class UpdatesRespectParallelism(HistoryInvariant):
         if service is None or service.job is not None or not self._replaces_healthy(task):
             return  # a changed job starts a new iteration with all tasks that may run at once
         if _state(service) in _PAUSED:
-            self.broken(f"{describe(task)} is updated while the update is paused")
+            self.fail(f"{describe(task)} is updated while the update is paused")
         if not is_updating(service) or task.spec_version != service.spec_version:
             return  # a task of another version is the last of an update that a new spec just ended
         run, config = self._run(service), _config(service)
         self._check_order(task, service, config)
         run.under_way[task.id] = None
         self.checked += 1
-        since = self._history.now - wait_of_fast_clock(config.delay)
+        since = self._history.now - earliest_timeout(config.delay)
         run.delayed = [at for at in run.delayed if at > since]
         at_once = len(run.under_way) + len(run.delayed)
         if config.parallelism and at_once > config.parallelism:
             message = f"{at_once} slots are under update at once (parallelism {config.parallelism})"
-            self.broken(f"{describe(task)}: {message}")
+            self.fail(f"{describe(task)}: {message}")
 
     def _check_order(self, new: Task, service: Service, config: UpdateConfig) -> None:
         """Check that the old task is shut down in the same entry (stop-first), or after the new one
         runs (start-first)."""
         others = self._history.tasks_in(slot_of(new))
-        overlaps = any(other.id != new.id and is_live(other) for other in others)
+        overlaps = any(other.id != new.id and is_desired(other) for other in others)
         start_first = config.order == UpdateOrder.START_FIRST
         if overlaps != start_first:
             position = "beside a running task" if overlaps else "after a running task was stopped"
             message = f"{describe(new)} is created {position}, but the order is {config.order.name}"
-            self.broken(message.lower())
+            self.fail(message.lower())
 
     def _replaces_healthy(self, new: Task) -> bool:
         """Return True if the slot had a task that ran or was starting, and that only an update
         replaces."""
         history = self._history
-        old_tasks = [task for task in history.neighbours(new) if is_live(task)]
+        old_tasks = [task for task in history.slot_siblings(new) if is_desired(task)]
         return (
             len(old_tasks) == 1
             and old_tasks[0].status.state <= TaskState.RUNNING
@@ -297,7 +297,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
             run.running[task.id] = self._history.now
         else:
             self._failed(run, task, self._history.now)
-        if task.status.state >= TaskState.RUNNING or not is_live(task):
+        if task.status.state >= TaskState.RUNNING or not is_desired(task):
             del run.under_way[task.id]
             run.last = self._history.now
             if task.status.state >= TaskState.RUNNING:
@@ -317,10 +317,10 @@ class UpdatesRespectParallelism(HistoryInvariant):
             period = DEFAULT_MONITOR if monitor is None else monitor
             self.checked += 1
             watched = self._history.now - run.last
-            if watched < wait_of_fast_clock(period):
+            if watched < earliest_timeout(period):
                 message = f"is complete after {watched / 1e9:.1f} s of monitoring"
                 message += f" instead of {period / 1e9:g} s"
-                self.broken(f"update of {service.spec.name} {message}")
+                self.fail(f"update of {service.spec.name} {message}")
             self._check_none_outdated(service, _config(old))
             if _state(service) == UpdateState.COMPLETED:
                 self._check_failure_ratio(service, _config(old), run.failed)
@@ -336,18 +336,16 @@ class UpdatesRespectParallelism(HistoryInvariant):
             return
         now, mode = self._history.now, service.spec.mode
         monitor = DEFAULT_MONITOR if config.monitor is None else config.monitor
-        begun = now - wait_of_fast_clock(
-            monitor if config.delay < monitor else config.delay + SECOND
-        )
+        begun = now - earliest_timeout(monitor if config.delay < monitor else config.delay + SECOND)
         counted = [
             ended
             for since, ended in failed
-            if max(ended, begun) - since < wait_of_fast_clock(monitor) and now - ended > SECOND
+            if max(ended, begun) - since < earliest_timeout(monitor) and now - ended > SECOND
         ]
         slots = mode.replicas if isinstance(mode, Replicated) else len(self._history.nodes)
         if len(counted) > slots * (config.max_failure_ratio + 0.001):
             message = f"is complete though {len(counted)} of {slots} tasks failed"
-            self.broken(f"update of {service.spec.name} {message}")
+            self.fail(f"update of {service.spec.name} {message}")
 
     def _check_none_outdated(self, service: Service, config: UpdateConfig) -> None:
         """Report an outdated task after an update that tolerates no failure."""
@@ -357,12 +355,12 @@ class UpdatesRespectParallelism(HistoryInvariant):
         if tolerates_failures or not isinstance(service.spec.mode, Replicated):
             return
         for task in self._history.tasks_of(service.id):
-            wanted = is_live(task)
+            wanted = is_desired(task)
             if wanted and task.spec.container != service.spec.task.container:
                 message = (
                     f"update of {service.spec.name} is complete, but {describe(task)} is outdated"
                 )
-                self.broken(message)
+                self.fail(message)
 
 
 _PAUSED = (UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED)

@@ -20,7 +20,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simswarm.base.time import SECOND, Duration, Instant
-from simswarm.check.committed_history import CommittedHistory, HistoryInvariant, is_live, on_node
+from simswarm.check.committed_history import (
+    CommittedHistory,
+    HistoryInvariant,
+    is_desired,
+    occupies_node,
+)
 from simswarm.check.tasks import describe
 from simswarm.model.objects import Task, TaskState, Volume
 from simswarm.model.specs import Availability
@@ -55,7 +60,7 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
                 self._follow(task, old, is_deleted)
 
     def _follow(self, task: Task, old: Task | None, is_deleted: bool) -> None:
-        uses = on_node(task) and not is_deleted
+        uses = occupies_node(task) and not is_deleted
         began = uses and (old is None or not old.node_id or not old.volumes)
         starts = task.status.state == TaskState.RUNNING and not (
             old is not None and old.status.state == TaskState.RUNNING
@@ -93,15 +98,15 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
         ):
             message = f"{describe(task)} gets volume {volume.spec.name}"
             message += f", which it can't share with {describe(others[0])}"
-            self.broken(message)
+            self.fail(message)
 
     def _check_publication(self, task: Task, volume: Volume) -> None:
         self.checked += 1
         there = volume.publication_on(task.node_id)
         if there is None or there.state is not PublishState.PUBLISHED:
-            self.broken(f"{describe(task)} runs where volume {volume.spec.name} is not published")
+            self.fail(f"{describe(task)} runs where volume {volume.spec.name} is not published")
 
-    def overdue(self, key: str) -> None:
+    def on_deadline(self, key: str) -> None:
         """Report a volume that is published on a node without a task that uses it."""
         volume = self._history.volumes.get(key)
         if volume is None:
@@ -123,7 +128,7 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
         node = self._history.nodes.get(idle[0])
         where = idle[0] if node is None else node.name
         message = f"volume {volume.spec.name} is still published on {where}, where no task uses it"
-        self.broken(message)
+        self.fail(message)
 
     def _check_drained(self, volume: Volume) -> None:
         """Report tasks that use a drained volume."""
@@ -133,13 +138,13 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
             return
         self.checked += 1
         for task in self._tasks(volume.id):
-            if is_live(task):
-                self.broken(f"{describe(task)} still uses the drained volume {volume.spec.name}")
+            if is_desired(task):
+                self.fail(f"{describe(task)} still uses the drained volume {volume.spec.name}")
 
     def _tasks(self, id: str) -> Iterator[Task]:
         """Return the tasks that use a volume."""
         known = (self._history.tasks.get(task) for task in self._users.get(id, ()))
-        return (task for task in known if task is not None and on_node(task))
+        return (task for task in known if task is not None and occupies_node(task))
 
 
 def _writes(task: Task, volume: Volume) -> bool:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
 
 GOSSIP_KINDS = ("spread", "views", "stale")
-OF_SWEEP, OF_RUN = (
+SWEEP_KINDS, RUN_KINDS = (
     ("ecdf",),
     ("tasks", "roles", "requests", "exposure", "topology", *GOSSIP_KINDS),
 )
@@ -49,7 +49,7 @@ def plot(
     """Draw a figure and keep the numbers behind it."""
     source = _found(source)
     of_sweep = source.is_dir()
-    known = OF_SWEEP if of_sweep else OF_RUN
+    known = SWEEP_KINDS if of_sweep else RUN_KINDS
     chosen = kind or known[0]
     if chosen not in known:
         what = "a sweep" if of_sweep else "one run"

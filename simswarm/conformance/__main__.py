@@ -47,9 +47,9 @@ COMPONENTS: Mapping[str, Callable[[Json], Json]] = {
     "naming": identity.naming,
     "networkdb": gossip.networkdb,
     "overlay_peers": gossip.overlay_peers,
-    "reaper": partial(loops.orchestrator, TaskReaper, quiet=0.6),
+    "reaper": partial(loops.orchestrator, TaskReaper, step_seconds=0.6),
     "replicated": partial(loops.orchestrator, ReplicatedOrchestrator),
-    "restart": partial(loops.orchestrator, ReplicatedOrchestrator, quiet=0.12),
+    "restart": partial(loops.orchestrator, ReplicatedOrchestrator, step_seconds=0.12),
     "scheduler": loops.scheduler,
     "service_commands": client.service_commands,
     "stack_files": stack_files.stack_files,
@@ -60,7 +60,7 @@ COMPONENTS: Mapping[str, Callable[[Json], Json]] = {
 }
 
 
-class NoCase(Exception):
+class InvalidCase(Exception):
     """A line of the input is not a case."""
 
 
@@ -68,7 +68,7 @@ def answers(component: str, lines: Iterable[str], errors: TextIO) -> Iterable[Js
     """Yield the answer to each line.
 
     Raises:
-        NoCase: a line isn't a JSON object with `case` and `input`.
+        InvalidCase: a line isn't a JSON object with `case` and `input`.
     """
     answer = COMPONENTS[component]
     for number, line in enumerate(lines, 1):
@@ -88,9 +88,9 @@ def _case(number: int, line: str) -> tuple[Any, Json]:
         read = json.loads(line)
         case, case_input = read["case"], read["input"]
     except (ValueError, LookupError, TypeError) as error:
-        raise NoCase(f"line {number}: not a case: {type(error).__name__}: {error}") from None
+        raise InvalidCase(f"line {number}: not a case: {type(error).__name__}: {error}") from None
     if not isinstance(case_input, dict):
-        raise NoCase(f"line {number}: `input` is not an object")
+        raise InvalidCase(f"line {number}: `input` is not an object")
     return case, case_input
 
 
@@ -104,7 +104,7 @@ def main(arguments: list[str]) -> int:
     try:
         for answer in answers(arguments[0], sys.stdin, sys.stderr):
             sys.stdout.write(printable(json.dumps(answer, ensure_ascii=False)) + "\n")
-    except NoCase as error:
+    except InvalidCase as error:
         print(printable(str(error)), file=sys.stderr)
         return 2
     return 0

@@ -22,7 +22,7 @@ def orchestrator(
     kind: Callable[[Leadership], ControlLoop],
     data: Json,
     *,
-    quiet: float = 0.15,
+    step_seconds: float = 0.15,
     with_texts: bool = False,
 ) -> Json:
     """Run one control loop; return a snapshot after its start and after each step.
@@ -30,7 +30,7 @@ def orchestrator(
     Args:
         kind: the class of the loop.
         data: the case.
-        quiet: the seconds between two steps.
+        step_seconds: the seconds between two steps.
         with_texts: include the tasks' messages and errors.
     """
     bench = Bench()
@@ -38,11 +38,11 @@ def orchestrator(
     bench.load(cluster(data.get("task_history_retention_limit") or 0))
     case.load(data)
     bench.start(kind(bench.lead()))
-    bench.run(quiet)
+    bench.run(step_seconds)
     outcome = [_snapshot(case, with_texts=with_texts)]
     for step in data.get("steps") or ():
         case.step(step)
-        bench.run(quiet)
+        bench.run(step_seconds)
         outcome.append(_snapshot(case, with_texts=with_texts))
     return {"outcome": outcome}
 

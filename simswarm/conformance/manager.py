@@ -36,7 +36,7 @@ class Manager:
     def answer(self, caller: CallerRef, result: control.Result) -> None:
         self._answered.append(result)
 
-    def answer_partly(self, caller: CallerRef, part: control.Result) -> None:
+    def send_part(self, caller: CallerRef, part: control.Result) -> None:
         raise AssertionError(part)
 
     @property

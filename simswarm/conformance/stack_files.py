@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from simswarm.conformance.client import Context, Swarm
 from simswarm.conformance.objects import Json
-from simswarm.model.compose import Config, Refusal
+from simswarm.model.compose import Config, StackRefusal
 from simswarm.scenario.compose.loader import ComposeFile, load, reason
 
 _HOME, _ABOVE = "/<home>", "/<above>"
@@ -39,7 +39,7 @@ class StackFolder(Context):
         try:
             return "" if path == "-" else self._content(posixpath.join(_FOLDER, path)).decode()
         except OSError as error:
-            raise Refusal(reason(error, path)) from None
+            raise StackRefusal(reason(error, path)) from None
 
     def _content(self, path: str) -> bytes:
         """Read a file by its absolute path."""

@@ -193,7 +193,7 @@ def _deploy_secrets_and_configs(
             for key, one in declared_secrets_and_configs(config, kind).items()
             if not one.external
         ]
-    except compose.Refusal as refusal:
+    except compose.StackRefusal as refusal:
         raise Refusal(refusal.message) from None
     return (yield from run_all(*(_deploy_secret_or_config(kind, spec) for spec in wanted)))
 
@@ -227,7 +227,7 @@ def _deploy_services(
             spec: ServiceSpec | UnknownWord = yield from _convert(config, one, stack)
         except UnknownWord as unknown:
             spec = unknown
-        except compose.Refusal as refusal:
+        except compose.StackRefusal as refusal:
             raise Refusal(f"service {one.name}: {refusal.message}") from None
         converted[scoped(stack, one.name)] = spec
     return (

@@ -52,7 +52,7 @@ def is_user_defined(network: str) -> bool:
     return network not in _NODE_NETWORKS and not network.startswith("container:")
 
 
-class UnknownWord(compose.Refusal):
+class UnknownWord(compose.StackRefusal):
     """The engine, not the client, refuses a word. It does so when the service is created."""
 
 
@@ -167,8 +167,8 @@ class _Service:
             endpoint=self._endpoint(),
         )
 
-    def _refusal(self, message: str, *below: str | int) -> compose.Refusal:
-        return compose.Refusal(message, ("services", self._service.name, *below))
+    def _refusal(self, message: str, *below: str | int) -> compose.StackRefusal:
+        return compose.StackRefusal(message, ("services", self._service.name, *below))
 
     def _mode(self) -> specs.ServiceMode:
         mode, replicas = self._service.deploy.mode, self._service.deploy.replicas

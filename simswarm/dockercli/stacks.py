@@ -104,7 +104,7 @@ def secret_or_config_spec(key: str, item: FileObjectConfig, stack: StackName) ->
         Refusal: its file can't be read.
     """
     if item.unreadable and not item.driver:
-        raise compose.Refusal(item.unreadable)
+        raise compose.StackRefusal(item.unreadable)
     return SecretOrConfigSpec(
         item.name or scoped(stack, key),
         b"" if item.driver else item.data,
@@ -127,7 +127,7 @@ def secret_or_config_references(
 
     def name_of(key: str, at: Path) -> str:
         if key not in declared:
-            raise compose.Refusal(f"undefined {kind} {quoted(key)}", at)
+            raise compose.StackRefusal(f"undefined {kind} {quoted(key)}", at)
         return declared[key].name or scoped(stack, key)
 
     found = [
@@ -148,7 +148,7 @@ def secret_or_config_references(
     for number, one in enumerate(found):
         if one.file in [earlier.file for earlier in found[:number]]:
             message = f"duplicate {kind} target for {one.name} not allowed"
-            raise compose.Refusal(message, (*path, number))
+            raise compose.StackRefusal(message, (*path, number))
     if of_runtime:
         found.append(Reference("", of_runtime))  # without a file
     # in order of name, so that another order in the file doesn't restart tasks

@@ -60,7 +60,7 @@ from simswarm.base.effects import (
 from simswarm.base.time import Instant
 from simswarm.base.trace import TraceRecord
 from simswarm.check.ballots import Ballots
-from simswarm.check.durability import PROMISES, DurableBeforeAcknowledged
+from simswarm.check.durability import PROMISE_TAGS, DurableBeforeAcknowledged
 from simswarm.check.raft_rules import RaftRules, config_text, is_quorum, quorums_overlap
 from simswarm.check.raft_safety import EntryHead, RaftSafety, record_heads
 from simswarm.hunt.found import InvariantViolated, raise_violation, violated
@@ -88,19 +88,23 @@ class Oracles:
     """Observes all members of a simulated Raft group."""
 
     def __init__(
-        self, clock: Callable[[], Instant], plan: Plan, cuts: Mapping[int, None], world: World
+        self,
+        clock: Callable[[], Instant],
+        plan: Plan,
+        network_faults: Mapping[int, None],
+        world: World,
     ) -> None:
-        """`cuts`: network faults in force."""
+        """`network_faults`: those in force."""
         self.safety = RaftSafety(clock)
         self.durability = DurableBeforeAcknowledged(clock)
         self.ballots = Ballots(violated)
         self.rules = RaftRules(self.safety, self.durability, self.ballots)
-        founders = range(1, plan.members + 1)
-        keeps = plan.snapshot_every > 0
-        self.reference = Reference(founders, plan.session_life, snapshots=keeps)
+        initial_members = range(1, plan.members + 1)
+        has_snapshots = plan.snapshot_every > 0
+        self.reference = Reference(initial_members, plan.session_life, snapshots=has_snapshots)
         self._work_limit = WorkLimit(plan, world)
         self._steps = 0
-        self._cuts = cuts
+        self._network_faults = network_faults
         self._leases = plan.reads == "lease"
         self._probes = ProbeChecker()
         self._states: dict[str, MemberState] = {name: MemberState(name) for name in plan.machines}
@@ -182,7 +186,7 @@ class Oracles:
             self._probes.check(state.name, state.raft, _id(input.source))
 
     def on_record(self, record: TraceRecord) -> None:
-        """Elections are counted."""
+        """Count elections."""
         if record.kind == "raft.role" and ("role", "leader") in record.fields:
             self.counters["elections"] += 1
 
@@ -303,7 +307,7 @@ class Oracles:
         if progress is None or other.raft.term != state.raft.term:
             return
         if state.node.wal.is_deferring or other.node.wal.is_deferring:
-            return  # what is written is not what their logs are by now
+            return  # a log on disk is about to be replaced by a snapshot
         own, its = (member.followed.at(progress.match) for member in (state, other))
         if own is not None and its is not None and own != its:
             message = f"{state.name} believes that {source} holds {progress.match} entries"
@@ -338,7 +342,7 @@ class Oracles:
         """A member's commit index has moved, or it has won an election."""
         raft, name = state.raft, state.name
         if state.node.wal.is_deferring:
-            return  # a leader's snapshot is on its way to the disk, and the log begins behind it
+            return  # a leader's snapshot is on its way to the disk, and the log begins after it
         self.safety.stepped(name, raft)
         if self.safety.committed > self.counters["commits"]:
             self.counters["commits"] = self.safety.committed
@@ -380,7 +384,7 @@ class Oracles:
             return
         before = self.reference.configs[-2][1]
         self.count("configuration changed")
-        if self._cuts:
+        if self._network_faults:
             self.count("configuration changed under a network fault")
         if after.outgoing:
             self.count("joint configuration entered")
@@ -481,7 +485,7 @@ def _may_change_state(effects: list[Effect]) -> bool:
     """Return True if a step may have changed anything: every change has an effect or a record."""
     for effect in effects:
         if type(effect) is Send:
-            if tag_of(effect.frame) in PROMISES:
+            if tag_of(effect.frame) in PROMISE_TAGS:
                 return True
         elif type(effect) is not SetTimer:
             return True

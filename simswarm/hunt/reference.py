@@ -191,7 +191,7 @@ class MembershipTracker:
             self.counters["commits"] = reference.index
 
     def on_record(self, record: TraceRecord) -> None:
-        """Elections are counted."""
+        """Count elections."""
         if record.kind == "raft.role" and ("role", "leader") in record.fields:
             self.counters["elections"] += 1
 

@@ -216,7 +216,7 @@ def _invariants(outcome: Outcome) -> list[Invariant]:
         invariant = Invariant(name, lambda: int(answered or outcome.at))
         invariant.checked = outcome.steps
         if outcome.violated and name == outcome.invariant:
-            invariant.broken(outcome.message)
+            invariant.fail(outcome.message)
         found.append(invariant)
     return found
 

@@ -100,7 +100,7 @@ class Link:
             return
         if len(self._queue) >= STREAM_QUEUE_LIMIT:
             self._owner.dropped(self.target, frame, "queue full")
-            self.broke()
+            self.on_broken()
             return
         now = asyncio.get_running_loop().time()
         self._queue.append(_Waiting(frame, self._arrival_time(frame), now))
@@ -118,7 +118,7 @@ class Link:
         self._due = max(self._due, now + delay)
         return self._due
 
-    def nudge(self) -> None:
+    def wake(self) -> None:
         """Check the queue again, because the link's faults have changed."""
         self._changed.set()
 
@@ -126,7 +126,7 @@ class Link:
         """Use a new connection for the next frame, so that the peer sees the new certificate."""
         self._carrier.finish()
 
-    def broke(self) -> None:
+    def on_broken(self) -> None:
         """Drop all waiting frames; the next frame opens a new stream."""
         for waiting in self._queue:
             self._owner.dropped(self.target, waiting.frame, "stream broke")
@@ -147,7 +147,7 @@ class Link:
                     await self._carrier.carry(item.frame)
                 except OSError:
                     if self._queue and self._queue[0] is item:
-                        self.broke()
+                        self.on_broken()
                     continue
                 if self._queue and self._queue[0] is item:
                     self._queue.popleft()
@@ -186,7 +186,7 @@ class Link:
             self._owner.dropped(self.target, item.frame, "too late")
             self._queue.popleft()
         else:
-            self.broke()
+            self.on_broken()
 
     async def _wait_for_change(self, limit: float) -> None:
         try:

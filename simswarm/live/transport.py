@@ -65,7 +65,7 @@ from simswarm.live.framing import (
 from simswarm.live.link import Carrier, Link
 from simswarm.live.sharedkey import Endpoint, connection_proof
 from simswarm.live.tls import JOINERS_PORT, Accepted, TLSContexts, peer_certificate
-from simswarm.pki.certificates import MANAGER, ROLE_UNITS, begins_with
+from simswarm.pki.certificates import MANAGER, ROLE_UNITS, has_leaf
 from simswarm.sim.distributions import MILLION
 from simswarm.sim.network.faults import LinkFault
 from simswarm.wire.ca import FromCA, ToCA
@@ -155,7 +155,7 @@ class Transport:
             if self.endpoints.get(peer, endpoint) != endpoint:
                 for (target, _), link in list(self._links.items()):
                     if target == peer and target != self.name:
-                        link.broke()
+                        link.on_broken()
             self.endpoints[peer] = endpoint
 
     def use_certificate(self, chain: bytes, key: bytes, trust: bytes) -> None:
@@ -171,7 +171,7 @@ class Transport:
         """Apply these link faults from now on, and no others."""
         self._faults = dict(table)
         for link in self._links.values():
-            link.nudge()
+            link.wake()
 
     # ── sending ──────────────────────────────────────────────────────────────────────────────
 
@@ -194,10 +194,10 @@ class Transport:
 
     def _carrier(self, target: Address, channel: Channel) -> Carrier:
         if target == self.name:
-            return _Loopback(self, channel, self._receiver)
+            return _LoopbackCarrier(self, channel, self._receiver)
         if target in self._joiners:
-            return _Answers(self._joiners[target])
-        return _Connection(self, target, channel)
+            return _JoinerCarrier(self._joiners[target])
+        return _PeerCarrier(self, target, channel)
 
     def send_datagram(self, target: Address, frame: bytes) -> None:
         """Send a datagram now; it may be lost, duplicated or reordered."""
@@ -285,7 +285,7 @@ class Transport:
         """Break the link whose connection the peer has closed."""
         link = self._links.get((target, channel))
         if link is not None and not self._closed:
-            link.broke()
+            link.on_broken()
 
     # ── receiving ────────────────────────────────────────────────────────────────────────────
 
@@ -298,7 +298,7 @@ class Transport:
         try:
             await connection.serve(pending.connection)
             greeting = read_hello(await read_frame(connection.reader, MAX_UNPROVEN_BYTES))
-            if not begins_with(greeting.chain, connection.certificate):
+            if not has_leaf(greeting.chain, connection.certificate):
                 return  # The chain belongs to somebody else.
             pending.leave()
             name, channel = greeting.name, greeting.channel
@@ -384,7 +384,7 @@ def _listen(host: str, port: int) -> socket.socket:
     return socket.create_server((host, port), backlog=BACKLOG)
 
 
-class _Connection:
+class _PeerCarrier:
     """The carrier of a link to another node: a TCP connection, opened on demand."""
 
     def __init__(self, transport: Transport, target: Address, channel: Channel) -> None:
@@ -407,7 +407,7 @@ class _Connection:
         """Wait for the end of a connection; for a joiner, also receive the answers on it."""
         with contextlib.suppress(OSError, asyncio.IncompleteReadError, RemoteProtocolError):
             greeting = read_hello(await read_frame(reader, MAX_UNPROVEN_BYTES))
-            chain = greeting.chain if begins_with(greeting.chain, peer_certificate(writer)) else b""
+            chain = greeting.chain if has_leaf(greeting.chain, peer_certificate(writer)) else b""
             while True:
                 frame = await read_frame(reader, MAX_ANSWER_BYTES)
                 self._transport.answered(self._target, self._channel, frame, chain)
@@ -426,7 +426,7 @@ class _Connection:
             self._writer = None
 
 
-class _Answers:
+class _JoinerCarrier:
     """The carrier of a link to a joiner: the connection that the joiner opened."""
 
     def __init__(self, connection: Accepted) -> None:
@@ -443,7 +443,7 @@ class _Answers:
         self._connection.abort()
 
 
-class _Loopback:
+class _LoopbackCarrier:
     """The carrier of a node's link to itself."""
 
     def __init__(self, transport: Transport, channel: Channel, receiver: Receiver) -> None:

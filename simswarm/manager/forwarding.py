@@ -212,7 +212,7 @@ class ApiProxy:
         if self._forget(caller) is None and self.api is not None:
             self.api.forget(caller)
 
-    def answer_partly(self, caller: CallerRef, part: Result) -> None:
+    def send_part(self, caller: CallerRef, part: Result) -> None:
         """Send a part of an answer."""
         if caller.via:
             forwarded = ForwardedPart(caller.id, codec.encode(part))

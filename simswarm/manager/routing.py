@@ -44,5 +44,5 @@ class Answers(Protocol):
     def answer(self, caller: CallerRef, result: Result) -> None:
         """Send the answer, or the last part of one."""
 
-    def answer_partly(self, caller: CallerRef, part: Result) -> None:
+    def send_part(self, caller: CallerRef, part: Result) -> None:
         """Send a part of an answer; more will follow."""

@@ -19,7 +19,7 @@ Path = tuple[str | int, ...]
 """A place in a stack file: `("services", "web", "ports", 0)`."""
 Purpose = Literal["deploy", "config", "config without variables"]
 """The command for which files are read: `stack deploy`, or `stack config`."""
-Unused = tuple[tuple[str, Any], ...]
+IgnoredKeys = tuple[tuple[str, Any], ...]
 """Keys with their values that only `docker stack config` shows."""
 Environment = tuple[tuple[str, str | None], ...]
 """Variables, sorted by name. None: the name alone, without a value."""
@@ -34,7 +34,7 @@ class Remark(Value, frozen=True):
     file: int = 0
 
 
-class Refusal(SimswarmError):
+class StackRefusal(SimswarmError):
     """Docker refuses the stack file. The message is what the client prints on stderr."""
 
     def __init__(self, message: str, path: Path = (), hint: str = "", *, key: bool = False) -> None:
@@ -45,7 +45,7 @@ class Refusal(SimswarmError):
         """The index of the file, if there are several."""
         self.remarks: tuple[Remark, ...] = ()
         """Lines that the client has printed before."""
-        self.others: tuple[Refusal, ...] = ()
+        self.others: tuple[StackRefusal, ...] = ()
         """Further errors in the file, which docker's client doesn't mention."""
 
 
@@ -263,7 +263,7 @@ class ServiceConfig(Value, frozen=True):
     user: str = ""
     volumes: tuple[ServiceVolumeConfig, ...] = ()
     working_dir: str = ""
-    unused: Unused = ()
+    unused: IgnoredKeys = ()
 
 
 class Ipam(Value, frozen=True):
@@ -327,4 +327,4 @@ class Config(Value, frozen=True):
     remarks: tuple[Remark, ...] = ()
     """Lines that the client prints before it deploys the stack."""
     version: str = ""
-    extensions: Unused = ()
+    extensions: IgnoredKeys = ()

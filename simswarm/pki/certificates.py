@@ -251,7 +251,7 @@ def is_for(chain: bytes, key: bytes) -> bool:
     return parse_chain(chain)[0].public_key() == loaded(key).public_key()
 
 
-def begins_with(chain: bytes, certificate: bytes | None) -> bool:
+def has_leaf(chain: bytes, certificate: bytes | None) -> bool:
     """True if a chain's first certificate is this one (DER)."""
     try:
         first = parse_chain(chain)[0]

@@ -200,6 +200,6 @@ def test_the_number_of_kept_violations_is_limited():
     invariant, told = Invariant("something", lambda: 0), []
     invariant.announce = lambda broken, violation: told.append(violation)
     for _ in range(KEPT + 5):
-        invariant.broken("broken")
+        invariant.fail("broken")
     assert (len(invariant.violations), invariant.suppressed) == (KEPT, 5)
     assert len(told) == KEPT

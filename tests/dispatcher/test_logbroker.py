@@ -46,7 +46,7 @@ class Swarm(Bench):
         assert self.end is None, "an answer after the last"
         self.end = result
 
-    def answer_partly(self, ticket: CallerRef, part: Result) -> None:
+    def send_part(self, ticket: CallerRef, part: Result) -> None:
         assert self.end is None, "a part after the last"
         self.read.append(part)
 

@@ -62,7 +62,7 @@ class Leader:
         self._has_ended = True
         self._answered.append(result)
 
-    def answer_partly(self, caller: CallerRef, part: Result) -> None:
+    def send_part(self, caller: CallerRef, part: Result) -> None:
         """There is more to come."""
         assert not self._has_ended
         self._answered.append(part)

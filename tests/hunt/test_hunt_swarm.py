@@ -221,7 +221,7 @@ def test_what_comes_after_a_broken_invariant_is_cut_off(monkeypatch):
         paused = [record for record in run.records if record.kind == "process.pause"]
         if paused and runner.end >= 12 * SECOND:
             run.invariants[0].clock = lambda: 12 * SECOND
-            run.invariants[0].broken("made up")
+            run.invariants[0].fail("made up")
             run.result["verdict"] = "fail"
         return run
 

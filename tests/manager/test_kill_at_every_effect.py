@@ -16,7 +16,7 @@ import pytest
 from simswarm.base.effects import Effect, Observe, Send, Write, WriteMode, Written
 from simswarm.base.records import frame, frame_file
 from simswarm.base.time import SECOND
-from simswarm.check.durability import PROMISES, DurableBeforeAcknowledged
+from simswarm.check.durability import PROMISE_TAGS, DurableBeforeAcknowledged
 from simswarm.check.raft_safety import RaftSafety, record_heads
 from simswarm.model.config import RaftSettings
 from simswarm.model.objects import Service
@@ -93,7 +93,7 @@ class Anomaly(Trio):
                     heads = record_heads(write.records)
                     self.safety.wrote(name, write, heads)
                     self.durability.wrote(name, write, heads)
-            elif isinstance(effect, Send) and codec.tag_of(effect.frame) in PROMISES:
+            elif isinstance(effect, Send) and codec.tag_of(effect.frame) in PROMISE_TAGS:
                 self.durability.sent(name, effect)
         if not replica.consensus.wal.is_deferring:
             self.safety.stepped(name, replica.consensus.raw.raft)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.model.compose import Refusal, ServiceNetworkConfig, UpdateConfig
+from simswarm.model.compose import ServiceNetworkConfig, StackRefusal, UpdateConfig
 from simswarm.scenario.compose.loader import ComposeFile, load
 
 RECORDED = [
@@ -39,7 +39,7 @@ def printed(case, client):
         config = read_files(
             case["files"], client, case.get("environment"), case.get("order", ["s.yml"])
         )
-    except Refusal as refusal:
+    except StackRefusal as refusal:
         lines = [*(one.text for one in refusal.remarks), refusal.message]
     else:
         lines = [one.text for one in config.remarks]
@@ -81,9 +81,9 @@ def test_numbers_in_the_environment_are_printed_as_go_prints_them():
 
 def test_clients_before_28_read_yaml_1_1():
     text = "environment: {X: yes}, labels: &l {a: b}, command: [1], command: sleep 5"
-    with pytest.raises(Refusal, match="X must be a string, number or null"):
+    with pytest.raises(StackRefusal, match="X must be a string, number or null"):
         service(text, OLD)
-    with pytest.raises(Refusal, match='mapping key "command" already defined'):
+    with pytest.raises(StackRefusal, match='mapping key "command" already defined'):
         service(text)
 
 
@@ -135,7 +135,7 @@ def test_in_old_clients_a_second_file_appends_commands_and_cannot_say_0():
 
 
 def test_a_refusal_names_its_place_and_further_errors():
-    with pytest.raises(Refusal) as refused:
+    with pytest.raises(StackRefusal) as refused:
         service("tty: 5, user: 7, ports: {}")
     every = [refused.value, *refused.value.others]
     assert {one.path for one in every} == {
@@ -147,12 +147,12 @@ def test_a_refusal_names_its_place_and_further_errors():
 
 def test_ranges_of_ports_cannot_fill_the_memory():
     ports = ", ".join(["'1-65535:1-65535'"] * 1000)
-    with pytest.raises(Refusal, match="more than 400,000 published ports"):
+    with pytest.raises(StackRefusal, match="more than 400,000 published ports"):
         service(f"ports: [{ports}]")
 
 
 def test_numbers_that_are_none_are_printed_like_in_go():
-    with pytest.raises(Refusal, match=r"Non-string key .* NaN"):
+    with pytest.raises(StackRefusal, match=r"Non-string key .* NaN"):
         service("environment: {.nan: 1}", OLD)
-    with pytest.raises(Refusal, match=r"unsupported value: .Inf"):
+    with pytest.raises(StackRefusal, match=r"unsupported value: .Inf"):
         service("environment: {A: .inf}")

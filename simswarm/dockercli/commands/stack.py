@@ -23,8 +23,7 @@ from simswarm.dockercli.formatters.stack_config import stack_config
 from simswarm.dockercli.objects import list_syntax
 from simswarm.dockercli.script import Script, Warn, ask, conversation, finish, run_all
 from simswarm.dockercli.stacks import NAMESPACE_LABEL
-from simswarm.model.compose import Config, Purpose, Remark
-from simswarm.model.compose import Refusal as StackRefusal
+from simswarm.model.compose import Config, Purpose, Remark, StackRefusal
 from simswarm.model.objects import Network, SecretOrConfig, Service
 from simswarm.model.versions import version
 from simswarm.wire.control import Removed, Request

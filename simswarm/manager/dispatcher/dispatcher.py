@@ -33,9 +33,9 @@ from simswarm.manager.dispatcher.sessions import (
     NOT_ITS_TASK,
     OWNER,
     STOPPED,
+    AgentRefusal,
     AssignmentStream,
     NodeSession,
-    Refusal,
     Sessions,
 )
 from simswarm.manager.dispatcher.status import (
@@ -280,7 +280,7 @@ class Dispatcher(ControlLoop):
             self._open(route, identity, message)
             return
         session = self._sessions.check(message.node_id, message.session_id, identity, route)
-        if isinstance(session, Refusal):
+        if isinstance(session, AgentRefusal):
             request = message.request if isinstance(message, dispatcher.UpdateTaskStatus) else 0
             self._refuse(route, message.session_id, session, request)
             return
@@ -304,7 +304,7 @@ class Dispatcher(ControlLoop):
         offered = message.session_id
         if session is not None and not session.may_open(offered, self._out.now.mono):
             text = f"node {message.node_id} exceeded rate limit count of registrations"
-            self._refuse(route, offered, Refusal("unavailable", text))
+            self._refuse(route, offered, AgentRefusal("unavailable", text))
             return
         node = self._store.get(Node, message.node_id)
         if node is None:
@@ -464,7 +464,7 @@ class Dispatcher(ControlLoop):
             self._out.cancel_timer(session.batch_key)
         session.stream = None
 
-    def _refuse(self, route: Route, session_id: str, why: Refusal, request: int = 0) -> None:
+    def _refuse(self, route: Route, session_id: str, why: AgentRefusal, request: int = 0) -> None:
         refused = dispatcher.SessionRefused(session_id, why.code, why.message, request)
         send_to_agent(self._out, route, refused, Channel.CONTROL)
 

@@ -115,7 +115,7 @@ class LogBroker:
         nodes = dict.fromkeys(request.selector.nodes, request.options.since)
         subscription = _LogSubscription(self._last, caller, request, answers, nodes)
         self._open[self._last] = subscription
-        answers.answer_partly(caller, LogLines())
+        answers.send_part(caller, LogLines())
         for task in self._matching_tasks(subscription):
             subscription.add_task(task)
         for node_id in tuple(subscription.nodes):
@@ -158,7 +158,7 @@ class LogBroker:
             return
         subscription.nodes[node_id] = max(subscription.nodes[node_id], message.lines[-1].at + 1)
         lines = LogLines(node_id, task.service_id, task.id, task.slot, message.lines)
-        subscription.answers.answer_partly(subscription.caller, lines)
+        subscription.answers.send_part(subscription.caller, lines)
 
     def node_joined(self, node_id: str) -> None:
         """Ask a node that has registered for logs that are followed."""

@@ -300,19 +300,19 @@ OWNER = "dispatcher"
 NOWHERE = Route("")
 
 
-class Refusal(Value, frozen=True):
+class AgentRefusal(Value, frozen=True):
     """The reason for refusing an agent, with Swarm's code and message."""
 
     code: str
     message: str
 
 
-NODE_NOT_REGISTERED = Refusal("not found", "node not registered")
-NODE_NOT_FOUND = Refusal("unknown", "node not found")
-SESSION_INVALID = Refusal("invalid argument", "session invalid")
-STOPPED = Refusal("aborted", "dispatcher is stopped")
-NOT_ITS_TASK = Refusal("permission denied", "cannot update a task not assigned this node")
-NOT_ITS_NODE = Refusal("permission denied", "node does not belong to the caller")
+NODE_NOT_REGISTERED = AgentRefusal("not found", "node not registered")
+NODE_NOT_FOUND = AgentRefusal("unknown", "node not found")
+SESSION_INVALID = AgentRefusal("invalid argument", "session invalid")
+STOPPED = AgentRefusal("aborted", "dispatcher is stopped")
+NOT_ITS_TASK = AgentRefusal("permission denied", "cannot update a task not assigned this node")
+NOT_ITS_NODE = AgentRefusal("permission denied", "node does not belong to the caller")
 
 
 class NodeSession:
@@ -366,7 +366,7 @@ class Sessions:
 
     def check(
         self, node_id: str, session_id: str, identity: Identity, route: Route
-    ) -> NodeSession | Refusal:
+    ) -> NodeSession | AgentRefusal:
         """Return the node's session if the message may use it, or the reason why not.
 
         If the message came by another route than the session's, one of the two is outdated. Either

@@ -17,7 +17,7 @@ from simswarm.dockercli import values
 from simswarm.dockercli.flags import BadValue
 from simswarm.dockercli.shell_words import shell_words
 from simswarm.model import compose
-from simswarm.model.compose import Path, Refusal
+from simswarm.model.compose import Path, StackRefusal
 from simswarm.scenario.compose.client import Client
 from simswarm.scenario.compose.ports import parse_ports
 from simswarm.scenario.compose.volumes import parse_volume
@@ -342,7 +342,7 @@ def decode_service(name: str, content: Mapping[str, Any], client: Client) -> com
     """Return a service of a stack file.
 
     Raises:
-        Refusal: a value can't be converted.
+        StackRefusal: a value can't be converted.
     """
     place = _Place(("services", name), client, [])
     service = _part(compose.ServiceConfig, name=_TEXT, **_SERVICE)({**content, "name": name}, place)
@@ -376,7 +376,7 @@ def decode_section(
     """Return the networks, volumes, secrets or configs that a file declares.
 
     Raises:
-        Refusal: a value can't be converted.
+        StackRefusal: a value can't be converted.
     """
     place = _Place((section,), client, [])
     found = {
@@ -395,4 +395,4 @@ def _refuse(place: _Place) -> None:
         head, lines = f"{len(errors)} error(s) decoding:", [f"* {text}" for text, _ in errors]
     else:
         head, lines = "decoding failed due to the following error(s):", [one[0] for one in errors]
-    raise Refusal("\n".join((head, "", *lines)), errors[0][1])
+    raise StackRefusal("\n".join((head, "", *lines)), errors[0][1])

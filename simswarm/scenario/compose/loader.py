@@ -20,7 +20,7 @@ from simswarm.base.values import replace
 from simswarm.dockercli.flags import BadValue, quoted
 from simswarm.dockercli.values import variables
 from simswarm.model import compose
-from simswarm.model.compose import Config, Path, Purpose, Refusal, Remark
+from simswarm.model.compose import Config, Path, Purpose, Remark, StackRefusal
 from simswarm.model.image_names import reference_error
 from simswarm.model.secrets_configs import SecretOrConfigKind
 from simswarm.scenario.compose.client import Client
@@ -83,7 +83,7 @@ class ComposeFile(NamedTuple):
         """Return the file's data.
 
         Raises:
-            Refusal: docker can't read the file.
+            StackRefusal: docker can't read the file.
             ScenarioErrors: it is too large, or stands for too much.
         """
         match self.content:
@@ -91,7 +91,7 @@ class ComposeFile(NamedTuple):
                 try:
                     return StackDocument(text, self.name, client).content()
                 except InvalidYaml as error:
-                    raise Refusal(error.docker_message) from None
+                    raise StackRefusal(error.docker_message) from None
             case StackDocument() as document:
                 return document.read_by(client).content()
             case data:
@@ -117,7 +117,7 @@ def load(
         purpose: The command that reads them.
 
     Raises:
-        Refusal: docker refuses the files.
+        StackRefusal: docker refuses the files.
         ScenarioErrors: a file is too large, or stands for too much.
     """
     rules = client_of(client)
@@ -132,7 +132,7 @@ def load(
         with _in_file(index, remarks):
             if (other := _version(content, rules)) != version:
                 words = f"version mismatched between two composefiles : {version} and {other}"
-                raise Refusal(words, ("version",))
+                raise StackRefusal(words, ("version",))
             loader = _Loader(rules, version, environment, read, folder, index, remarks)
             configs.append(loader.load(content, purpose))
     config = merge(configs, rules)
@@ -149,7 +149,7 @@ def load(
 def _in_file(index: int, remarks: list[Remark]) -> Iterator[None]:
     try:
         yield
-    except Refusal as error:
+    except StackRefusal as error:
         error.file, error.remarks = index, tuple(remarks)
         raise
 
@@ -208,14 +208,14 @@ def _limit_ports(content: Mapping[str, Any]) -> None:
             count += sum(abs(int(end) - int(start)) for start, end in _RANGE.findall(str(entry)))
             if count > MOST_PORTS:
                 message = f"more than {MOST_PORTS:,} published ports are not supported"
-                raise Refusal(message, ("services", name, "ports"))
+                raise StackRefusal(message, ("services", name, "ports"))
 
 
 def _check_images(services: Sequence[compose.ServiceConfig]) -> None:
     for service in services:
         if reason := reference_error(service.image) if service.image else "no image specified":
             words = f"invalid image reference for service {service.name}: {reason}"
-            raise Refusal(words, ("services", service.name, "image"))
+            raise StackRefusal(words, ("services", service.name, "image"))
 
 
 class _Loader(NamedTuple):
@@ -256,7 +256,7 @@ class _Loader(NamedTuple):
         if used:
             words = _explained(used, _FORBIDDEN)
             message = f"Compose file contains unsupported options:\n\n{words}\n"
-            raise Refusal(message, next(iter(used.values())), key=True)
+            raise StackRefusal(message, next(iter(used.values())), key=True)
 
     def _warn(self, words: str, path: Path) -> None:
         text = f'time="<time>" level=warning msg={quoted(words)}'
@@ -300,10 +300,10 @@ class _Loader(NamedTuple):
             found = variables(self.read("env_file", file), self.environment.get)
         except OSError as error:
             invalid = invalid if isinstance(error, IsADirectoryError) else ""
-            raise Refusal(f"{invalid}{reason(error, absolute)}", path) from None
+            raise StackRefusal(f"{invalid}{reason(error, absolute)}", path) from None
         except BadValue as error:
             invalid = invalid or "poorly formatted environment: "
-            raise Refusal(f"{invalid}{error}", path) from None
+            raise StackRefusal(f"{invalid}{error}", path) from None
         return {name: value for name, _, value in (one.partition("=") for one in found)}
 
     def _volume(
@@ -314,7 +314,7 @@ class _Loader(NamedTuple):
             return volume
         if not source:
             words = 'invalid mount config for type "bind": field Source must not be empty'
-            raise Refusal(words, path)
+            raise StackRefusal(words, path)
         if source.startswith("~") and "HOME" in self.environment:
             source = self.environment["HOME"] + source[1:]
         elif source.startswith("~"):
@@ -344,14 +344,14 @@ class _Loader(NamedTuple):
             for name in ("driver", "driver_opts", "labels"):
                 if getattr(declared, name):
                     words = f'conflicting parameters "external" and "{name}" specified for volume'
-                    raise Refusal(f'{words} "{key}"', (*path, name))
+                    raise StackRefusal(f'{words} "{key}"', (*path, name))
         external = (given or {}).get("external")
         old_name = external.get("name") if isinstance(external, Mapping) else None
         if not old_name:
             return replace(declared, name=declared.name or key)
         both = f"{kind}.external.name and {kind}.name conflict"
         if declared.name:
-            raise Refusal(f"{kind} {key}: {both}; only use {kind}.name", path)
+            raise StackRefusal(f"{kind} {key}: {both}; only use {kind}.name", path)
         if int(self.version.partition(".")[2]) >= (4 if kind == "volume" else 5):
             instead = f"{kind}.external.name is deprecated in favor of {kind}.name"
             self._warn(f"{kind} {key}: {instead}", (*path, "external"))
@@ -370,7 +370,7 @@ class _Loader(NamedTuple):
             if declared.file:
                 both = f"{kind}.driver and {kind}.file conflict"
                 words = f"{kind} {key}: {both}; only use {kind}.driver"
-                raise Refusal(words, (f"{kind}s", key))
+                raise StackRefusal(words, (f"{kind}s", key))
             return declared
         path = self._absolute(declared.file)
         try:

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from pydantic import ValidationError
 
 from simswarm.base.errors import InvalidSpec, SimswarmError
-from simswarm.dockercli.errors import Refusal as CommandRefusal
+from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.local_networks import LOCAL_DRIVERS, NOT_FOR_SERVICES
 from simswarm.dockercli.new_networks import check_network
 from simswarm.dockercli.stack_services import UnknownWord, service_specs
@@ -31,7 +31,7 @@ from simswarm.manager.controlapi.validation import (
     NANO_CPUS_MIN,
     validate_service_spec,
 )
-from simswarm.model.compose import Config, Purpose, Refusal
+from simswarm.model.compose import Config, Purpose, StackRefusal
 from simswarm.model.constraints import parse
 from simswarm.model.secrets_configs import KINDS, SecretOrConfigSpec
 from simswarm.model.specs import Replicated, ServiceSpec
@@ -143,7 +143,7 @@ def _read_as(version: str, sources: Sequence[Source], files: Files, purpose: Pur
         if files.default_network:
             config = with_default_network(config)
         services = service_specs(config)
-    except Refusal as refusal:
+    except StackRefusal as refusal:
         report.refuse(refusal, config)
     report.check_files(config)
     report.check_networks(config)
@@ -162,7 +162,7 @@ def _compose_files(sources: Sequence[Source]) -> tuple[list[ComposeFile], Locked
     try:
         locked = LockedFiles.model_validate(first[LOCKED])
     except ValidationError:
-        raise Refusal(f"'{LOCKED}' is not as in a locked scenario", (LOCKED,)) from None
+        raise StackRefusal(f"'{LOCKED}' is not as in a locked scenario", (LOCKED,)) from None
     files[0] = files[0]._replace(content={key: one for key, one in first.items() if key != LOCKED})
     return [*files, *(ComposeFile(files[0].name, one) for one in locked.more)], locked
 
@@ -209,7 +209,7 @@ class _Report:
             hint = hint_for(words, path)
         self.problems.append(source.document.problem(code, words, where, hint, key=key))
 
-    def refuse(self, refusal: Refusal, config: Config) -> None:
+    def refuse(self, refusal: StackRefusal, config: Config) -> None:
         """Report what docker refuses, and the further errors in the file."""
         code = "E161" if isinstance(refusal, UnknownWord) else "E160"
         for one in (refusal, *refusal.others):
@@ -240,7 +240,7 @@ class _Report:
         for index, file in enumerate(files):
             try:
                 missing = empty_variables(file.data(client(version)), variables)
-            except Refusal:
+            except StackRefusal:
                 continue  # loading the file reports it
             for name, path in missing.items():
                 hint = f"--env {name}=…, 'env' in the scenario, or a default: ${{{name}:-…}}"
@@ -272,7 +272,7 @@ class _Report:
             try:
                 check_network(spec)
                 validate_network(spec)
-            except (CommandRefusal, SimswarmError) as error:
+            except (Refusal, SimswarmError) as error:
                 self._add("E160", str(error), ("networks", key), key=True)
                 continue
             if network.driver in LOCAL_DRIVERS:

@@ -21,7 +21,7 @@ from typing import Any, NamedTuple, Optional
 
 from simswarm.dockercli.flags import BadValue
 from simswarm.dockercli.values import duration
-from simswarm.model.compose import Path, Refusal
+from simswarm.model.compose import Path, StackRefusal
 from simswarm.scenario.compose.client import Client
 from simswarm.scenario.compose.ports import parse_ports
 from simswarm.scenario.compose.yaml import OddMapping, text_of
@@ -369,16 +369,16 @@ class _Result:
         self.score += other.score
 
 
-def validate(content: Mapping[str, Any], version: str, client: Client) -> Iterator[Refusal]:
+def validate(content: Mapping[str, Any], version: str, client: Client) -> Iterator[StackRefusal]:
     """Return every refusal of a file, docker's own first.
 
     Raises:
-        Refusal: the client doesn't know the version, or the content isn't JSON.
+        StackRefusal: the client doesn't know the version, or the content isn't JSON.
     """
     number = re.fullmatch(r"3\.([0-9]|1[0-9])", version)
     if number is None or int(number[1]) > client.newest_schema:
         hint = f"say version: '3.{min(client.newest_schema, 8)}'"
-        raise Refusal(f"unsupported Compose file version: {version}", ("version",), hint)
+        raise StackRefusal(f"unsupported Compose file version: {version}", ("version",), hint)
     _refuse_what_is_not_json(content, ())
     errors = _check(FILE, content, (), int(number[1]), client).errors
     while errors:
@@ -386,16 +386,16 @@ def validate(content: Mapping[str, Any], version: str, client: Client) -> Iterat
         path, key = errors[blamed].path, errors[blamed].key
         where = (*path, key) if key else path
         said = _said(errors, blamed)
-        yield Refusal(f"{errors[blamed].field} {said.words}", where, said.hint, key=bool(key))
+        yield StackRefusal(f"{errors[blamed].field} {said.words}", where, said.hint, key=bool(key))
         errors = [one for one in errors if not _is_same(one, errors[blamed])]
 
 
 def _refuse_what_is_not_json(value: Any, path: Path) -> None:
     if isinstance(value, float) and not math.isfinite(value):
-        raise Refusal(f"json: unsupported value: {text_of(value)}", path)
+        raise StackRefusal(f"json: unsupported value: {text_of(value)}", path)
     if isinstance(value, OddMapping):
         hint = "write keys in quotes"
-        raise Refusal("json: unsupported type: map[interface {}]interface {}", path, hint)
+        raise StackRefusal("json: unsupported type: map[interface {}]interface {}", path, hint)
     if isinstance(value, dict):
         for key, one in value.items():
             _refuse_what_is_not_json(one, (*path, key))

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from simswarm.dockercli.flags import quoted
-from simswarm.model.compose import Path, Refusal
+from simswarm.model.compose import Path, StackRefusal
 from simswarm.scenario.compose.yaml import OddMapping
 
 _NAME = r"[_a-z][_a-z0-9]*(?::?[-?][^}]*)?"
@@ -89,7 +89,7 @@ class _Interpolation(NamedTuple):
 
     content: Any
     missing: Mapping[str, Path]
-    refusals: Mapping[str, Refusal]
+    refusals: Mapping[str, StackRefusal]
     """By hint, or else by message."""
 
 
@@ -97,7 +97,7 @@ def interpolate(content: Any, environment: Mapping[str, str]) -> Any:
     """Replace the variables in a stack file's content.
 
     Raises:
-        Refusal: a `$` begins no variable, a required one is missing, or a value can't be cast.
+        StackRefusal: a `$` begins no variable, a required one is missing, or a value can't be cast.
     """
     found = _interpolation(content, environment)
     if found.refusals:
@@ -119,13 +119,13 @@ def _hint(name: str) -> str:
 
 def _interpolation(content: Any, environment: Mapping[str, str]) -> _Interpolation:
     missing: dict[str, Path] = {}
-    refusals: dict[str, Refusal] = {}
+    refusals: dict[str, StackRefusal] = {}
 
     def replaced(value: Any, path: Path) -> Any:
         if isinstance(value, str) and "$" in value:
             try:
                 return _interpolated(value, path, environment, missing)
-            except Refusal as refusal:
+            except StackRefusal as refusal:
                 # the hint names the variable, which may be missing in many places
                 refusals.setdefault(refusal.hint or refusal.message, refusal)
         if isinstance(value, dict) and not isinstance(value, OddMapping):
@@ -164,7 +164,7 @@ def _interpolated(
     result = _VARIABLE.sub(value, text)
     place = ".".join("[]" if isinstance(one, int) else one for one in path)
     if wrong:
-        raise Refusal(
+        raise StackRefusal(
             f"invalid interpolation format for {place}: {quoted(wrong)}; "
             "you may need to escape any $ with another $",
             path,
@@ -177,7 +177,7 @@ def _interpolated(
         return cast(result)
     except _Bad as error:
         message = f"error while interpolating {place}: failed to cast to expected type: {error}"
-        raise Refusal(message, path) from None
+        raise StackRefusal(message, path) from None
 
 
 def _cast_at(place: tuple[str, ...]) -> Cast | None:

@@ -25,7 +25,7 @@ from typing import Any, NamedTuple
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode
 
 from simswarm.dockercli.flags import quoted
-from simswarm.model.compose import Path, Refusal
+from simswarm.model.compose import Path, StackRefusal
 from simswarm.scenario.compose.client import Client
 from simswarm.scenario.compose.syntax import TAG, InvalidYaml, first_document
 from simswarm.scenario.text.positions import (
@@ -212,15 +212,19 @@ class StackDocument(Document):
         """Return the content of the file.
 
         Raises:
-            Refusal: docker can't use it.
+            StackRefusal: docker can't use it.
         """
         if self._doubles:
             lines = "\n  ".join(one.words for one in self._doubles)
-            raise Refusal(f"yaml: unmarshal errors:\n  {lines}", self._doubles[0].path, key=True)
+            raise StackRefusal(
+                f"yaml: unmarshal errors:\n  {lines}", self._doubles[0].path, key=True
+            )
         is_odd = isinstance(self.data, OddMapping) and not self._client.before_28
         if not isinstance(self.data, dict) or is_odd:
             word = "Top" if self._client.before_23 else "top"
-            raise Refusal(f"{word}-level object must be a mapping", hint="begin with 'services:'")
+            raise StackRefusal(
+                f"{word}-level object must be a mapping", hint="begin with 'services:'"
+            )
         if self._client.before_28:
             _refuse_odd_keys(self.data, ())
         return self.data
@@ -231,7 +235,7 @@ def _refuse_odd_keys(value: Any, path: Path) -> None:
         for key, one in value.items():
             if not isinstance(key, str):
                 place = f"in {'.'.join(map(str, path))}" if path else "at top level"
-                raise Refusal(f"Non-string key {place}: {text_of(key)}", path)
+                raise StackRefusal(f"Non-string key {place}: {text_of(key)}", path)
             _refuse_odd_keys(one, (*path, key))
     elif isinstance(value, list):
         for index, one in enumerate(value):

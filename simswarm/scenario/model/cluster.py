@@ -30,6 +30,7 @@ from simswarm.scenario.grammar.forms import (
     ManyOrNone,
     ShorthandModel,
     describe,
+    format_error,
     text_of,
 )
 from simswarm.scenario.grammar.quantities import (

@@ -1,4 +1,4 @@
-"""Records the file and line of a scenario's parts, which are no part of its meaning."""
+"""Records the file and line of a scenario's parts."""
 
 from __future__ import annotations
 
@@ -11,8 +11,7 @@ from simswarm.scenario.grammar.forms import FrozenModel
 
 @dataclass(frozen=True)
 class Origin:
-    """File and line of a part, and remarks on it. Equal to every other origin: no part of the
-    meaning."""
+    """File, line and warnings of a part. It is ignored when scenarios are compared."""
 
     file: str = field(default="", compare=False)
     line: int = field(default=0, compare=False)
