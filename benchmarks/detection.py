@@ -131,7 +131,7 @@ def _search(job: Job) -> Line:
 
 def _shrink(job: Job) -> Line:
     begun = time.process_time()
-    caught = BUGS[job.mutant].targets["main"](job.mutant).make_small(job.first)
+    caught = BUGS[job.mutant].targets["main"](job.mutant).shrink(job.first)
     return _line(
         job,
         {

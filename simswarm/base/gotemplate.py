@@ -221,7 +221,7 @@ def _fits_64_bits(number: str) -> bool:
 class _BlockParser:
     """Parses a sequence of text and actions into nested blocks."""
 
-    __slots__ = ("left",)
+    __slots__ = ("remaining",)
 
     def __init__(self, pieces: list[str | Action]) -> None:
         self.remaining = pieces[::-1]

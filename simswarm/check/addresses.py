@@ -39,7 +39,7 @@ def allocations_of(item: StoredObject) -> Iterator[Allocation]:
         yield from _addresses(item.attachments)
     elif isinstance(item, Service):
         if item.endpoint is not None:
-            for vip in item.endpoint.virtual:
+            for vip in item.endpoint.virtual_ips:
                 if vip.address:
                     yield "address", vip.network_id, vip.address
             for port in item.endpoint.ports:

@@ -1,7 +1,7 @@
 """Checks that are due at a certain time, even if nothing is committed then.
 
     on_committed ──> expect(invariant, key, within)      the leader steps (at least once a tick)
-                 ──> met(invariant, key)                   └──> judge ──> invariant.overdue(key)
+                 ──> cancel(invariant, key)                └──> judge ──> invariant.on_deadline(key)
 
 Only a leader that was able to work can be late. What isn't due at the end of a run stays undecided.
 `LeaderStalls` follows three signs that a leader can't work, or can't have done its work yet:

@@ -321,7 +321,7 @@ def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path]
     write(path, header_comment(found, str(path)) + found.text)
     say(f"saved {path}; shrinking it …")
     with saving(path) as save:
-        small = target.make_small(seed, save)
+        small = target.shrink(seed, save)
     write(path, header_comment(small, str(path)) + small.text)
     return small, path
 

@@ -103,7 +103,7 @@ def _service_facts(service: Service) -> dict[str, Any]:
     endpoint = service.endpoint
     if endpoint is None:
         return {"ports": [], "virtual_ips": []}
-    addresses = sorted(f"{vip.network_id} {vip.address}" for vip in endpoint.virtual)
+    addresses = sorted(f"{vip.network_id} {vip.address}" for vip in endpoint.virtual_ips)
     return {"ports": _ports(endpoint.ports), "virtual_ips": addresses}
 
 

@@ -54,14 +54,14 @@ def metadata_json(id: str, meta: Meta) -> Json:
     }
 
 
-def word(state: IntEnum) -> str:
+def enum_name(state: IntEnum) -> str:
     """Return the API's name of an enum member: its name in lower case."""
     return state.name.lower()
 
 
 def dashed(state: IntEnum) -> str:
     """Return the name of an enum member in lower case, with dashes for underscores."""
-    return word(state).replace("_", "-")
+    return enum_name(state).replace("_", "-")
 
 
 def omit_empty(**fields: Any) -> Json:
@@ -128,12 +128,12 @@ def node_json(node: Node, manager: ManagerStatus | None = None) -> Json:
     shown["Spec"] = {
         **omit_empty(Name=spec.name if node.name != spec.name else ""),
         "Labels": mapping(spec.labels),
-        "Role": word(spec.role),
-        "Availability": word(spec.availability),
+        "Role": enum_name(spec.role),
+        "Availability": enum_name(spec.availability),
     }
     shown["Description"] = _description(node.description or NodeDescription())
     shown["Status"] = {
-        "State": word(node.status.state),
+        "State": enum_name(node.status.state),
         **omit_empty(Message=node.status.message, Addr=node.status.address),
     }
     if manager is not None:
@@ -275,13 +275,13 @@ def _spec_json(spec: VolumeSpec) -> Json:
         **omit_empty(
             Secrets=[{"Key": secret.key, "Secret": secret.secret_id} for secret in spec.secrets]
         ),
-        "Availability": word(spec.availability),
+        "Availability": enum_name(spec.availability),
     }
 
 
 def _access_json(access: AccessMode) -> Json:
     kind = "MountVolume" if access.kind == "mount" else "BlockVolume"
-    return {"Scope": word(access.scope), "Sharing": _SHARING[access.sharing], kind: {}}
+    return {"Scope": enum_name(access.scope), "Sharing": _SHARING[access.sharing], kind: {}}
 
 
 def _info_json(id: str, accessible: Sequence[Topology]) -> Json:

@@ -12,11 +12,11 @@ from simswarm.base.engine import HealthCheck, OpenStdin, Windows
 from simswarm.dockercli.api_json import (
     Json,
     dashed,
+    enum_name,
     generic_json,
     mapping,
     metadata_json,
     omit_empty,
-    word,
 )
 from simswarm.dockercli.formatters.units import moment
 from simswarm.dockercli.spec_changes import default_settings
@@ -290,7 +290,7 @@ def _policy(policy: UpdateConfig) -> Json:
     return {
         "Parallelism": policy.parallelism,
         **omit_empty(Delay=policy.delay),
-        "FailureAction": word(policy.failure_action),
+        "FailureAction": enum_name(policy.failure_action),
         **omit_empty(Monitor=policy.monitor),
         "MaxFailureRatio": int(ratio) if ratio == int(ratio) else ratio,
         "Order": dashed(policy.order),
@@ -327,7 +327,7 @@ def port_json(port: Port) -> Json:
 
 def _update_status(status: UpdateStatus) -> Json:
     return {
-        "State": word(status.state),
+        "State": enum_name(status.state),
         **({} if status.started_at is None else {"StartedAt": moment(status.started_at)}),
         **({} if status.completed_at is None else {"CompletedAt": moment(status.completed_at)}),
         "Message": status.message,
@@ -372,7 +372,7 @@ def reference_json(reference: NetworkReference) -> Json:
 
 def virtual_json(endpoint: Endpoint | None) -> Json:
     """Convert a service's virtual addresses, if it has any."""
-    given = () if endpoint is None else endpoint.virtual
+    given = () if endpoint is None else endpoint.virtual_ips
     return omit_empty(
         VirtualIPs=[omit_empty(NetworkID=one.network_id, Addr=one.address) for one in given]
     )

@@ -64,7 +64,7 @@ class CommandContext(Protocol):
 
         Raises:
             UsageError: one can't be read.
-            Refusal: docker's client refuses the stack before it sends a request.
+            StackRefusal: docker's client refuses the stack before it sends a request.
         """
         ...
 
@@ -140,7 +140,7 @@ class Syntax(NamedTuple):
             Unsupported: docker knows one of the flags, but simswarm doesn't.
         """
         parsed = self.flags.parse(words)
-        self._check_count(name, len(parsed.rest))
+        self._check_count(name, len(parsed.args))
         for flag in parsed.given:
             if not parsed.flags[flag].supported:
                 raise Unsupported(f"--{flag} of docker {name} is not supported yet")

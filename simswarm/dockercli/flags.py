@@ -70,7 +70,7 @@ class Flag(NamedTuple):
 
     name: str
     kind: Kind = "text"
-    letter: str = ""
+    shorthand: str = ""
     supported: bool = True
     """False: simswarm refuses a command that has it."""
     check: Callable[[str], object] | None = None
@@ -78,7 +78,7 @@ class Flag(NamedTuple):
 
     def refuse(self, value: str, reason: object) -> UsageError:
         """Write docker's message about a wrong value of the flag."""
-        name = f"-{self.letter}, --{self.name}" if self.letter else f"--{self.name}"
+        name = f"-{self.shorthand}, --{self.name}" if self.shorthand else f"--{self.name}"
         return UsageError(f'invalid argument {quoted(value)} for "{name}" flag: {reason}', value)
 
 
@@ -91,7 +91,7 @@ class Parsed(NamedTuple):
 
     flags: Mapping[str, Flag]
     given: Mapping[str, list[str]]
-    rest: tuple[str, ...]
+    args: tuple[str, ...]
 
     @property
     def filters(self) -> tuple[tuple[str, str], ...]:
@@ -139,7 +139,7 @@ class Parsed(NamedTuple):
             raise self.flags[name].refuse(text, error) from None
 
 
-def word(
+def one_of(
     known: Mapping[str, T], refusal: str, *, any_case: bool = False
 ) -> Callable[[str], T | None]:
     """Make a function that reads one of a few words; `refusal` is the engine's error for others.
@@ -172,11 +172,11 @@ class FlagSet:
         interspersed: Whether flags may follow other words.
     """
 
-    __slots__ = ("_by_letter", "_interspersed", "by_name")
+    __slots__ = ("_by_shorthand", "_interspersed", "by_name")
 
     def __init__(self, *flags: Flag, interspersed: bool = True) -> None:
         self.by_name = {flag.name: flag for flag in flags}
-        self._by_letter = {flag.letter: flag for flag in flags if flag.letter}
+        self._by_shorthand = {flag.shorthand: flag for flag in flags if flag.shorthand}
         self._interspersed = interspersed
 
     def with_flags(self, *flags: Flag) -> FlagSet:
@@ -191,24 +191,24 @@ class FlagSet:
         """
         given: dict[str, list[str]] = {}
         rest: list[str] = []
-        left = list(words)
-        while left:
-            word = left.pop(0)
+        remaining = list(words)
+        while remaining:
+            word = remaining.pop(0)
             if word == "--":
-                rest.extend(left)
+                rest.extend(remaining)
                 break
             if word.startswith("--"):
-                self._long(word, left, given)
+                self._long(word, remaining, given)
             elif word.startswith("-") and len(word) > 1:
-                self._letters(word, left, given)
+                self._shorthands(word, remaining, given)
             else:
                 rest.append(word)
                 if not self._interspersed:
-                    rest.extend(left)
+                    rest.extend(remaining)
                     break
         return Parsed(self.by_name, given, tuple(rest))
 
-    def _long(self, word: str, left: list[str], given: dict[str, list[str]]) -> None:
+    def _long(self, word: str, remaining: list[str], given: dict[str, list[str]]) -> None:
         name, equals, value = word[2:].partition("=")
         if not name or name.startswith("-"):
             raise UsageError(f"bad flag syntax: {word}", word)
@@ -220,17 +220,17 @@ class FlagSet:
         if not equals:
             if flag.kind == "switch":
                 value = "true"
-            elif left:
-                value = left.pop(0)
+            elif remaining:
+                value = remaining.pop(0)
             else:
                 raise UsageError(f"flag needs an argument: --{name}", word)
-        _keep(flag, value, given)
+        _add_value(flag, value, given)
 
-    def _letters(self, word: str, left: list[str], given: dict[str, list[str]]) -> None:
+    def _shorthands(self, word: str, remaining: list[str], given: dict[str, list[str]]) -> None:
         letters = word[1:]
         while letters:
             letter, letters = letters[0], letters[1:]
-            flag = self._by_letter.get(letter)
+            flag = self._by_shorthand.get(letter)
             if flag is None:
                 raise UsageError(f"unknown shorthand flag: '{letter}' in {word}", word)
             if letters.startswith("="):
@@ -239,14 +239,14 @@ class FlagSet:
                 value = "true"
             elif letters:
                 value, letters = letters, ""
-            elif left:
-                value = left.pop(0)
+            elif remaining:
+                value = remaining.pop(0)
             else:
                 raise UsageError(f"flag needs an argument: '{letter}' in {word}", word)
-            _keep(flag, value, given)
+            _add_value(flag, value, given)
 
 
-def _keep(flag: Flag, value: str, given: dict[str, list[str]]) -> None:
+def _add_value(flag: Flag, value: str, given: dict[str, list[str]]) -> None:
     """Add a value; refuse a wrong one even if a later one takes its place."""
     if flag.kind == "switch" and value not in TRUE + FALSE:
         raise flag.refuse(value, f"strconv.ParseBool: parsing {quoted(value)}: invalid syntax")

@@ -21,8 +21,8 @@ from simswarm.dockercli.spec_changes import (
     OPTIONS,
     ListChange,
     ServiceChange,
-    edited,
-    first_capabilities,
+    edit_field,
+    initial_capabilities,
     with_settings,
 )
 from simswarm.dockercli.values import key_value
@@ -57,7 +57,10 @@ class NewService(Value, frozen=True):
         Raises:
             Refusal: docker's client refuses the flags.
         """
-        settings, mode = _without_idle_health(self.settings), _mode(self.mode, self.settings)
+        settings, mode = (
+            _without_unused_health_settings(self.settings),
+            _mode(self.mode, self.settings),
+        )
         if isinstance(mode, ReplicatedJob | GlobalJob) and any(
             path.startswith(("update.", "rollback.")) for path in settings.settings
         ):
@@ -65,10 +68,10 @@ class NewService(Value, frozen=True):
         container = ContainerSpec(self.image, args=self.args)
         spec = ServiceSpec(self.name, TaskSpec(container), mode, endpoint=EndpointSpec())
         if settings.no_health_check:
-            spec = edited(spec, HEALTH, _new, HealthCheck(("NONE",)))
+            spec = edit_field(spec, HEALTH, _new, HealthCheck(("NONE",)))
         spec = with_settings(spec, settings)
         for path, items in settings.lists.items():
-            spec = edited(spec, path, _LIST_BUILDERS.get(path, _as_given), items)
+            spec = edit_field(spec, path, _LIST_BUILDERS.get(path, _as_given), items)
         return spec
 
 
@@ -76,7 +79,7 @@ def _new(old: object, new: HealthCheck) -> HealthCheck:
     return new
 
 
-def _without_idle_health(change: ServiceChange) -> ServiceChange:
+def _without_unused_health_settings(change: ServiceChange) -> ServiceChange:
     """Drop the health check's settings unless one of them makes docker create a health check."""
     given = {path: one for path, one in change.settings.items() if path.startswith(HEALTH)}
     rest = {path: one for path, one in change.settings.items() if path not in given}
@@ -128,7 +131,7 @@ def _pairs(old: object, items: ListChange) -> Labels:
     return labels(dict(items.add))
 
 
-def _latest(old: object, items: ListChange) -> tuple[str, ...]:
+def _last_per_variable(old: object, items: ListChange) -> tuple[str, ...]:
     """Keep only the last value of an environment variable that is set to different values."""
     found: list[str] = []
     for one in items.add:
@@ -144,14 +147,14 @@ def _ulimits(old: object, items: ListChange) -> tuple[Ulimit, ...]:
 
 
 def _capabilities(old: ContainerOptions, items: ListChange) -> ContainerOptions:
-    added, dropped = first_capabilities(items.add, items.rm)
+    added, dropped = initial_capabilities(items.add, items.rm)
     return replace(old, capabilities_add=added, capabilities_drop=dropped)
 
 
 _LIST_BUILDERS: Mapping[str, Callable[[Any, ListChange], Any]] = {
     "labels": _pairs,
     "task.container.labels": _pairs,
-    ENV: _latest,
+    ENV: _last_per_variable,
     OPTIONS: _capabilities,
     f"{OPTIONS}.sysctls": _pairs,
     f"{OPTIONS}.ulimits": _ulimits,

@@ -54,7 +54,7 @@ def inspect_syntax(kind: str, play: Play, *flags: Flag) -> Syntax:
         _check_template(parsed, lambda error: _status(kind, template_error(error), 64))
         return Scripted(inspect, parsed)
 
-    return Syntax(make, FlagSet(Flag("format", letter="f"), *flags), 1, None)
+    return Syntax(make, FlagSet(Flag("format", shorthand="f"), *flags), 1, None)
 
 
 def _check_template(parsed: Parsed, describe: Callable[[BadTemplate], str]) -> None:
@@ -87,7 +87,7 @@ def format_inspect(
         NotInspected: not all could be printed.
     """
     found, failed = [], []
-    for one in parsed.rest:
+    for one in parsed.args:
         try:
             found.append(find(one))
         except NameNotResolved as error:
@@ -134,6 +134,6 @@ def remove_syntax(kind: str, *flags: Flag) -> Syntax:
     """Return the syntax of `rm`."""
 
     def make(parsed: Parsed) -> Command:
-        return RemoveCommand(kind, parsed.rest, parsed.is_set("force"))
+        return RemoveCommand(kind, parsed.args, parsed.is_set("force"))
 
     return Syntax(make, FlagSet(*flags), 1, None)

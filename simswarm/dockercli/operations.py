@@ -33,7 +33,7 @@ from simswarm.dockercli.spec_changes import (
     ServiceChange,
     changed_node,
     changed_service,
-    edited,
+    edit_field,
 )
 from simswarm.model.image_names import tagged
 from simswarm.model.networks import NetworkReference
@@ -195,7 +195,7 @@ def _with_secret_or_config_ids(spec: ServiceSpec, *, of_new: bool = False) -> Sc
     name = windows.credential_spec.removeprefix(CONFIG_SOURCE)
     (config,) = yield from with_secret_or_config_ids("config", (Reference("", name),))
     found_spec = replace(windows, credential_spec=CONFIG_SOURCE + config.id, config=name)
-    return edited(spec, ISOLATION, lambda old, new: new, found_spec)  # type: ignore[no-any-return]
+    return edit_field(spec, ISOLATION, lambda old, new: new, found_spec)  # type: ignore[no-any-return]
 
 
 def _tagged(spec: ServiceSpec) -> ServiceSpec:

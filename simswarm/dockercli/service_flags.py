@@ -30,8 +30,8 @@ from simswarm.dockercli.flags import (
     Kind,
     Parsed,
     UsageError,
+    one_of,
     quoted,
-    word,
 )
 from simswarm.dockercli.shell_words import shell_words
 from simswarm.dockercli.spec_changes import (
@@ -186,15 +186,15 @@ _ACTIONS[""], _ORDERS[""] = FailureAction.PAUSE, UpdateOrder.STOP_FIRST
 _CONDITIONS[""], _MODES[""] = RestartCondition.ANY, EndpointMode.VIP
 
 
-_MODE = word(_MODES, 'invalid resolution mode: "{}"')
+_MODE = one_of(_MODES, 'invalid resolution mode: "{}"')
 _POLICY: Mapping[str, Reader] = {
     "parallelism": values.unsigned,
     "delay": values.duration,
     # the message is the same for rollbacks
-    "failure-action": word(_ACTIONS, "unrecognized update failure action {}"),
+    "failure-action": one_of(_ACTIONS, "unrecognized update failure action {}"),
     "monitor": values.duration,
     "max-failure-ratio": values.ratio,
-    "order": word(_ORDERS, "unrecognized update order {}"),
+    "order": one_of(_ORDERS, "unrecognized update order {}"),
 }
 _SETTINGS: Mapping[str, tuple[str, Reader]] = {
     "entrypoint": ("task.container.command", shell_words),
@@ -217,7 +217,7 @@ _SETTINGS: Mapping[str, tuple[str, Reader]] = {
     "reserve-memory": ("task.reservations.memory_bytes", values.size),
     "restart-condition": (
         "task.restart.condition",
-        word(_CONDITIONS, 'invalid RestartCondition: "{}"'),
+        one_of(_CONDITIONS, 'invalid RestartCondition: "{}"'),
     ),
     "restart-delay": ("task.restart.delay", values.duration),
     "restart-max-attempts": ("task.restart.max_attempts", values.unsigned),

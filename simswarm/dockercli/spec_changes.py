@@ -123,14 +123,14 @@ def changed_service(
     if change.no_health_check:
         if has_health:
             raise Refusal(HEALTH_CONFLICT)
-        spec = edited(spec, HEALTH, _new, HealthCheck(test=("NONE",)))
+        spec = edit_field(spec, HEALTH, _new, HealthCheck(test=("NONE",)))
     elif has_health or change.no_health_check is False:
-        spec = edited(spec, f"{HEALTH}.test", _without, ("NONE",))
+        spec = edit_field(spec, f"{HEALTH}.test", _without, ("NONE",))
     spec = with_settings(spec, change)
     networks = partial(_networks, ids=network_ids or {})
     for path, items in change.lists.items():
-        spec = edited(spec, path, _EDITS.get(path, networks), items)
-    spec = edited(spec, "task.force_update", operator.add, change.force)
+        spec = edit_field(spec, path, _EDITS.get(path, networks), items)
+    spec = edit_field(spec, "task.force_update", operator.add, change.force)
     if change.replicas is None:
         return spec
     if not isinstance(spec.mode, Replicated):
@@ -144,13 +144,13 @@ HEALTH_CONFLICT = "--no-healthcheck conflicts with --health-* options"
 def with_settings(spec: ServiceSpec, change: ServiceChange) -> ServiceSpec:
     """Apply the settings of a change, and its log driver and credential spec."""
     for path, value in change.settings.items():
-        spec = edited(spec, path, _SETTERS.get(path, _new), value)
+        spec = edit_field(spec, path, _SETTERS.get(path, _new), value)
     if change.log_driver:
         options = labels(dict(key_value(one) for one in change.log_options))
-        spec = edited(spec, "task.log_driver", _new, change.log_driver)
-        spec = edited(spec, f"{OPTIONS}.log_options", _new, options)
+        spec = edit_field(spec, "task.log_driver", _new, change.log_driver)
+        spec = edit_field(spec, f"{OPTIONS}.log_options", _new, options)
     if change.credential_spec is not None:
-        spec = edited(spec, ISOLATION, _with_credentials, change.credential_spec)
+        spec = edit_field(spec, ISOLATION, _with_credentials, change.credential_spec)
     return spec
 
 
@@ -186,16 +186,16 @@ def default_settings(spec: ServiceSpec) -> ServiceSpec:
         ("rollback.monitor", UPDATE_MONITOR),
         ("endpoint.ports", ()),
     ):
-        spec = edited(spec, path, lambda old, default: default if old is None else old, default)
+        spec = edit_field(spec, path, lambda old, default: default if old is None else old, default)
     return spec
 
 
-def edited(item: Any, path: str, edit: Callable[[Any, Any], Any], argument: Any) -> Any:
+def edit_field(item: Any, path: str, edit: Callable[[Any, Any], Any], argument: Any) -> Any:
     """Replace the field at a path by `edit(old value, argument)`."""
     name, _, rest = path.partition(".")
     old = getattr(item, name)
     if rest:
-        new = edited(_DEFAULTS[name] if old is None else old, rest, edit, argument)
+        new = edit_field(_DEFAULTS[name] if old is None else old, rest, edit, argument)
     else:
         new = edit(old, argument)
     return replace(item, **{name: new})
@@ -352,7 +352,7 @@ def in_effect(names: Iterable[str]) -> tuple[str, ...]:
     return (ALL,) if ALL in names else tuple(sorted(names))
 
 
-def first_capabilities(
+def initial_capabilities(
     add: Iterable[str], drop: Iterable[str]
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return a new service's capabilities to add and to drop; one in both lists is added."""

@@ -20,7 +20,7 @@ from simswarm.base.engine import (
 )
 from simswarm.base.values import labels, replace
 from simswarm.dockercli.flags import BadValue, quoted
-from simswarm.dockercli.spec_changes import first_capabilities
+from simswarm.dockercli.spec_changes import initial_capabilities
 from simswarm.dockercli.stacks import (
     DEFAULT_NETWORK,
     IMAGE_LABEL,
@@ -61,7 +61,7 @@ def service_specs(config: Config) -> tuple[specs.ServiceSpec, ...]:
     can tell.
 
     Raises:
-        Refusal: docker refuses a service.
+        StackRefusal: docker refuses a service.
     """
     converted = []
     for one in config.services:
@@ -93,7 +93,7 @@ def service_spec(
         configs: Its configs, with their ids.
 
     Raises:
-        Refusal: docker refuses the service.
+        StackRefusal: docker refuses the service.
         UnknownWord: only the engine will.
     """
     return _Service(config, service, stack).convert(secrets, configs)
@@ -280,7 +280,7 @@ class _Service:
         service = self._service
         limits = service.deploy.resources.limits
         hosts = [one.partition(":") for one in service.extra_hosts]
-        added, dropped = first_capabilities(service.cap_add, service.cap_drop)
+        added, dropped = initial_capabilities(service.cap_add, service.cap_drop)
         return ContainerOptions(
             user=service.user,
             directory=service.working_dir,

@@ -101,7 +101,7 @@ def secret_or_config_spec(key: str, item: FileObjectConfig, stack: StackName) ->
     """Convert a secret or config.
 
     Raises:
-        Refusal: its file can't be read.
+        StackRefusal: its file can't be read.
     """
     if item.unreadable and not item.driver:
         raise compose.StackRefusal(item.unreadable)
@@ -120,7 +120,7 @@ def secret_or_config_references(
     """Return the secrets or configs that a service uses, by name and still without ids.
 
     Raises:
-        Refusal: one isn't declared, or two have the same file.
+        StackRefusal: one isn't declared, or two have the same file.
     """
     declared = declared_secrets_and_configs(config, kind)
     path: Path = ("services", service.name, f"{kind}s")

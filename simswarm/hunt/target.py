@@ -1,8 +1,8 @@
 """Targets of a hunt: managers alone (here), or a scenario's whole swarm (`swarm/target.py`).
 
-    target.outcomes(seeds)   the outcome of each seed's run               (in a worker)
-    target.catch(seed)       the failed run of a seed, as a file          (in the process that asks)
-    target.make_small(…)     the smallest file that fails in the same way
+    target.outcomes(seeds)        the outcome of each seed's run        (in a worker)
+    target.counterexample(seed)   the failed run of a seed, as a file   (in the process that asks)
+    target.shrink(…)              the smallest file that fails in the same way
 
 A target is a plain value, so that it can be sent to workers, and the same seed gives the same run
 there.
@@ -81,14 +81,14 @@ class Target(Protocol):
     def outcomes(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
         """Return the result of each seed's run."""
 
-    def catch(self, seed: int) -> Counterexample:
+    def counterexample(self, seed: int) -> Counterexample:
         """Return the failing run of a seed, without shrinking it.
 
         Raises:
             NotReproducible: it doesn't fail.
         """
 
-    def make_small(self, seed: int, on_text: OnText | None = None) -> Counterexample:
+    def shrink(self, seed: int, on_text: OnText | None = None) -> Counterexample:
         """Return the smallest file that fails in the same way as a seed's run."""
 
 
@@ -118,16 +118,16 @@ class Managers:
             for seed in seeds:
                 yield seed, play(plan_of(seed, self.profile), oracles=self.watch, digest=False)
 
-    def catch(self, seed: int) -> Counterexample:
+    def counterexample(self, seed: int) -> Counterexample:
         """Return the plan of a seed, without shrinking it."""
         finding = self._finding(seed)
         with planted(self.mutant):
             outcome = play(finding.plan, oracles=self.watch)
         if not outcome.violated:
             raise NotReproducible(seed)
-        return _caught(finding, finding.plan, outcome, seed)
+        return _counterexample(finding, finding.plan, outcome, seed)
 
-    def make_small(
+    def shrink(
         self, seed: int, on_text: OnText | None = None, budget: int = BUDGET
     ) -> Counterexample:
         """Leave out and simplify until nothing more can go."""
@@ -169,7 +169,7 @@ def smallest_of(
         small = shrinker.shrink()
         necessary = shrinker.necessary()
         outcome = play(small, keep_trace=True)
-    caught = _caught(finding, small, outcome, seed)
+    caught = _counterexample(finding, small, outcome, seed)
     return dataclasses.replace(caught, necessary=necessary, runs=shrinker.runs)
 
 
@@ -177,7 +177,9 @@ def _with(finding: Finding, plan: Plan, outcome: Outcome) -> Finding:
     return replace(finding, plan=plan, violated=outcome.invariant)
 
 
-def _caught(finding: Finding, plan: Plan, outcome: Outcome, seed: int | None) -> Counterexample:
+def _counterexample(
+    finding: Finding, plan: Plan, outcome: Outcome, seed: int | None
+) -> Counterexample:
     showing = _with(finding, plan, outcome)
     return Counterexample(
         plan.seed if seed is None else seed,

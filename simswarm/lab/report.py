@@ -57,7 +57,7 @@ class Report:
     counterexample: Counterexample | None = None
     promises: str = "all"
 
-    def take(self, outcome: Outcome) -> None:
+    def add(self, outcome: Outcome) -> None:
         """Add the result of one run."""
         self.runs += 1
         self.simulated += outcome.at
@@ -129,12 +129,12 @@ class Report:
             yield "  source of randomness than setup.random, reads a clock, or iterates over a set"
             return
         where = f"seed {found.seed}, run {self.runs}" if found.seed >= 0 else f"run {self.runs}"
-        yield f"  {where}; shrunk: {_count(found.original)} became {_count(found.plan)}"
-        yield f"  {_settings(found.plan)}"
+        yield f"  {where}; shrunk: {_size(found.original)} became {_size(found.plan)}"
+        yield f"  {_describe_settings(found.plan)}"
         for fault, needed in zip_longest(found.plan.faults, found.necessary):
             yield f"    {in_words(fault, found.plan)}" + "  (not needed)" * (needed is False)
         if (
-            recovery := _recovery(found.plan)
+            recovery := _describe_recovery(found.plan)
         ) and outcome.at >= found.plan.fault_phase * MILLISECOND:
             yield f"    {recovery}"
         if steps := found.transcript.steps:
@@ -157,7 +157,7 @@ class Report:
             verdict="fail",
             summary=f"{found.outcome.invariant}: {found.outcome.message}",
             notes=[
-                _settings(found.plan),
+                _describe_settings(found.plan),
                 *(in_words(fault, found.plan) for fault in found.plan.faults),
             ],
             code=self.as_test() if found.is_deterministic else "",
@@ -185,7 +185,7 @@ class Report:
         promises = "" if self.promises == "all" else f', promises="{self.promises}"'
         return (
             f"from simswarm import lab\n\n\n"
-            f"def test_{_words(self.counterexample.outcome.invariant)}():\n"
+            f"def test_{_identifier(self.counterexample.outcome.invariant)}():\n"
             f'    plan = lab.read_plan("""\n{plan}    """)\n'
             f"    outcome = lab.play({name}, plan{promises})\n"
             f"    assert not outcome.violated, outcome.message\n"
@@ -207,7 +207,7 @@ class Report:
         return target
 
 
-def _settings(plan: Plan) -> str:
+def _describe_settings(plan: Plan) -> str:
     """Describe the clients and the network of a plan."""
     clients = "1 client" if plan.clients == 1 else f"{plan.clients or 'no'} clients"
     network = {"perfect": "a perfect network", "lan": "a LAN", "slow": "a slow, lossy network"}
@@ -217,7 +217,7 @@ def _settings(plan: Plan) -> str:
     return f"{clients}; apart from faults, {network[plan.network]}; messages over {transport}"
 
 
-def _recovery(plan: Plan) -> str:
+def _describe_recovery(plan: Plan) -> str:
     """Describe the members that stay impaired after the faults; empty if all are healed."""
     if not 0 < plan.core < plan.members:
         return ""
@@ -228,11 +228,11 @@ def _recovery(plan: Plan) -> str:
     return f"from {plan.fault_phase / 1000:g}s on, {core}; the rest are {fates[plan.outside]}"
 
 
-def _count(plan: Plan) -> str:
+def _size(plan: Plan) -> str:
     number = len(plan.faults)
     faults = "1 fault" if number == 1 else f"{number} faults"
     return f"{faults} among {plan.members} member{'' if plan.members == 1 else 's'}"
 
 
-def _words(name: str) -> str:
+def _identifier(name: str) -> str:
     return "".join(char if char.isalnum() else "_" for char in name)

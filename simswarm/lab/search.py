@@ -74,7 +74,7 @@ def hunt(
         size = Entropy(seed, "/size").choice(sizes)
         plan = plan_for_seed(seed, PlanOptions(size, profile, max_election_timeout, stable_leader))
         outcome = play(node, plan, promises=promises)
-        report.take(outcome)
+        report.add(outcome)
         if outcome.violated:
             if step_budget is not None:
                 budget = min(budget, step_budget // max(outcome.steps, 1))

@@ -80,7 +80,7 @@ def set_nodelay(connection: socket.socket) -> None:
 class Pending:
     """One connection whose peer has not proven to be a member yet."""
 
-    __slots__ = ("_group", "_task", "began", "connection", "is_expected", "port")
+    __slots__ = ("_group", "_task", "accepted_at", "connection", "is_expected", "port")
 
     def __init__(self, connection: socket.socket, port: Port, accepted_at: float) -> None:
         self.connection = connection

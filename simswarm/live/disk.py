@@ -40,7 +40,7 @@ from simswarm.base.records import HEADER, frame, frame_file, recover
 from simswarm.live.background import spawn
 
 T = TypeVar("T")
-SHORTAGES = (errno.EMFILE, errno.ENFILE)
+OUT_OF_DESCRIPTORS = (errno.EMFILE, errno.ENFILE)
 """Errors for missing file descriptors: for this process, or for the whole system."""
 DESCRIPTOR_SECONDS = 20.0
 SLOW_SECONDS = 1.0
@@ -54,7 +54,7 @@ _OLD_NAMES = {"seat": "membership"}
 """Files that earlier versions have written under another name."""
 
 
-Durable = Callable[[Write, str | None], None]
+OnWritten = Callable[[Write, str | None], None]
 """Called with a write and its error, or None if it is durable."""
 
 
@@ -64,7 +64,7 @@ class LiveDisk:
     def __init__(
         self,
         folder: Path,
-        done: Durable,
+        done: OnWritten,
         *,
         sync: Callable[[int], None] = os.fsync,
         waited: Callable[[str, float], None] = lambda what, seconds: None,
@@ -78,7 +78,7 @@ class LiveDisk:
         self._done = done
         self._sync = sync
         self._on_waited = waited
-        self._is_short = False
+        self._lacked_descriptor = False
         """A current write had to wait for a file descriptor."""
         self._queues: dict[str, deque[Write]] = {}
         self._busy: dict[str, asyncio.Task[None]] = {}
@@ -152,13 +152,13 @@ class LiveDisk:
         error = await loop.run_in_executor(self._workers, self._perform, file, batch)
         alarm.cancel()
         took = loop.time() - began
-        if self._is_short or took > SLOW_SECONDS:
+        if self._lacked_descriptor or took > SLOW_SECONDS:
             self._report_wait(took)
-            self._is_short = False
+            self._lacked_descriptor = False
         return error
 
     def _report_wait(self, seconds: float) -> None:
-        self._on_waited("a file descriptor" if self._is_short else "its disk", seconds)
+        self._on_waited("a file descriptor" if self._lacked_descriptor else "its disk", seconds)
 
     @staticmethod
     def _take(queue: deque[Write]) -> list[Write]:
@@ -221,9 +221,12 @@ class LiveDisk:
             try:
                 return opening()
             except OSError as error:
-                if error.errno not in SHORTAGES or time.monotonic() - began > DESCRIPTOR_SECONDS:
+                if (
+                    error.errno not in OUT_OF_DESCRIPTORS
+                    or time.monotonic() - began > DESCRIPTOR_SECONDS
+                ):
                     raise
-                self._is_short = True
+                self._lacked_descriptor = True
                 time.sleep(0.05)
 
     async def close(self) -> None:

@@ -87,7 +87,7 @@ class DriverSink(Protocol):
         """Called when the node has stopped itself; the driver is unusable then."""
 
 
-class World(NamedTuple):
+class Environment(NamedTuple):
     """The environment of a node."""
 
     clock: Clock
@@ -105,39 +105,41 @@ class World(NamedTuple):
 class Driver:
     """Gives one node its inputs and performs its effects."""
 
-    def __init__(self, config: NodeConfig, world: World, sink: DriverSink, boot: Boot) -> None:
+    def __init__(
+        self, config: NodeConfig, environment: Environment, sink: DriverSink, boot: Boot
+    ) -> None:
         self.config = config
         self.node: SteppedNode | None = None
-        self._world = world
+        self._environment = environment
         self._sink = sink
         self._boot = boot
         self._inbox: deque[Input] = deque()
         self._pumping = False
-        self._timers = Timers(world.clock, self._on_timer)
+        self._timers = Timers(environment.clock, self._on_timer)
         self._fired: set[TimerKey] = set()
         self._barrier = WriteBarrier()
         self._calls = 0
         self._commands: dict[int, str] = {}
         """Engine commands under way, each with its owner."""
         self.dead = False
-        self.disk = LiveDisk(world.folder, self._on_written, waited=self.waited)
-        entropy = world.entropy.fork("transport")
-        self.transport = Transport(config.address, self, entropy, world.key)
+        self.disk = LiveDisk(environment.folder, self._on_written, waited=self.waited)
+        entropy = environment.entropy.fork("transport")
+        self.transport = Transport(config.address, self, entropy, environment.key)
         self._https_client = HTTPSClient(self.transport.tls, self._feed)
 
     # ── life ─────────────────────────────────────────────────────────────────────────────────
 
     async def open(self) -> Endpoint:
         """Listen and connect to the engine; returns the address for peers."""
-        endpoint = await self.transport.open(self._world.host, self._world.port)
-        await self._world.engine.open(self)
+        endpoint = await self.transport.open(self._environment.host, self._environment.port)
+        await self._environment.engine.open(self)
         return endpoint
 
     def boot(self, entropy: Entropy) -> None:
         """Boot the node from its disk."""
         assert self.node is None, "a driver boots its node once"
         contents = self.disk.load()
-        now = self._world.clock.now()
+        now = self._environment.clock.now()
         self.node, effects = self._boot(self.config, contents, entropy, now)
         self._perform(effects, now)
         self._pump_soon()
@@ -158,7 +160,7 @@ class Driver:
         """Close sockets, threads and the directory."""
         self.crash()
         await self.transport.close()
-        await self._world.engine.close()
+        await self._environment.engine.close()
         await self.disk.close()
 
     # ── clients ──────────────────────────────────────────────────────────────────────────────
@@ -178,7 +180,9 @@ class Driver:
     def arrived(self, source: Address, channel: Channel, frame: bytes, chain: bytes) -> None:
         """Deliver a frame with the identity that the certificates prove."""
         self._trace_message("net.delivered", source, self.config.address, frame, "")
-        identity = identify(source, chain, self.transport.tls.trust, self._world.clock.now().wall)
+        identity = identify(
+            source, chain, self.transport.tls.trust, self._environment.clock.now().wall
+        )
         self._feed(Deliver(source, identity, frame))
 
     def lost(self, target: Address, channel: Channel) -> None:
@@ -191,7 +195,7 @@ class Driver:
     def _trace_message(
         self, kind: str, source: Address, target: Address, frame: bytes, why: str
     ) -> None:
-        if self._world.every_message:
+        if self._environment.every_message:
             message, summary = describe_frame(frame)
             route = {"source": source, "target": target, "message": message}
             self.observe(kind, **route, size=len(frame), why=why, id=None, summary=summary)
@@ -215,13 +219,13 @@ class Driver:
 
     def wall(self, t: Instant) -> Instant:
         """Return the time of the wall clock at a time of the monotonic clock."""
-        now = self._world.clock.now()
+        now = self._environment.clock.now()
         return now.wall - (now.mono - t)
 
     def observe(self, kind: str, **fields: Field) -> None:
         """Add a record to the trace."""
         if not self.dead:
-            self._sink.record(self._world.clock.now().mono, kind, tuple(fields.items()))
+            self._sink.record(self._environment.clock.now().mono, kind, tuple(fields.items()))
 
     def waited(self, what: str, seconds: float) -> None:
         """Record that this machine kept the node waiting."""
@@ -260,9 +264,9 @@ class Driver:
         self._pump_soon()
 
     def _step(self, node: SteppedNode, input: Input) -> None:
-        now = self._world.clock.now()
+        now = self._environment.clock.now()
         effects = node.step(input, now)
-        took = self._world.clock.now().mono - now.mono
+        took = self._environment.clock.now().mono - now.mono
         self._perform(effects, now)
         if took > SLOW_STEP:
             name = type(input).__name__
@@ -291,7 +295,7 @@ class Driver:
                     self._sink.record(now.mono, kind, fields)
                 case RunEngine(id, command, owner):
                     self._commands[id] = owner
-                    self._world.engine.submit(id, command)
+                    self._environment.engine.submit(id, command)
                 case CancelEngine(id):
                     self._cancel_engine(id)
                 case Post():
@@ -328,7 +332,7 @@ class Driver:
     def _cancel_engine(self, id: int) -> None:
         """Cancel a command, and remove its result from the inbox if it is there already."""
         self._commands.pop(id, None)
-        self._world.engine.cancel(id)
+        self._environment.engine.cancel(id)
         for input in self._inbox:
             if isinstance(input, EngineResult) and input.id == id:
                 self._inbox.remove(input)

@@ -55,8 +55,8 @@ from simswarm.live.control import (
     read_config,
     read_order,
 )
-from simswarm.live.disk import SHORTAGES
-from simswarm.live.driver import Driver, World
+from simswarm.live.disk import OUT_OF_DESCRIPTORS
+from simswarm.live.driver import Driver, Environment
 from simswarm.live.engine import Engine
 from simswarm.live.published_ports import PublishedPorts, node_address
 from simswarm.live.sharedkey import KEY_FILE, Endpoint, shared_key
@@ -108,7 +108,7 @@ class NodeProcess:
         self._ports: asyncio.Task[None] | None = None
         self._exit_code: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._engine = _engine(config)
-        world = World(
+        environment = Environment(
             clock=self._clock,
             entropy=SystemEntropy(),
             engine=self._engine,
@@ -116,7 +116,7 @@ class NodeProcess:
             key=shared_key(Path(config.socket).with_name(KEY_FILE)),
             every_message=self._full,
         )
-        self._driver = Driver(config.node, world, self, self._boot_node)
+        self._driver = Driver(config.node, environment, self, self._boot_node)
 
     async def run(self) -> int:
         """Run until the node ends; returns the exit code."""
@@ -170,7 +170,7 @@ class NodeProcess:
 
     def _on_bug(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")
-        if "socket" in context and isinstance(error, OSError) and error.errno in SHORTAGES:
+        if "socket" in context and isinstance(error, OSError) and error.errno in OUT_OF_DESCRIPTORS:
             self._driver.waited("a file descriptor", ACCEPT_AGAIN_SECONDS)
             return  # A listening socket: asyncio accepts again after a second.
         reason = str(context.get("message", "failed"))

@@ -215,7 +215,7 @@ class Endpoint(Value, frozen=True):
 
     spec: EndpointSpec | None = None
     ports: tuple[Port, ...] = ()
-    virtual: tuple[VirtualAddress, ...] = ()
+    virtual_ips: tuple[VirtualAddress, ...] = ()
 
 
 class Service(Value, frozen=True, tag=2):
@@ -354,7 +354,7 @@ class Cluster(Value, frozen=True, tag=4):
     unlock_version: int = 0
     """The version of the cluster object when that key was set."""
     network_keys: tuple[NetworkKey, ...] = ()
-    barred: tuple[tuple[str, Instant], ...] = ()
+    blacklisted: tuple[tuple[str, Instant], ...] = ()
     """Removed nodes: their ids, and when their certificates expire."""
 
 

@@ -322,7 +322,7 @@ class NodeNetworks:
 def _row(task: Task, attachment: Attachment, *, is_disabled: bool = False) -> EndpointRow:
     """Return the row that publishes a task on a network."""
     network, endpoint = attachment.network_id, task.endpoint
-    known = () if endpoint is None else endpoint.virtual
+    known = () if endpoint is None else endpoint.virtual_ips
     virtual = [entry for entry in known if entry.network_id == network]
     is_ingress = attachment.name == INGRESS
     ports = () if endpoint is None or not is_ingress else endpoint.ports

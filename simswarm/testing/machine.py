@@ -42,10 +42,10 @@ from simswarm.testing.workload import IMAGES
 SERVICES = ("web", "api")
 CONTINUE_FLAGS = "--update-failure-action continue --rollback-failure-action continue"
 """These services continue updates that fail, so that no operator has to act."""
-SPANS = ("1s", "5s", "15s", "60s")
+DURATIONS = ("1s", "5s", "15s", "60s")
 MAX_REPORTED = 5
 """Maximum number of violations in a message."""
-_WHICH = st.integers(0, 98)
+_INDEX = st.integers(0, 98)
 """A node, as a number modulo the number of nodes. Removing one choice changes no other."""
 
 
@@ -103,7 +103,7 @@ class SwarmMachine(RuleBasedStateMachine):
         self.do(docker=f"service create {flags} {IMAGES[0]}")
 
     @precondition(lambda self: self.services)
-    @rule(which=_WHICH, replicas=st.integers(0, 6))
+    @rule(which=_INDEX, replicas=st.integers(0, 6))
     def scale(self, which: int, replicas: int) -> None:
         """Change a service's number of replicas."""
         name = _pick(list(self.services), which)
@@ -111,19 +111,19 @@ class SwarmMachine(RuleBasedStateMachine):
         self.do(scale={name: replicas})
 
     @precondition(lambda self: self.services)
-    @rule(which=_WHICH, image=st.sampled_from(IMAGES[::-1]))
+    @rule(which=_INDEX, image=st.sampled_from(IMAGES[::-1]))
     def update(self, which: int, image: str) -> None:
         """Change a service's image."""
         self.do(update={"service": _pick(list(self.services), which), "image": image})
 
     @precondition(lambda self: self.services)
-    @rule(which=_WHICH)
+    @rule(which=_INDEX)
     def rollback(self, which: int) -> None:
         """Restore a service's previous spec."""
         self.do(rollback=_pick(list(self.services), which))
 
     @precondition(lambda self: self.services)
-    @rule(which=_WHICH)
+    @rule(which=_INDEX)
     def remove(self, which: int) -> None:
         """Remove a service."""
         name = _pick(list(self.services), which)
@@ -133,7 +133,7 @@ class SwarmMachine(RuleBasedStateMachine):
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
     @precondition(lambda self: len(self.down) < len(self.nodes))
-    @rule(which=_WHICH, lose=st.sampled_from(("nothing", "unsynced")))
+    @rule(which=_INDEX, lose=st.sampled_from(("nothing", "unsynced")))
     def crash(self, which: int, lose: str) -> None:
         """Crash a node."""
         name = _pick([name for name in self.nodes if name not in self.down], which)
@@ -143,7 +143,7 @@ class SwarmMachine(RuleBasedStateMachine):
         self.do(crash={"target": name, "lose": lose})
 
     @precondition(lambda self: self.down)
-    @rule(which=_WHICH)
+    @rule(which=_INDEX)
     def restart(self, which: int) -> None:
         """Restart a crashed node."""
         name = _pick(self.down, which)
@@ -151,7 +151,7 @@ class SwarmMachine(RuleBasedStateMachine):
         self.do(restart=name)
 
     @precondition(lambda self: len(self.down) + len(self.paused) < len(self.nodes))
-    @rule(which=_WHICH)
+    @rule(which=_INDEX)
     def pause(self, which: int) -> None:
         """Pause a node's process."""
         stopped = (*self.down, *self.paused)
@@ -160,14 +160,14 @@ class SwarmMachine(RuleBasedStateMachine):
         self.do(pause=name)
 
     @precondition(lambda self: self.paused)
-    @rule(which=_WHICH)
+    @rule(which=_INDEX)
     def resume(self, which: int) -> None:
         """Resume a paused node."""
         name = _pick(self.paused, which)
         self.paused.remove(name)
         self.do(resume=name)
 
-    @rule(which=_WHICH)
+    @rule(which=_INDEX)
     def drain(self, which: int) -> None:
         """Drain a node."""
         name = _pick(self.nodes, which)
@@ -176,7 +176,7 @@ class SwarmMachine(RuleBasedStateMachine):
         self.do(drain=name)
 
     @precondition(lambda self: self.drained)
-    @rule(which=_WHICH)
+    @rule(which=_INDEX)
     def activate(self, which: int) -> None:
         """Make a drained node active again."""
         name = _pick(self.drained, which)
@@ -203,7 +203,7 @@ class SwarmMachine(RuleBasedStateMachine):
         self.is_cut = False
         self.do(heal="all")
 
-    @rule(span=st.sampled_from(SPANS))
+    @rule(span=st.sampled_from(DURATIONS))
     def advance(self, span: str) -> None:
         """Let time pass."""
         with self._reproducible():

@@ -136,7 +136,7 @@ def stopped_after(seeds: int):
 def test_nothing_found_is_lost_when_making_it_small_is_stopped(capsys, tmp_path):
     words = ["--mutant", "R02", "-j", "1", "--out", str(tmp_path)]
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Managers, "make_small", stopped)
+        patch.setattr(Managers, "shrink", stopped)
         assert run(["hunt", *words]) == 130
     assert "go on with the same command" in capsys.readouterr().err
     path = next(tmp_path.glob("r02-swarm-*.yaml"))

@@ -84,7 +84,7 @@ def test_a_run_that_passed_has_nothing_to_make_smaller(capsys):
 
 def test_a_hunts_bundle_is_made_smaller_too(capsys, folder):
     target = Managers("swarm", "R07")
-    found = target.catch(probe(target).seed)
+    found = target.counterexample(probe(target).seed)
     (folder / "found.yaml").write_text(found.text)
     assert run(["run", "found.yaml", "-q"]) == 1
     capsys.readouterr()

@@ -13,13 +13,14 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Protocol
 
+from tests.conformance.virtual_ips import WALL, VirtualClock, VirtualLoop
+
 from simswarm.base.effects import Field, Identity
 from simswarm.base.entropy import Entropy
 from simswarm.base.records import frame_file
 from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.base.values import Value
-from simswarm.live.driver import Driver
-from simswarm.live.driver import World as LiveParts
+from simswarm.live.driver import Driver, Environment
 from simswarm.live.simulated_engine import SimulatedEngine
 from simswarm.model.config import Member, NodeConfig
 from simswarm.model.objects import NodeDescription
@@ -36,7 +37,6 @@ from simswarm.sim.network.faults import LinkFault
 from simswarm.sim.network.profiles import perfect
 from simswarm.sim.world import World
 from simswarm.wire import codec
-from tests.conformance.virtual import WALL, VirtualClock, VirtualLoop
 from tests.founding import prepare_swarm
 
 SEED = 7
@@ -214,7 +214,7 @@ class LiveNode:
 
     async def open(self) -> None:
         self.boots += 1
-        parts = LiveParts(VirtualClock(self.stage.loop), Entropy(1), self.engine, self.folder)
+        parts = Environment(VirtualClock(self.stage.loop), Entropy(1), self.engine, self.folder)
         self.driver = Driver(self.config, parts, self, Node.boot)
         self.driver.disk._sync = self.sync
         self.stage.endpoints[self.config.name] = await self.driver.open()

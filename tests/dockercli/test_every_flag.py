@@ -51,5 +51,5 @@ def test_all_flags_are_known_and_documented(real: RealCommand) -> None:
     known = group.commands[name].flags.by_name
     for flag in real.flags:
         ours = known[flag.name]
-        assert (ours.letter, ours.kind == "switch") == (flag.letter, not flag.type), flag.name
+        assert (ours.shorthand, ours.kind == "switch") == (flag.letter, not flag.type), flag.name
         assert ours.supported == (flag.name not in refused), flag.name

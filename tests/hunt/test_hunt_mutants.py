@@ -64,7 +64,7 @@ def test_an_unknown_mutant_is_refused_with_what_there_is():
 
 def test_what_is_left_still_fails_and_each_fault_is_necessary():
     seed, invariant, _ = found_within("R02", 400)
-    caught = Managers("swarm", "R02").make_small(seed)
+    caught = Managers("swarm", "R02").shrink(seed)
     small = caught.finding.plan
     assert caught.outcome.invariant == invariant
     assert len(small.faults) < len(caught.found.faults)

@@ -237,8 +237,8 @@ def test_what_does_not_fail_is_not_made_small():
 def test_a_catch_is_a_file_that_shows_it_again():
     seed = probe(BUG).seed
     texts = []
-    small = BUG.make_small(seed, lambda text, _: texts.append(text))
-    found = BUG.catch(seed)
+    small = BUG.shrink(seed, lambda text, _: texts.append(text))
+    found = BUG.counterexample(seed)
     for caught in (small, found):
         run = simswarm.run(caught.text)
         assert (run.digest, run.outcome.invariant) == (caught.digest, caught.invariant)
@@ -257,7 +257,7 @@ def test_a_shrunk_counterexample_reproduces_100_times_out_of_100(mutant):
     from simswarm.hunt.verify import run_in_new_process
 
     target = Managers("swarm", mutant)
-    caught = target.make_small(probe(target).seed)
+    caught = target.shrink(probe(target).seed)
     finding = read(caught.text)
     with planted(mutant):
         digests = {play(finding.plan).digest for _ in range(100)}

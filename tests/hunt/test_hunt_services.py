@@ -103,7 +103,7 @@ def test_a_planted_bug_is_found_among_drawn_services_and_shown_again_by_its_file
     hunted = control_plane(**{"x-mutant": "O44"})
     seeds = (seed for seed in range(1, 60) if seed % OWN)
     seed = next(seed for seed, outcome in hunted.outcomes(seeds) if outcome.violated)
-    caught = hunted.catch(seed)
+    caught = hunted.counterexample(seed)
     assert "x-mutant: O44" in caught.text
     run = simswarm.run(caught.text)
     assert (run.verdict, run.digest) == ("fail", caught.digest)

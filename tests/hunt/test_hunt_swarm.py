@@ -148,7 +148,10 @@ def test_a_failure_is_found_made_small_and_shown_again_by_its_file():
     hunted = target()
     seed = first_failure(hunted)
     texts = []
-    small, found = hunted.make_small(seed, lambda text, _: texts.append(text)), hunted.catch(seed)
+    small, found = (
+        hunted.shrink(seed, lambda text, _: texts.append(text)),
+        hunted.counterexample(seed),
+    )
     assert small.invariant == found.invariant
     assert len(small.faults) < small.original_count == len(found.faults)
     assert all(small.necessary)
@@ -177,14 +180,14 @@ events:""",
     scenario = hunted.scenario(seed)
     assert scenario.nemesis.drawn
     assert any(str(event.id).startswith("nemesis-") for event in scenario.events)
-    small = hunted.make_small(seed)
+    small = hunted.shrink(seed)
     assert len(small.faults) < small.original_count
     assert simswarm.run(small.text).digest == small.digest
-    assert simswarm.run(text, seed=seed).digest == hunted.catch(seed).digest
+    assert simswarm.run(text, seed=seed).digest == hunted.counterexample(seed).digest
 
 
 def test_a_quorum_is_kept_on_the_way_down():
-    small = target().make_small(first_failure(target()))
+    small = target().shrink(first_failure(target()))
     assert keeps_quorum(load_scenario(small.text))
 
 
@@ -248,7 +251,7 @@ def test_hunts_in_shipped_scenarios_give_files_that_reproduce(name):
     from simswarm.scenario.shipped import find_scenario
 
     hunted = Swarm(lock(load_scenario(find_scenario(name))))
-    small = hunted.make_small(first_failure(hunted))
+    small = hunted.shrink(first_failure(hunted))
     assert {simswarm.run(small.text).digest for _ in range(20)} == {small.digest}
 
 
@@ -259,7 +262,7 @@ def test_a_scenario_may_ask_for_a_planted_bug_and_a_hunt_finds_it():
     assert simswarm.run(text).verdict == "pass"
     planted = load_scenario(text + "x-mutant: O28\n")
     assert simswarm.run(planted).verdict == "fail"
-    caught = Swarm(lock(planted)).catch(1)
+    caught = Swarm(lock(planted)).counterexample(1)
     assert caught.invariant == "updates respect parallelism and order"
     assert "x-mutant: O28" in caught.text
     assert simswarm.run(caught.text).verdict == "fail"

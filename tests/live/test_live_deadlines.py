@@ -30,7 +30,7 @@ def test_a_drained_node_is_judged_though_nothing_else_happens(
     def overdue(invariant: UnavailableNodesLoseTheirTasks, key: str) -> None:
         judged.append(invariant._history.nodes[key].name)
 
-    monkeypatch.setattr(UnavailableNodesLoseTheirTasks, "overdue", overdue)
+    monkeypatch.setattr(UnavailableNodesLoseTheirTasks, "on_deadline", overdue)
     Path("idle.yaml").write_text(IDLE)
     assert simswarm(["live", "run", "idle.yaml", "--engine", "none", "--format", "json"]) == 0
     watched = [one["name"] for one in json.loads(capsys.readouterr().out)["invariants"]]

@@ -53,7 +53,7 @@ from simswarm.base.records import frame_file
 from simswarm.base.time import MILLISECOND, SECOND, Now
 from simswarm.base.values import replace
 from simswarm.live import engine as lanes
-from simswarm.live.driver import Driver, World
+from simswarm.live.driver import Driver, Environment
 from simswarm.live.engine import Engine, QueuedEngine
 from simswarm.live.simulated_engine import AT_ONCE, SimulatedEngine
 from simswarm.live.system import SystemClock
@@ -126,7 +126,7 @@ class Bench:
     ) -> None:
         self.puppet, self.sink = Puppet(), Sink()
         config = NodeConfig("a", "a", NodeRole.WORKER, ("a",))
-        world = World(
+        world = Environment(
             SystemClock(),
             Entropy(1),
             engine or SimulatedEngine(),

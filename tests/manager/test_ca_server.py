@@ -224,7 +224,7 @@ def test_api18_a_removed_node_stands_on_the_list_until_a_week_after_its_certific
     first, issued = bench.join()
     remove(bench, first.node_id)
     end = validity_of(issued.chain)[1]
-    assert bench.store.find(Cluster)[0].barred == ((first.node_id, end),)
+    assert bench.store.find(Cluster)[0].blacklisted == ((first.node_id, end),)
     assert first.node_id in bench.revoked
     for later, kept in ((end + KEEP_AFTER_EXPIRY - SECOND, True), (end + KEEP_AFTER_EXPIRY, False)):
         second, _ = bench.join()

@@ -42,8 +42,8 @@ OF_MANAGERS = (
 def trio() -> Trio:
     """m3 and w1 have been removed."""
     trio = Trio()
-    barred = (("id-m3", 2**60), ("id-w1", 2**60))
-    cluster = replace(trio.manager("m1").store.find(Cluster)[0], barred=barred)
+    blacklisted = (("id-m3", 2**60), ("id-w1", 2**60))
+    cluster = replace(trio.manager("m1").store.find(Cluster)[0], blacklisted=blacklisted)
     trio.step(
         "m1", lambda m: (m.store.update(Seed((cluster,))), m.replica.consensus.process_ready())
     )

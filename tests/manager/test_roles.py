@@ -144,7 +144,7 @@ def test_a_removed_node_is_barred_by_the_same_entry():
     office.ask(RemoveNode("node-w1", force=True))
     assert office.store.get(Node, "node-w1") is None
     assert office.index == before + 1
-    assert [id for id, _ in office.store.find(Cluster)[0].barred] == ["node-w1"]
+    assert [id for id, _ in office.store.find(Cluster)[0].blacklisted] == ["node-w1"]
 
 
 @pytest.mark.parametrize("force", [False, True])

@@ -69,7 +69,7 @@ def virtual(bench: Bench, id: str) -> dict[str, str]:
 
 def _pairs(of: Service) -> list[tuple[str, str]]:
     assert of.endpoint is not None
-    return [(one.network_id, one.address) for one in of.endpoint.virtual]
+    return [(one.network_id, one.address) for one in of.endpoint.virtual_ips]
 
 
 def ports(bench: Bench, id: str) -> list[int]:

@@ -58,7 +58,7 @@ _NOT_YET_ALONE = (
     *("rm", "rmi", "run", "save", "search", "start", "stats", "stop", "tag", "top", "trust"),
     *("unpause", "update", "version", "wait"),
 )
-_GLOBAL = FlagSet(Flag("host", letter="H"), interspersed=False)
+_GLOBAL = FlagSet(Flag("host", shorthand="H"), interspersed=False)
 
 
 class CommandLine(NamedTuple):
@@ -84,7 +84,7 @@ def parse(line: str) -> CommandLine:
     if words[:1] == ["docker"]:
         words = words[1:]
     parsed = _GLOBAL.parse(words)
-    return CommandLine(parsed.last("host"), _command(parsed.rest))
+    return CommandLine(parsed.last("host"), _command(parsed.args))
 
 
 def _command(words: Sequence[str]) -> Command:

@@ -127,7 +127,7 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
 
 def _change_container(parsed: Parsed, context: CommandContext) -> Script[str]:
     """Answer `connect` and `disconnect`. Simulated nodes have no containers but those of tasks."""
-    network, container = parsed.rest
+    network, container = parsed.args
     if any("=" not in option for text in parsed.all("driver-opt") for option in text.split(",")):
         raise Refusal("invalid key/value pair format in driver options")
     result = yield ListTasks()
@@ -219,8 +219,8 @@ def network_list(
 
 _SWITCHES = ("attachable", "internal", "ingress", "ipv6")
 _CREATE = FlagSet(
-    Flag("driver", letter="d"),
-    Flag("opt", letter="o"),
+    Flag("driver", shorthand="d"),
+    Flag("opt", shorthand="o"),
     *map(Flag, ("subnet", "ip-range", "gateway", "aux-address", "scope")),
     *(Flag("ipam-driver"), Flag("ipam-opt"), Flag("label", check=values.label)),
     *(Flag(name, "switch") for name in _SWITCHES),
@@ -241,7 +241,7 @@ def _create(parsed: Parsed) -> Command:
     options = labels(dict(parsed.each("ipam-opt", values.key_value)))
     source = Driver(parsed.last("ipam-driver") or "default", options)
     spec = NetworkSpec(
-        parsed.rest[0],
+        parsed.args[0],
         Driver(driver, labels(dict(parsed.each("opt", values.key_value)))),
         labels(dict(parsed.each("label", values.label))),
         AddressPlan(source, subnets) if subnets or source != Driver("default") else None,
@@ -342,7 +342,7 @@ def _link(text: str) -> None:
 
 
 def _remove(parsed: Parsed) -> Command:
-    return RemoveNetworksCommand(parsed.rest, parsed.is_set("force"))
+    return RemoveNetworksCommand(parsed.args, parsed.is_set("force"))
 
 
 _CONNECT = FlagSet(

@@ -15,7 +15,7 @@ from simswarm.dockercli.command import Command, CommandContext, Group, Syntax, s
 from simswarm.dockercli.commands.service import task_list_syntax, task_table
 from simswarm.dockercli.errors import NO_SUCH, NameNotResolved
 from simswarm.dockercli.filters import NODES, select
-from simswarm.dockercli.flags import FORCE, PRETTY, Flag, FlagSet, Parsed, word
+from simswarm.dockercli.flags import FORCE, PRETTY, Flag, FlagSet, Parsed, one_of
 from simswarm.dockercli.formatters.nodes import described, node_list
 from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick
@@ -58,7 +58,7 @@ def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
     services = yield from operations.services()
     tasks = yield from operations.tasks()
     failed, wanted = [], []
-    for name in parsed.rest or (SELF,):
+    for name in parsed.args or (SELF,):
         try:
             wanted.append(_find(nodes, name, own).id)
         except NameNotResolved as error:
@@ -86,8 +86,8 @@ def _shown(listed: NodeList) -> list[Any]:
     return [node_json(one, managers.get(one.id, managers.get(one.name))) for one in listed.nodes]
 
 
-_ROLE = word({role.name.lower(): role for role in NodeRole}, 'invalid Role: "{}"', any_case=True)
-_AVAILABILITY = word(
+_ROLE = one_of({role.name.lower(): role for role in NodeRole}, 'invalid Role: "{}"', any_case=True)
+_AVAILABILITY = one_of(
     {state.name.lower(): state for state in Availability},
     'invalid Availability: "{}"',
     any_case=True,
@@ -98,11 +98,11 @@ def _update(parsed: Parsed) -> Command:
     availability = parsed.one("availability", _AVAILABILITY)
     role = parsed.one("role", _ROLE)
     labels = ListChange(parsed.each("label-add", values.key_value), parsed.all("label-rm"))
-    return NodeUpdateCommand(parsed.rest[0], NodeChange(labels, availability, role))
+    return NodeUpdateCommand(parsed.args[0], NodeChange(labels, availability, role))
 
 
 def _role_syntax(role: NodeRole) -> Syntax:
-    change = scripted(lambda parsed, context: operations.change_role(parsed.rest, role))
+    change = scripted(lambda parsed, context: operations.change_role(parsed.args, role))
     return Syntax(change, min_args=1, max_args=None)
 
 

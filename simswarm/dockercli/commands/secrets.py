@@ -131,7 +131,7 @@ def group(kind: SecretOrConfigKind) -> Group:
     def create(parsed: Parsed) -> Command:
         driver = parsed.last("driver") or ""
         given = labels(dict(parsed.each("label", values.label)))
-        name, file = (*parsed.rest, "")[:2]  # a secret without a file is for the swarm to refuse
+        name, file = (*parsed.args, "")[:2]  # a secret without a file is for the swarm to refuse
         if driver and file:
             raise UsageError("When using secret driver secret data must be empty", file)
         templating = parsed.last("template-driver") or ""
@@ -149,8 +149,8 @@ def group(kind: SecretOrConfigKind) -> Group:
             kind, parsed, lambda name: secret_or_config_json(pick(kind, known, name)), describe
         )
 
-    flags = [Flag("label", letter="l", check=values.label), Flag("template-driver")]
-    flags += [Flag("driver", letter="d")] if kind == "secret" else []
+    flags = [Flag("label", shorthand="l", check=values.label), Flag("template-driver")]
+    flags += [Flag("driver", shorthand="d")] if kind == "secret" else []
     commands = {
         "create": Syntax(create, FlagSet(*flags), 1 if kind == "secret" else 2, 2),
         "inspect": inspect_syntax(kind, inspect, PRETTY),

@@ -162,7 +162,7 @@ def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
     tasks = yield from operations.tasks()
     nodes = yield from operations.nodes()
     missing, wanted = [], []
-    for name in parsed.rest:
+    for name in parsed.args:
         try:
             wanted.append(pick("service", services, name).id)
         except NameNotResolved as error:
@@ -197,7 +197,7 @@ def services_with_numbers(services: Sequence[Service], tasks: Sequence[Task]) ->
 
 
 def _create(parsed: Parsed) -> Command:
-    image, *args = parsed.rest
+    image, *args = parsed.args
     service = NewService(
         image,
         tuple(args),
@@ -216,12 +216,12 @@ def _update(parsed: Parsed) -> Command:
     rollback = parsed.is_set("rollback")
     if rollback and not set(parsed.given) <= {"rollback", DETACH.name, QUIET.name}:
         raise UsageError("other flags may not be combined with --rollback", "--rollback")
-    return UpdateCommand(parsed.rest[0], service_change(parsed, is_update=True), rollback)
+    return UpdateCommand(parsed.args[0], service_change(parsed, is_update=True), rollback)
 
 
 def _scale(parsed: Parsed) -> Command:
     services: list[tuple[str, int | str]] = []
-    for word in parsed.rest:
+    for word in parsed.args:
         name, equals, count = word.partition("=")
         if not equals:
             raise UsageError(f"Invalid scale specifier '{word}'.", word)
@@ -231,7 +231,7 @@ def _scale(parsed: Parsed) -> Command:
             services.append((name, f"invalid replicas value {count}: {error}"))
     wrong = [f"{name}: {count}" for name, count in services if isinstance(count, str)]
     if len(wrong) == len(services):
-        raise UsageError("\n".join(wrong), parsed.rest[0])
+        raise UsageError("\n".join(wrong), parsed.args[0])
     return ScaleCommand(tuple(services))
 
 
@@ -248,7 +248,7 @@ GROUP = Group(
         "update": Syntax(_update, FlagSet(*UPDATE_FLAGS), 1, 1),
         "scale": Syntax(_scale, FlagSet(DETACH, QUIET), 1, None),
         "rollback": Syntax(
-            lambda parsed: UpdateCommand(parsed.rest[0], rollback=True),
+            lambda parsed: UpdateCommand(parsed.args[0], rollback=True),
             FlagSet(DETACH, QUIET),
             1,
             1,

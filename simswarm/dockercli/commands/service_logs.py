@@ -57,7 +57,7 @@ class LogsCommand(Value, frozen=True):
 
     @conversation
     def _print(self, now: Instant, lines: list[str]) -> Script[str]:
-        parsed, name = self.parsed, self.parsed.rest[0]
+        parsed, name = self.parsed, self.parsed.args[0]
         services = yield from operations.services()
         try:
             service = pick("service", services, name)
@@ -159,7 +159,7 @@ LOGS = Syntax(
         *(Flag(name, "switch") for name in ("details", "no-resolve", "no-task-ids", "no-trunc")),
         Flag("raw", "switch"),
         Flag("since"),
-        Flag("tail", letter="n"),
+        Flag("tail", shorthand="n"),
     ),
     1,
     1,

@@ -99,20 +99,20 @@ def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
 
 
 def _services(parsed: Parsed, context: CommandContext) -> Script[str]:
-    services = _of_stack((yield from operations.services()), parsed.rest[0])
+    services = _of_stack((yield from operations.services()), parsed.args[0])
     shown = services_with_numbers(services, (yield from operations.tasks()))
     kept = select(shown, parsed.filters, SERVICES)
-    return service_list(kept, parsed.list_format) if kept else _NOTHING.format(parsed.rest[0])
+    return service_list(kept, parsed.list_format) if kept else _NOTHING.format(parsed.args[0])
 
 
 def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
     services = yield from operations.services()
     tasks = yield from operations.tasks()
     nodes = yield from operations.nodes()
-    mine = [one.id for one in _of_stack(services, parsed.rest[0])]
+    mine = [one.id for one in _of_stack(services, parsed.args[0])]
     tasks = [one for one in tasks if one.service_id in mine]
     if not tasks:
-        raise Refusal(f"nothing found in stack: {parsed.rest[0]}")
+        raise Refusal(f"nothing found in stack: {parsed.args[0]}")
     return task_table(parsed, context, tasks, services, nodes)
 
 
@@ -140,7 +140,7 @@ def _remove_stack(stack: str) -> Script[str]:
 
 
 def _remove(parsed: Parsed, context: CommandContext) -> Script[str]:
-    return run_all(*map(_remove_stack, parsed.rest), keep_going=True)
+    return run_all(*map(_remove_stack, parsed.args), keep_going=True)
 
 
 def _of_stack(items: Sequence[T], stack: str) -> list[T]:
@@ -168,7 +168,7 @@ def _deploy(parsed: Parsed) -> Command:
     if resolve not in get_args(ResolveImage):
         raise UsageError(f"Invalid option {resolve} for flag --resolve-image", resolve)
     return DeployCommand(
-        parsed.rest[0],
+        parsed.args[0],
         files,
         parsed.is_set("prune"),
         cast("ResolveImage", resolve),
@@ -186,7 +186,7 @@ def _checked(syntax: Syntax) -> Syntax:
         if orchestrator != "swarm":
             known = "please use either kubernetes, swarm or all"
             raise UsageError(f'specified orchestrator "{orchestrator}" is invalid, {known}')
-        for name in parsed.rest:
+        for name in parsed.args:
             if not name.strip("'\" \t\n"):
                 raise UsageError(f'invalid stack name: "{name}"', name)
         return syntax.make(parsed)
@@ -194,7 +194,7 @@ def _checked(syntax: Syntax) -> Syntax:
     return syntax._replace(make=make, flags=syntax.flags.with_flags(Flag("orchestrator")))
 
 
-_FILE = Flag("compose-file", letter="c")
+_FILE = Flag("compose-file", shorthand="c")
 _DEPLOY = FlagSet(
     _FILE,
     Flag("prune", "switch"),

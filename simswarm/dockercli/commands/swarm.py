@@ -98,7 +98,7 @@ def _update_cluster(cluster: Cluster, spec: ClusterSpec, *rotate: Rotate) -> Scr
 
 
 def _join_token(parsed: Parsed, context: CommandContext) -> Script[str]:
-    role, quiet = parsed.rest[0], parsed.is_set("quiet")
+    role, quiet = parsed.args[0], parsed.is_set("quiet")
     said = ""
     if parsed.is_set("rotate"):
         which = Rotate.MANAGER_TOKEN if role == "manager" else Rotate.WORKER_TOKEN
@@ -349,7 +349,7 @@ _SPEC = (
 
 
 def _checked_join_token(parsed: Parsed) -> Command:
-    role = parsed.rest[0]
+    role = parsed.args[0]
     if role not in ("worker", "manager"):
         raise UsageError(f"unknown role {role}", role)
     return Scripted(_join_token, parsed)
@@ -428,7 +428,7 @@ def _checked_init(parsed: Parsed) -> Command:
 
 def _join(parsed: Parsed) -> Command:
     availability = parsed.one("availability", _availability) or Availability.ACTIVE
-    manager = parsed.rest[0].partition(":")[0]  # addresses are names here, without ports
+    manager = parsed.args[0].partition(":")[0]  # addresses are names here, without ports
     return JoinCommand(parsed.last("token") or "", manager, availability)
 
 

@@ -52,7 +52,7 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
 
 def _update(parsed: Parsed, context: CommandContext) -> Script[str]:
     """Read the volume and write its spec, even without a change, as docker does."""
-    volume = pick("volume", (yield from volumes()), parsed.rest[0])
+    volume = pick("volume", (yield from volumes()), parsed.args[0])
     wanted = _AVAILABILITY.get(parsed.last("availability") or "", volume.spec.availability)
     spec = replace(volume.spec, availability=wanted)
     yield from ask(UpdateVolume(volume.id, volume.meta.version, spec), VolumeResult)
@@ -106,8 +106,8 @@ def _status(volume: Json) -> str:
 _CLUSTER = ("group", "scope", "sharing", "availability", "type", "limit-bytes", "required-bytes")
 """Flags that make a volume a cluster volume. `--secret` alone doesn't, as in docker."""
 _CREATE = FlagSet(
-    Flag("driver", letter="d"),
-    Flag("opt", letter="o"),
+    Flag("driver", shorthand="d"),
+    Flag("opt", shorthand="o"),
     *map(Flag, ("name", "label", "secret", *_CLUSTER)),
     *(Flag(f"topology-{kind}", supported=False) for kind in ("required", "preferred")),
 )
@@ -128,12 +128,12 @@ def _create(parsed: Parsed) -> Command:
             "mount for a cluster volume"
         )
     name = parsed.last("name") or ""
-    if parsed.rest and name:
+    if parsed.args and name:
         raise UsageError(
             "conflicting options: cannot specify a volume-name through both --name and as a "
             "positional arg"
         )
-    return CreateVolumeCommand(_spec((*parsed.rest, name)[0], parsed))
+    return CreateVolumeCommand(_spec((*parsed.args, name)[0], parsed))
 
 
 def _spec(name: str, parsed: Parsed) -> VolumeSpec:
@@ -167,7 +167,7 @@ GROUP = Group(
         "ls": list_syntax(
             _list,
             Flag("cluster", "switch"),
-            usual=(Flag("filter", letter="f", supported=False), FORMAT, QUIET),
+            usual=(Flag("filter", shorthand="f", supported=False), FORMAT, QUIET),
         ),
         "rm": remove_syntax("volume", FORCE),
         "update": Syntax(scripted(_update), FlagSet(Flag("availability")), 1, 1),

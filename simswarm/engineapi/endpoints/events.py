@@ -10,7 +10,7 @@ from typing import Any
 from starlette.responses import Response
 
 from simswarm.base.time import SECOND
-from simswarm.dockercli.api_json import Json, word
+from simswarm.dockercli.api_json import Json, enum_name
 from simswarm.dockercli.filters import Filters, Test, has_label, select
 from simswarm.engineapi.daemons import event_json
 from simswarm.engineapi.errors import ApiError
@@ -59,7 +59,9 @@ async def _collect(request: ApiRequest, period: FollowEvents, events: list[Json]
             for event in part.events:
                 kind, attributes = event.kind.lower(), dict(event.attributes)
                 events.append(
-                    event_json(kind, word(event.action), event.id, attributes, "swarm", event.at)
+                    event_json(
+                        kind, enum_name(event.action), event.id, attributes, "swarm", event.at
+                    )
                 )
             del events[BACKLOG_LIMIT:]
             if part.last:

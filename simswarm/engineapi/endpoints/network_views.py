@@ -299,7 +299,7 @@ def _services(request: ApiRequest, store: Store, network_id: str) -> Json:
         attached = [item for item in task.networks if item.network_id == network_id]
         if node is None or not attached or task.status.state is not TaskState.RUNNING:
             continue
-        virtual = () if task.endpoint is None else task.endpoint.virtual
+        virtual = () if task.endpoint is None else task.endpoint.virtual_ips
         vip = next((item.address for item in virtual if item.network_id == network_id), "<nil>")
         new = {"VIP": vip.partition("/")[0], "Ports": [], "LocalLBIndex": 256 + len(services)}
         services.setdefault(task.service_name, new).setdefault("Tasks", []).append(

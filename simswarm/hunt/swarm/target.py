@@ -161,12 +161,12 @@ class Swarm:
             return scenario.model_copy(update={"expect": (), "until": CALM + REST})
         return scenario
 
-    def catch(self, seed: int) -> Counterexample:
+    def counterexample(self, seed: int) -> Counterexample:
         """Return the failing scenario of a seed, without shrinking it."""
         scenario, outcome = self._failed(seed)
         return caught(seed, scenario, outcome, len(scenario.events))
 
-    def make_small(self, seed: int, on_text: OnText | None = None) -> Counterexample:
+    def shrink(self, seed: int, on_text: OnText | None = None) -> Counterexample:
         """Leave out and simplify until nothing more can go."""
         return smallest(*self._failed(seed), on_text)
 

@@ -171,7 +171,7 @@ class Services:
             return
         for port in service.endpoint.ports:
             self.ports.take((port,))
-        for vip in service.endpoint.virtual:
+        for vip in service.endpoint.virtual_ips:
             self._take(vip)
             self._with_vips[service.id] = None
 
@@ -179,7 +179,7 @@ class Services:
         """True if the service has exactly what its spec asks for."""
         spec, endpoint = service.spec, service.endpoint
         wanted = [network.target for network in spec.task.networks]
-        allocated = [] if endpoint is None else [vip.network_id for vip in endpoint.virtual]
+        allocated = [] if endpoint is None else [vip.network_id for vip in endpoint.virtual_ips]
         has_vips = service.id in self._with_vips
         if _is_dnsrr(spec.endpoint):
             if has_vips:
@@ -210,9 +210,9 @@ class Services:
                 ingress = self._networks.ingress
                 if not ingress:
                     return AllocationResult(endpoint, done=False)
-                if all(vip.network_id != ingress for vip in endpoint.virtual):
+                if all(vip.network_id != ingress for vip in endpoint.virtual_ips):
                     ingress_vip = VirtualAddress(ingress)
-                    endpoint = replace(endpoint, virtual=(*endpoint.virtual, ingress_vip))
+                    endpoint = replace(endpoint, virtual_ips=(*endpoint.virtual_ips, ingress_vip))
         elif endpoint is not None:
             endpoint = self.release(service.id, endpoint)
         if spec is not None:
@@ -227,7 +227,7 @@ class Services:
 
     def release(self, id: str, endpoint: Endpoint) -> Endpoint:
         """Release everything that a service has. Returns the endpoint without it."""
-        for vip in endpoint.virtual:
+        for vip in endpoint.virtual_ips:
             self._networks.release_address(vip.network_id, vip.address)
         self.ports.release(endpoint.ports)
         self._with_vips.pop(id, None)
@@ -235,13 +235,13 @@ class Services:
 
     def _allocate_addresses(self, service: Service, endpoint: Endpoint) -> AllocationResult:
         if _is_dnsrr(endpoint.spec):
-            for vip in endpoint.virtual:
+            for vip in endpoint.virtual_ips:
                 self._networks.release_address(vip.network_id, vip.address)
             self._with_vips.pop(service.id, None)
-            return AllocationResult(replace(endpoint, virtual=()), done=True)
+            return AllocationResult(replace(endpoint, virtual_ips=()), done=True)
         wanted = [network.target for network in service.spec.task.networks]
         allocated: list[VirtualAddress] = []
-        for vip in endpoint.virtual:
+        for vip in endpoint.virtual_ips:
             is_ingress = self._networks.is_ingress(vip.network_id) and needs_ingress(endpoint.spec)
             if is_ingress or vip.network_id in wanted:
                 taken = self._take(vip)
@@ -250,7 +250,7 @@ class Services:
                 allocated.append(taken)
             else:
                 self._networks.release_address(vip.network_id, vip.address)
-        had = [other.network_id for other in endpoint.virtual]
+        had = [other.network_id for other in endpoint.virtual_ips]
         for id in wanted:
             if id in had:
                 continue
@@ -262,7 +262,7 @@ class Services:
             self._with_vips[service.id] = None
         else:
             self._with_vips.pop(service.id, None)
-        return AllocationResult(replace(endpoint, virtual=tuple(allocated)), done=True)
+        return AllocationResult(replace(endpoint, virtual_ips=tuple(allocated)), done=True)
 
     def _take(self, vip: VirtualAddress) -> VirtualAddress | None:
         if vip.network_id not in self._networks:
@@ -276,7 +276,7 @@ class Services:
     def _fail(
         self, service: Service, endpoint: Endpoint, allocated: list[VirtualAddress]
     ) -> AllocationResult:
-        had = replace(endpoint, virtual=(*endpoint.virtual, *allocated))
+        had = replace(endpoint, virtual_ips=(*endpoint.virtual_ips, *allocated))
         return AllocationResult(self.release(service.id, had), done=False, retry=True)
 
 

@@ -61,10 +61,10 @@ def revoke_node(tx: Tx, node: Node) -> None:
     for cluster in tx.find(Cluster):
         kept = tuple(
             (id, end)
-            for id, end in cluster.barred
+            for id, end in cluster.blacklisted
             if end + KEEP_AFTER_EXPIRY > tx.now.wall and id != node.id
         )
-        tx.update(replace(cluster, barred=(*kept, (node.id, _expiry(node, tx.now.wall)))))
+        tx.update(replace(cluster, blacklisted=(*kept, (node.id, _expiry(node, tx.now.wall)))))
 
 
 def _expiry(node: Node, now: Instant) -> Instant:
@@ -109,7 +109,7 @@ class RevokedNodes:
                 self._take(change.object)
 
     def _take(self, cluster: Cluster) -> None:
-        self._ids = {id: None for id, _ in cluster.barred}
+        self._ids = {id: None for id, _ in cluster.blacklisted}
 
 
 OWNER = "ca"
