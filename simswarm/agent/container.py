@@ -34,7 +34,7 @@ from simswarm.base.time import Duration
 from simswarm.base.values import labels
 from simswarm.base.volume_queue import Answer, VolumeQueue
 from simswarm.model.defaults import STOP_GRACE
-from simswarm.model.expansion import expanded, expanded_payload
+from simswarm.model.expansion import expand_templates, expanded_payload
 from simswarm.model.objects import (
     Config,
     NodeDescription,
@@ -171,7 +171,7 @@ def container_config(
         InvalidSpec: a template in the spec can't be expanded, or the scheduler assigned no volume
             to one of the task's mounts.
     """
-    spec = expanded(task, node)
+    spec = expand_templates(task, node)
     task_volumes = [(volume.source, volume.target) for volume in task.volumes]
     for mount in task.spec.container.mounts:
         if mount.kind == CLUSTER and (mount.source, mount.target) not in task_volumes:

@@ -41,7 +41,7 @@ from simswarm.base.engine import (
 from simswarm.base.time import Duration
 from simswarm.base.values import replace
 from simswarm.model.defaults import TASK_RETRY_DELAY
-from simswarm.model.expansion import expanded
+from simswarm.model.expansion import expand_templates
 from simswarm.model.objects import NodeDescription, Task, tasks_equal_stable
 from simswarm.model.volumes import node_data
 from simswarm.wire.dispatcher import Assignments, AssignmentsKind, AssignTask, RemoveTask
@@ -64,9 +64,9 @@ class Worker:
     """Optional callback for every new status."""
     _managers: dict[str, TaskManager] = field(default_factory=dict)
     """By task id: tasks that are or were assigned to the node."""
-    _leaving: dict[str, TaskManager] = field(default_factory=dict)
+    _removing: dict[str, TaskManager] = field(default_factory=dict)
     """By task id: tasks that are being removed."""
-    _returning: dict[str, Task] = field(default_factory=dict)
+    _reassigned: dict[str, Task] = field(default_factory=dict)
     """Tasks that were assigned again while their predecessors were being removed."""
     _commands: dict[int, TaskManager] = field(default_factory=dict)
     _list_command: int = 0
@@ -83,7 +83,7 @@ class Worker:
     @property
     def is_idle(self) -> bool:
         """True if there is no task, not even one that is being removed."""
-        return self._list_command < 0 and not (self._managers or self._leaving or self._returning)
+        return self._list_command < 0 and not (self._managers or self._removing or self._reassigned)
 
     def task(self, id: str) -> Task | None:
         """Return a task of this node that hasn't ended."""
@@ -92,7 +92,7 @@ class Worker:
 
     def running_tasks(self) -> Iterator[tuple[Task, bool]]:
         """Yield the tasks whose containers run, and whether they take requests."""
-        for manager in (*self._managers.values(), *self._leaving.values()):
+        for manager in (*self._managers.values(), *self._removing.values()):
             if manager.is_running:
                 yield manager.task, manager.takes_requests
 
@@ -122,7 +122,7 @@ class Worker:
             for task_id in tuple(self._managers):
                 if task_id not in wanted:
                     self._drop(task_id)
-            for task_id in tuple(self._returning):
+            for task_id in tuple(self._reassigned):
                 if task_id not in wanted:
                     self._drop(task_id)
             self._remove_unknown_containers()
@@ -146,7 +146,7 @@ class Worker:
             manager.on_outcome(outcome)
 
     def on_event(self, occurrence: EngineOccurrence) -> None:
-        manager = self._managers.get(occurrence.task) or self._leaving.get(occurrence.task)
+        manager = self._managers.get(occurrence.task) or self._removing.get(occurrence.task)
         if manager is None or not manager.owns(occurrence.container):
             return
         match occurrence:
@@ -163,7 +163,7 @@ class Worker:
         if key.owner == VOLUME_OWNER:
             self.volumes.on_timer(key.name)
             return
-        manager = self._managers.get(key.name) or self._leaving.get(key.name)
+        manager = self._managers.get(key.name) or self._removing.get(key.name)
         if manager is not None:
             manager.on_timer()
 
@@ -201,7 +201,7 @@ class Worker:
         """Record which data of this node a new container of the task uses, if any."""
         if not task.spec.container.mounts:
             return
-        data = node_data(expanded(task, self.node).mounts)
+        data = node_data(expand_templates(task, self.node).mounts)
         if data.volumes or data.folders or data.unnamed:
             self._out.observe(
                 "task.data",
@@ -232,8 +232,8 @@ class Worker:
     def on_removed(self, manager: TaskManager) -> None:
         """Forget a removed task; if it was assigned again in the meantime, start it."""
         task_id = manager.task.id
-        del self._leaving[task_id]
-        returning = self._returning.pop(task_id, None)
+        del self._removing[task_id]
+        returning = self._reassigned.pop(task_id, None)
         if returning is not None:
             self._begin(returning, None)
 
@@ -263,8 +263,8 @@ class Worker:
             self._database.put(task)
         if task.id in self._managers:
             self._managers[task.id].update(task)
-        elif task.id in self._leaving:
-            self._returning[task.id] = task
+        elif task.id in self._removing:
+            self._reassigned[task.id] = task
         else:
             self._begin(task, self._found_containers.pop(task.id, None))
 
@@ -278,10 +278,10 @@ class Worker:
         self._database.drop(task_id)
         self._reporter.forget(task_id)
         self.volumes.forget(task_id)
-        self._returning.pop(task_id, None)
+        self._reassigned.pop(task_id, None)
         manager = self._managers.pop(task_id, None)
         if manager is not None:
-            self._leaving[task_id] = manager
+            self._removing[task_id] = manager
             manager.remove(at_once=at_once)
 
     def _remove_unknown_containers(self) -> None:
@@ -296,10 +296,10 @@ class Worker:
             assert task_id in self._database.tasks, "a task is missing in the database"
             recorded = self._database.tasks[task_id].status
             assert recorded == manager.task.status, "a status is not recorded"
-        for manager in self._leaving.values():
+        for manager in self._removing.values():
             manager.check_invariants()
         if self._list_command < 0:
             for task_id in self._database.tasks:
-                assert task_id in self._managers or task_id in self._returning, (
+                assert task_id in self._managers or task_id in self._reassigned, (
                     "a task without a task manager"
                 )

@@ -19,4 +19,4 @@ def whole_number(text: str, maximum: int) -> int | None:
 def scaled(text: str, factor: int) -> int:
     """Multiply a decimal number by a factor, without floating point; round down."""
     whole, _, fraction = text.partition(".")
-    return int(whole + fraction) * factor // int(10 ** len(fraction))
+    return int(whole or 0) * factor + int(fraction or 0) * factor // int(10 ** len(fraction))

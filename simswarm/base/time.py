@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from typing import TypeAlias
 
+from simswarm.base.numerals import scaled
 from simswarm.base.values import Value
 
 Instant: TypeAlias = int
@@ -57,11 +58,7 @@ def parse_duration(text: str) -> Duration:
         part = _PART.match(text, position)
         if part is None:
             raise ValueError("a duration needs a unit, such as 500ms, 30s, 2m or 1m30s")
-        whole, _, fraction = part[1].partition(".")
-        unit = _UNITS[part[2]]
-        total += int(whole) * unit
-        if fraction:
-            total += int(fraction) * unit // 10 ** len(fraction)
+        total += scaled(part[1], _UNITS[part[2]])
         position = part.end()
     if position == 0:
         raise ValueError("a duration needs a unit, such as 500ms, 30s, 2m or 1m30s")

@@ -8,7 +8,7 @@ import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle, reporting_damage
 from simswarm.cli.exits import InvalidUsage, guarded
-from simswarm.cli.run import duration_argument
+from simswarm.cli.run import duration_option
 from simswarm.cli.state import put, put_result
 
 if TYPE_CHECKING:
@@ -51,7 +51,7 @@ def explain(
     if "live" in opened.result:
         raise InvalidUsage("a live run can't be repeated: explain a simulated one")
     end = round(float(opened.result["simulated_seconds"]) * 1e9)
-    moment = end if at is None else min(end, duration_argument(at, "--at"))
+    moment = end if at is None else min(end, duration_option(at, "--at"))
     found = explain_task(load_locked(opened.lock), name, moment)
     put_result(_json(found), lambda: _show(found))
 

@@ -10,7 +10,7 @@ import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, guarded
-from simswarm.cli.run import duration_argument
+from simswarm.cli.run import duration_option
 from simswarm.cli.state import put, put_json, say, state
 
 FORMATS = ("tla",)
@@ -37,7 +37,7 @@ def export(
     opened = open_bundle(bundle)
     if is_hunt(opened.lock):
         raise InvalidUsage("a hunt's bundle can't be exported yet: only runs of whole swarms can")
-    end = None if until is None else duration_argument(until, "--until")
+    end = None if until is None else duration_option(until, "--until")
     found = traced(load_locked(opened.lock), end)
     if until is None and found.digest != opened.result.get("digest"):
         say("the run could not be reproduced: simswarm replay --verify says where it differs")

@@ -207,12 +207,12 @@ def _require_known(flag: str, word: str, known: Any, where: str = "") -> None:
 def _window(text: str | None) -> tuple[int, int] | None:
     if text is None:
         return None
-    from simswarm.cli.run import duration_argument
+    from simswarm.cli.run import duration_option
 
     first, dots, last = text.partition("..")
     if not dots:
         raise InvalidUsage(f"--between {text}: such as 20s..2m")
-    start, end = duration_argument(first, "--between"), duration_argument(last, "--between")
+    start, end = duration_option(first, "--between"), duration_option(last, "--between")
     if not start < end:
         raise InvalidUsage(f"--between {text}: it ends before it begins")
     return start, end
@@ -221,9 +221,9 @@ def _window(text: str | None) -> tuple[int, int] | None:
 def _budget(text: str | None) -> float | None:
     if text is None:
         return None
-    from simswarm.cli.run import duration_argument
+    from simswarm.cli.run import duration_option
 
-    return duration_argument(text, "--budget") / 1e9
+    return duration_option(text, "--budget") / 1e9
 
 
 def _range(seeds: str | None, *, endless: bool) -> tuple[int, int]:

@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 import typer
 
 from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, guarded, sigterm_interrupts
-from simswarm.cli.run import FILE, SET, duration_argument, overrides, repeat_arguments
+from simswarm.cli.run import FILE, SET, duration_option, overrides, repeat_arguments
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
 
@@ -176,7 +176,7 @@ def up(
     from simswarm.scenario.model.cluster import Cluster, RaftTuning
 
     _require_engine(engine)
-    if duration_argument(tick, "--tick") < MILLISECOND:
+    if duration_option(tick, "--tick") < MILLISECOND:
         raise InvalidUsage("--tick: at least 1ms")
     raft = RaftTuning.model_validate({"tick": tick})
     cluster = Cluster(managers=managers, workers=workers, raft=raft)
@@ -247,7 +247,7 @@ def watch(
     world = LiveWorld(_folder(name, dir))
     world.observers.append(_Printer(kind, node))
     world.use_origin()
-    duration = FOREVER if for_ is None else duration_argument(for_, "--for")
+    duration = FOREVER if for_ is None else duration_option(for_, "--for")
     try:
         world.run(time.monotonic_ns() + duration)
     except KeyboardInterrupt:
@@ -300,7 +300,7 @@ def run(
     _refuse(problems)
     say(f"live on {backend['text']}")
     folder = _folder(name, dir)
-    end = None if until is None else duration_argument(until, "--until")
+    end = None if until is None else duration_option(until, "--until")
     done = _run_on_existing_swarm(folder, scenario, end) if folder.exists else None
     if done is None:
         done = _run_on_new_swarm(folder, scenario, engine, end, keep=keep)

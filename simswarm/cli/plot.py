@@ -144,7 +144,7 @@ def _topology(source: Path) -> Drawing:
 
 def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     from simswarm.cli.bundles import open_bundle, reporting_damage
-    from simswarm.cli.run import duration_argument
+    from simswarm.cli.run import duration_option
     from simswarm.report.gossip_plots import spread, views
     from simswarm.report.plots import PLOTS
 
@@ -152,7 +152,7 @@ def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     with reporting_damage(kept):
         records = list(kept.records())
         end = float(kept.result["simulated_seconds"])
-        seconds = None if at is None else duration_argument(at, "--at") / 1e9
+        seconds = None if at is None else duration_option(at, "--at") / 1e9
         if seconds is not None and seconds > end:
             raise InvalidUsage(f"--at {at}: the run ends at {end:g} s")
         if kind in GOSSIP_KINDS and all(record["kind"] != "overlay.network" for record in records):

@@ -9,7 +9,7 @@ import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, VERDICTS, guarded
-from simswarm.cli.run import duration_argument, perform
+from simswarm.cli.run import duration_option, perform
 from simswarm.cli.state import put, put_json, say, state
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ def replay(
         done: Run = (found := run_hunt(opened.lock))
         tell = partial(hunt_file.tell, found)
     elif to is not None:
-        _show_state(load_locked(opened.lock), duration_argument(to, "--to"))
+        _show_state(load_locked(opened.lock), duration_option(to, "--to"))
         raise typer.Exit(OK)
     else:
         done = perform(load_locked(opened.lock), None, None)

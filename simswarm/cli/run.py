@@ -80,11 +80,11 @@ def run(
     if fork_at is not None:
         from simswarm.runner.fork import forked
 
-        scenario = forked(scenario, duration_argument(fork_at, "--fork-at"), with_ or [], seed)
+        scenario = forked(scenario, duration_option(fork_at, "--fork-at"), with_ or [], seed)
         meta["fork"] = {"at": fork_at, "with": with_ or []}
     elif with_:
         raise InvalidUsage("--with needs --fork-at, the time at which it happens")
-    end = None if until is None else duration_argument(until, "--until")
+    end = None if until is None else duration_option(until, "--until")
     _prepare_output(out, trace)
     options = {"--until": until, "--fork-at": fork_at, "--with": with_}
     asked = repeat_arguments(file, set, env, env_file, options)
@@ -275,7 +275,7 @@ def settings(words: list[str]) -> dict[str, Any]:
     return found
 
 
-def duration_argument(text: str, flag: str) -> int:
+def duration_option(text: str, flag: str) -> int:
     """Read a duration from the command line."""
     from simswarm.base.time import parse_duration
 

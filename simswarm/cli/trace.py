@@ -9,7 +9,7 @@ import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import guarded
-from simswarm.cli.run import duration_argument
+from simswarm.cli.run import duration_option
 from simswarm.cli.state import put, put_json, state
 
 
@@ -39,7 +39,7 @@ def trace(
 
 def _instant(text: str, flag: str) -> float:
     sign, rest = (-1, text[1:]) if text.startswith("-") else (1, text)
-    return sign * duration_argument(rest, flag) / 1e9
+    return sign * duration_option(rest, flag) / 1e9
 
 
 def _matches(

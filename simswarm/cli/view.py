@@ -13,7 +13,7 @@ import typer
 
 from simswarm.cli.bundles import open_bundle, reporting_damage
 from simswarm.cli.exits import InvalidUsage, guarded
-from simswarm.cli.run import SET, duration_argument, perform, repeat_arguments, settings
+from simswarm.cli.run import SET, duration_option, perform, repeat_arguments, settings
 from simswarm.cli.state import put, put_result, say
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ def view(
     from simswarm.base.errors import InvalidSpec
     from simswarm.viewer import raft_page, swarm_page
 
-    moment = None if at is None else duration_argument(at, "--at")
+    moment = None if at is None else duration_option(at, "--at")
     window = None if between is None else _window(between)
     names = [source] if other is None else [source, other]
     if (seed is not None or set) and all(map(_is_bundle, names)):
@@ -81,7 +81,7 @@ def _window(text: str) -> tuple[int, int]:
     first, dots, last = text.partition("..")
     if not dots:
         raise InvalidUsage(f"--between {text}: expected two times, such as 20s..32s")
-    start, end = duration_argument(first, "--between"), duration_argument(last, "--between")
+    start, end = duration_option(first, "--between"), duration_option(last, "--between")
     if end < start:
         raise InvalidUsage(
             f"--between {text}: it ends before it starts; did you mean {last}..{first}?"

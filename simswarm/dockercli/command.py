@@ -103,24 +103,24 @@ class Followable(Protocol):
         ...
 
 
-Play: TypeAlias = Callable[[Parsed, CommandContext], Script[str] | Conversation]
+ScriptFunction: TypeAlias = Callable[[Parsed, CommandContext], Script[str] | Conversation]
 
 
 class Scripted(NamedTuple):
     """A command that is a script of its flags and arguments."""
 
-    play: Play
+    script: ScriptFunction
     parsed: Parsed
 
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
         """Start the command's script."""
-        return (yield from self.play(self.parsed, context))
+        return (yield from self.script(self.parsed, context))
 
 
-def scripted(play: Play) -> Callable[[Parsed], Command]:
+def scripted(script: ScriptFunction) -> Callable[[Parsed], Command]:
     """Return a `Syntax.make` for a script that checks its flags only when it runs."""
-    return lambda parsed: Scripted(play, parsed)
+    return lambda parsed: Scripted(script, parsed)
 
 
 class Syntax(NamedTuple):

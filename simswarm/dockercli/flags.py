@@ -43,7 +43,7 @@ class BadValue(ValueError):
 
 
 class BadRequest(BadValue):
-    """Likewise, but docker only notices when it builds the request: the message names no flag."""
+    """A bad value that docker notices only when it builds the request, so it names no flag."""
 
 
 _ESCAPES = {

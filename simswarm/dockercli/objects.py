@@ -12,7 +12,7 @@ from typing import Any
 from simswarm.base.gotemplate import BadTemplate, Struct, compiled, render
 from simswarm.base.values import Value
 from simswarm.dockercli import operations
-from simswarm.dockercli.command import Command, CommandContext, Play, Scripted, Syntax
+from simswarm.dockercli.command import Command, CommandContext, Scripted, ScriptFunction, Syntax
 from simswarm.dockercli.errors import NameNotResolved, Refusal, template_error
 from simswarm.dockercli.flags import FILTER, FORMAT, QUIET, Flag, FlagSet, Parsed, UsageError
 from simswarm.dockercli.script import Conversation, Script
@@ -21,7 +21,7 @@ Json = Mapping[str, Any]
 
 
 def list_syntax(
-    play: Play,
+    script: ScriptFunction,
     *flags: Flag,
     min_args: int = 0,
     max_args: int | None = 0,
@@ -31,17 +31,17 @@ def list_syntax(
 
     def make(parsed: Parsed) -> Command:
         _check_template(parsed, template_error)
-        return Scripted(play, parsed)
+        return Scripted(script, parsed)
 
     return Syntax(make, FlagSet(*usual, *flags), min_args, max_args)
 
 
-def inspect_syntax(kind: str, play: Play, *flags: Flag) -> Syntax:
-    """Return the syntax of `inspect`; `play` must end with `format_inspect`."""
+def inspect_syntax(kind: str, script: ScriptFunction, *flags: Flag) -> Syntax:
+    """Return the syntax of `inspect`; `script` must end with `format_inspect`."""
 
     def inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         try:
-            return (yield from play(parsed, context))
+            return (yield from script(parsed, context))
         except NotInspected:
             raise
         except Refusal as refusal:  # nothing could be looked up

@@ -10,7 +10,7 @@ Nothing is tried again: a version that is out of date is for the user to see.
 
 Invariants:
     I1. At most one request is out at a time; `on_result` takes its result.
-    I2. A conversation does nothing by itself: no clock, no chance.
+    I2. A conversation does nothing by itself: no clock, no randomness.
 
 Not here: waiting for tasks (docker's progress bars).
 """
@@ -117,7 +117,7 @@ def expect_result(result: Result, expected: type[R]) -> R:
 
 
 def finish(output: str, error: str) -> str:
-    """Return a command's output; raise `Refusal` if it has something to complain about, too."""
+    """Return a command's output; raise `Refusal` if there is an error, too."""
     if error:
         raise Refusal(error, output)
     return output

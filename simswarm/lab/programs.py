@@ -94,7 +94,7 @@ class ProgramNode:
     def __init__(self, process: Process, setup: Setup) -> None:
         self._process = process
         self._view: View | None = None
-        self._output = 0
+        self._output_bytes = 0
         if self._exchange(jsonlines.encode_boot(setup)):
             raise InvariantViolated("valid replies", "a boot has no effects; they belong to Start")
 
@@ -117,11 +117,11 @@ class ProgramNode:
     def _parse(self, reply: bytes) -> tuple[list[Effect], str | None]:
         """Take the view from a reply, and return its effects and the error that it reports."""
         effects = []
-        self._output += len(reply)
+        self._output_bytes += len(reply)
         try:
             for item in jsonlines.decode_reply(reply):
-                self._output += _ITEM_BYTES
-                if self._output > MAX_OUTPUT:
+                self._output_bytes += _ITEM_BYTES
+                if self._output_bytes > MAX_OUTPUT:
                     message = f"its replies since its boot take more than {MAX_OUTPUT >> 20} MiB"
                     raise InvariantViolated(LIMITS, message)
                 if item.error is not None:
@@ -141,5 +141,5 @@ class ProgramNode:
         if len(log) < update.keep:
             raise ValueError(f"keep is {update.keep}, but the last view had {len(log)} entries")
         log += [(term, msgspec.json.encode(entry, order="sorted")) for term, entry in update.log]
-        self._output += _ENTRY_BYTES * len(log)
+        self._output_bytes += _ENTRY_BYTES * len(log)
         self._view = View(update.term, update.leads, log, update.committed, update.first)

@@ -23,7 +23,7 @@ from simswarm.model.secrets_configs import SecretOrConfigKind, SecretOrConfigSpe
 from simswarm.model.specs import ContainerSpec, Mount
 
 
-def expanded(task: Task, node: NodeDescription) -> ContainerSpec:
+def expand_templates(task: Task, node: NodeDescription) -> ContainerSpec:
     """Return the container spec of a task with all templates expanded.
 
     Raises:

@@ -22,7 +22,7 @@ from simswarm.scenario.grammar.quantities import WHOLE
 from simswarm.scenario.model import Machine, actions
 from simswarm.sim.distributions import Fixed
 from simswarm.sim.machine.disk import DiskFault
-from simswarm.sim.network.faults import either
+from simswarm.sim.network.faults import either_probability
 from simswarm.sim.world import World
 
 MachineFault: TypeAlias = actions.DiskFault | actions.ClockFault | actions.Slow
@@ -41,7 +41,7 @@ class MachineFaults:
     def begin(self, nodes: tuple[str, ...], fault: MachineFault) -> int:
         """Begin a fault, and return the id that `end` takes. Corruption of a disk never ends."""
         self._last_id += 1
-        if not isinstance(fault, actions.DiskFault) or _is_lasting(fault):
+        if not isinstance(fault, actions.DiskFault) or _has_duration(fault):
             self._faults[self._last_id] = nodes, fault
             self._apply(nodes, fault, 1)
         return self._last_id
@@ -101,7 +101,7 @@ class MachineFaults:
                         world.set_timer_lateness(name, self._newest(name, "late", None))
 
 
-def _is_lasting(fault: actions.DiskFault) -> bool:
+def _has_duration(fault: actions.DiskFault) -> bool:
     return fault.slow is not None or fault.full or bool(fault.error)
 
 
@@ -116,6 +116,6 @@ def _combined(faults: Sequence[actions.DiskFault]) -> DiskFault:
         if fault.error is not None and fault.error >= WHOLE:
             error = True
         elif fault.error:
-            failing = either(failing, fault.error)
+            failing = either_probability(failing, fault.error)
     full = any(fault.full for fault in faults)
     return DiskFault(slow=slow, full=full, error=error, failing=failing, slower=slower)

@@ -7,7 +7,7 @@ import pytest
 from simswarm.agent.container import container_config
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.values import replace
-from simswarm.model.expansion import expanded
+from simswarm.model.expansion import expand_templates
 from simswarm.model.objects import NodeDescription
 from simswarm.model.specs import ContainerSpec, Mount
 from tests.agent.bench import a_task
@@ -40,13 +40,13 @@ def test_each_task_gets_its_own_values():
     config = container_config(task, NODE)
     assert config.env == ("WHERE=host-1/n1", "PLAIN", "T=front")
     assert config.hostname == f"{task.service_name}-3"
-    (mount,) = expanded(task, NODE).mounts
+    (mount,) = expand_templates(task, NODE).mounts
     assert (mount.source, mount.target) == ("data-3", f"/{task.service_name}")
 
 
 def test_a_global_service_has_its_node_for_a_slot():
     task = replace(task_of(hostname="{{.Task.Slot}}"), slot=0)
-    assert expanded(task, NODE).hostname == "n1"
+    assert expand_templates(task, NODE).hostname == "n1"
 
 
 @pytest.mark.parametrize(
@@ -62,5 +62,5 @@ def test_a_global_service_has_its_node_for_a_slot():
 )
 def test_what_is_wrong_is_said_in_swarms_words(spec, words):
     with pytest.raises(InvalidSpec) as raised:
-        expanded(task_of(**spec), NODE)
+        expand_templates(task_of(**spec), NODE)
     assert words in raised.value.message

@@ -15,7 +15,7 @@ from simswarm.base.errors import NotFound
 from simswarm.base.values import Value, replace
 from simswarm.dockercli import operations, values
 from simswarm.dockercli.api_service_json import service_json, task_json
-from simswarm.dockercli.command import Command, CommandContext, Group, Play, Syntax
+from simswarm.dockercli.command import Command, CommandContext, Group, ScriptFunction, Syntax
 from simswarm.dockercli.commands.service_logs import LOGS
 from simswarm.dockercli.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.dockercli.filters import SERVICES, TASKS, select
@@ -235,10 +235,10 @@ def _scale(parsed: Parsed) -> Command:
     return ScaleCommand(tuple(services))
 
 
-def task_list_syntax(play: Play, min_args: int, max_args: int | None) -> Syntax:
+def task_list_syntax(script: ScriptFunction, min_args: int, max_args: int | None) -> Syntax:
     """Return the syntax of `ps`."""
     flags = Flag("no-trunc", "switch"), Flag("no-resolve", "switch")
-    return list_syntax(play, *flags, min_args=min_args, max_args=max_args)
+    return list_syntax(script, *flags, min_args=min_args, max_args=max_args)
 
 
 GROUP = Group(

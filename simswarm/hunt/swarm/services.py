@@ -159,9 +159,8 @@ def _restarts(dice: Dice, service: DrawnService) -> None:
         if dice.one_in(2):
             policy["window"] = dice.one(("3s", "8s"))
     service.deploy["restart_policy"] = policy
-    if (
-        len(policy) > 2 or condition != "any"
-    ) and not service.is_job:  # which shows where tasks end
+    if (len(policy) > 2 or condition != "any") and not service.is_job:
+        # such a policy has an effect only if containers end
         service.content["image"] = dice.one(("flaky:1", "brief:1", service.content["image"]))
 
 

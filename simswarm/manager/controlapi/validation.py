@@ -22,7 +22,7 @@ from simswarm.base.errors import InvalidSpec, Unsupported
 from simswarm.base.time import MILLISECOND
 from simswarm.manager.controlapi.secrets_configs import validate_references
 from simswarm.model.constraints import parse
-from simswarm.model.expansion import expanded
+from simswarm.model.expansion import expand_templates
 from simswarm.model.image_names import is_image_name
 from simswarm.model.objects import NodeDescription, Task, TaskState, TaskStatus
 from simswarm.model.specs import (
@@ -167,7 +167,7 @@ def _expand_templates(task: TaskSpec) -> ContainerSpec:
         slot=1,
         node_id="nodeid",
     )
-    return expanded(example, NodeDescription("nodeHostname"))
+    return expand_templates(example, NodeDescription("nodeHostname"))
 
 
 def _validate_container(container: ContainerSpec) -> None:

@@ -1,6 +1,6 @@
 """Moments and windows of a run, as expectations and triggers name them.
 
-    after: ID [+ DURATION]       the moment an event fires, or so long after
+    after: ID [+ DURATION]       the moment an event fires, or that much later
     during: ID                   from its firing to its undoing; without `for`, to the end
     during: A..B                 between two moments: `good..end`, `30s..2m`, `cut + 5s..end`
     during: end                  the last instant

@@ -265,7 +265,7 @@ def _between(groups: Sequence[Sequence[str]]) -> Applies:
     return separates
 
 
-def either(one: int, other: int) -> int:
+def either_probability(one: int, other: int) -> int:
     """Return the probability of at least one of two independent events, in parts per million."""
     return MILLION - (MILLION - one) * (MILLION - other) // MILLION
 
@@ -276,9 +276,9 @@ def _combined(one: LinkFault, other: LinkFault) -> LinkFault:
     return LinkFault(
         latency=one.latency + other.latency,
         jitter=one.jitter + other.jitter,
-        loss=either(one.loss, other.loss),
-        duplicate=either(one.duplicate, other.duplicate),
-        reorder=either(one.reorder, other.reorder),
+        loss=either_probability(one.loss, other.loss),
+        duplicate=either_probability(one.duplicate, other.duplicate),
+        reorder=either_probability(one.reorder, other.reorder),
         bandwidth=min(limits, default=0),
         burst=max(one.burst, other.burst),
         hold=one.hold or other.hold,

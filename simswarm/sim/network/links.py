@@ -27,7 +27,7 @@ from typing import Protocol
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import MICROSECOND, SECOND, Duration, Instant
 from simswarm.sim.distributions import MILLION, Draws, Fixed, Sampler, sampler, span_around
-from simswarm.sim.network.faults import Condition, LinkKind, either
+from simswarm.sim.network.faults import Condition, LinkKind, either_probability
 from simswarm.sim.network.kinds import kind_tags
 from simswarm.sim.network.profiles import LinkProfile
 from simswarm.wire.codec import tag_of
@@ -84,9 +84,9 @@ class Link:
         added = sampler(span_around(fault.latency, fault.jitter))
         self._added = None if added.constant and added.minimum == 0 else added
         self._constant = self._base.minimum if self._base.constant and not self._added else -1
-        self.loss = either(profile.loss, fault.loss)
-        self.duplicate = either(profile.duplicate, fault.duplicate)
-        self.reorder = either(profile.reorder, fault.reorder)
+        self.loss = either_probability(profile.loss, fault.loss)
+        self.duplicate = either_probability(profile.duplicate, fault.duplicate)
+        self.reorder = either_probability(profile.reorder, fault.reorder)
         limits = [limit for limit in (profile.bandwidth, fault.bandwidth) if limit]
         self.bandwidth = min(limits, default=0)
         self.holds = fault.hold
