@@ -20,7 +20,14 @@ from pathlib import Path
 from simswarm.campaign.executor import process_pool
 from simswarm.fidelity.judging import Comparison, compare
 from simswarm.fidelity.recorded import read_recording
-from simswarm.fidelity.showing import is_notable, named, recorded, rest, shortened, summary
+from simswarm.fidelity.showing import (
+    equal_facts,
+    is_notable,
+    phase_title,
+    recorded,
+    row_title,
+    summary,
+)
 from simswarm.fidelity.sides import sample
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
@@ -127,11 +134,11 @@ def markdown(comparison: Comparison) -> Iterator[str]:
     yield from (f"| {text} | | | **differs** |" for text in comparison.steps)
     for phase, found in groupby(comparison.rows, key=lambda row: row.phase):
         rows = list(found)
-        yield f"| **{_cell(shortened(phase))}** | | | {rest(rows)} |"
+        yield f"| **{_cell(phase_title(phase))}** | | | {equal_facts(rows)} |"
         for row in rows:
             if is_notable(row):
                 verdict = "**differs**" if row.verdict == "different" else row.verdict
-                cells = named(row), recorded(row), row.simulated, verdict
+                cells = row_title(row), recorded(row), row.simulated, verdict
                 yield "| " + " | ".join(_cell(cell) for cell in cells) + " |"
 
 

@@ -94,15 +94,15 @@ class LogPublisher:
             self._end_if_complete(reading)
 
     def _read(self, reading: _Reading, task: Task) -> None:
-        container, asked = task.status.container, reading.subscription
+        container, subscription = task.status.container, reading.subscription
         if container is None or not container.id or task.id in reading.tasks:
             return
-        if asked.selector.matches(task):
-            options = asked.options
-            order = ReadLog(
-                container.id, task.id, asked.id, options.tail, options.since, options.follow
+        if subscription.selector.matches(task):
+            options = subscription.options
+            read = ReadLog(
+                container.id, task.id, subscription.id, options.tail, options.since, options.follow
             )
-            command = self._out.run_engine(order, LOGS_OWNER)
+            command = self._out.run_engine(read, LOGS_OWNER)
             reading.tasks[task.id] = reading.commands[command] = None
             self._commands[command] = reading
 

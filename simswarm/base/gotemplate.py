@@ -140,7 +140,7 @@ def render(template: str, value: Any, name: str = "", functions: Functions = _NO
         BadTemplate: the template is invalid, or uses a missing field.
         Unsupported: the template is valid in Go, but uses an unsupported part of the language.
     """
-    parts = compiled(template, name, functions)
+    parts = parse_template(template, name, functions)
     try:
         return _run(parts, Scope(value, ChainMap({"$": value}), {**FUNCTIONS, **functions}))
     except RecursionError:
@@ -152,7 +152,7 @@ def render(template: str, value: Any, name: str = "", functions: Functions = _NO
         raise BadTemplate(f"{where}: {missing}") from None
 
 
-def compiled(template: str, name: str = "", functions: Functions = _NO_FUNCTIONS) -> Part:
+def parse_template(template: str, name: str = "", functions: Functions = _NO_FUNCTIONS) -> Part:
     """Parse a template.
 
     Raises:

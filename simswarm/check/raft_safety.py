@@ -72,11 +72,11 @@ def record_heads(records: Sequence[bytes]) -> Heads:
     return [decode(payload) for payload in records]
 
 
-RECENT = 64
+RECENT_ENTRIES = 64
 """Number of entries whose changes are kept for comparison with other managers."""
 _encode = msgspec.msgpack.Encoder().encode
 _LEADER, APPEND = Role.LEADER, WriteMode.APPEND
-"""Looking a member up in its class is slow before Python 3.12."""
+"""Looking up an enum member is slow before Python 3.12."""
 
 
 class FollowedLog:
@@ -215,7 +215,7 @@ class RaftSafety:
         self.machines.checked += 1
         same = self._recent.get(index) == changes
         self._recent[index] = changes
-        self._recent.pop(index - RECENT, None)
+        self._recent.pop(index - RECENT_ENTRIES, None)
         if same:
             return
         digest = _hash_changes(changes)

@@ -35,7 +35,7 @@ from simswarm.dockercli.local_networks import LocalNetworks
 from simswarm.manager.ca.bootstrap import (
     NewSwarm,
     create_cluster_ca,
-    first_networks,
+    create_default_networks,
 )
 from simswarm.model.compose import Config as Stack
 from simswarm.model.networks import AddressPlan, Driver, NetworkSpec
@@ -203,7 +203,7 @@ def _new_swarm() -> NewSwarm:
 
 def _found(entropy: Entropy, tx: Tx) -> None:
     """Create the first objects."""
-    first_networks(entropy)(tx)
+    create_default_networks(entropy)(tx)
     tx.create(Cluster(new_id(entropy), ClusterSpec(), root_ca=_new_swarm().root_ca))
     for name in (*MANAGERS, *_WORKERS):
         role = NodeRole.MANAGER if name in MANAGERS else NodeRole.WORKER

@@ -9,7 +9,7 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from simswarm.base.gotemplate import BadTemplate, Struct, compiled, render
+from simswarm.base.gotemplate import BadTemplate, Struct, parse_template, render
 from simswarm.base.values import Value
 from simswarm.dockercli import operations
 from simswarm.dockercli.command import Command, CommandContext, Scripted, ScriptFunction, Syntax
@@ -60,7 +60,7 @@ def inspect_syntax(kind: str, script: ScriptFunction, *flags: Flag) -> Syntax:
 def _check_template(parsed: Parsed, describe: Callable[[BadTemplate], str]) -> None:
     form = "" if parsed.is_set("pretty") else parsed.last("format") or ""
     try:
-        compiled(form)
+        parse_template(form)
     except BadTemplate as error:
         raise UsageError(describe(error), form) from None
 

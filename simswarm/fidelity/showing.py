@@ -1,4 +1,4 @@
-"""Formats a comparison as text and as a Markdown table."""
+"""Formats a comparison as text."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ def lines(comparison: Comparison, *, everything: bool) -> Iterator[str]:
     for phase, found in groupby(comparison.rows, key=lambda row: row.phase):
         rows = list(found)
         shown = [row for row in rows if everything or is_notable(row)]
-        yield f"  {shortened(phase)}"
-        width = max((len(named(row)) for row in shown), default=0)
+        yield f"  {phase_title(phase)}"
+        width = max((len(row_title(row)) for row in shown), default=0)
         for row in shown:
             yield _line(row, width)
         if len(shown) < len(rows):
-            yield f"    {rest(rows)}"
+            yield f"    {equal_facts(rows)}"
 
 
 def summary(comparison: Comparison) -> str:
@@ -46,21 +46,21 @@ def is_notable(row: Row) -> bool:
     return is_measure or row.verdict == "different"
 
 
-def rest(rows: list[Row]) -> str:
+def equal_facts(rows: list[Row]) -> str:
     """Describe the equal facts in one phrase."""
     same = Counter(KINDS[row.name.kind] for row in rows if not is_notable(row))
     listed = ", ".join(f"{count} {kind}" for kind, count in sorted(same.items()))
     return f"{listed} the same" if listed else ""
 
 
-def shortened(phase: str) -> str:
+def phase_title(phase: str) -> str:
     """Return a phase's commands without irrelevant flags."""
     for flag in (" --detach", " --no-resolve-image", " --update-monitor 1s"):
         phase = phase.replace(flag, "")
     return phase if len(phase) <= 100 else phase[:97] + "…"
 
 
-def named(row: Row) -> str:
+def row_title(row: Row) -> str:
     """Return the subject and the fact of a row."""
     return f"{row.name.subject}: {row.name.what}"
 
@@ -73,4 +73,4 @@ def recorded(row: Row) -> str:
 def _line(row: Row, width: int) -> str:
     mark = "DIFFERS  " if row.verdict == "different" else ""
     values = f"recorded {recorded(row)}   simulated {row.simulated}   {mark or row.verdict}"
-    return f"    {named(row):<{width}}  {values}" + (f"  ({row.why})" if row.why else "")
+    return f"    {row_title(row):<{width}}  {values}" + (f"  ({row.why})" if row.why else "")

@@ -80,7 +80,7 @@ from simswarm.sim.world import World
 from simswarm.wire.codec import tag_of, tags, term_of
 
 _LEADER, _CONFIG, _REPLACE = Role.LEADER, EntryKind.CONFIG, WriteMode.REPLACE
-"""Looking a member up in its class is slow before Python 3.12."""
+"""Looking up an enum member is slow before Python 3.12."""
 VOTE_REQUEST, VOTE, ACKNOWLEDGEMENT = tags(RequestVote, RequestVoteReply, AppendEntriesReply)
 
 

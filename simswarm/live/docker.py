@@ -58,7 +58,7 @@ from simswarm.base.time import SECOND, Duration
 from simswarm.live.bridges import Aliases, Bridges
 from simswarm.live.engine import NO_PLUGINS_TEXT, QueuedEngine, real_image
 from simswarm.live.logs import lines_of, read_log
-from simswarm.live.memoryfiles import MemoryFiles, forget
+from simswarm.live.memoryfiles import MemoryFiles, delete_swarm_files
 from simswarm.sim.machine.containers import EngineSink
 
 MAX_CALLS = 8
@@ -468,7 +468,7 @@ class SwarmContainers:
     def remove(self, swarm: str) -> int:
         """Remove all containers and networks of a swarm; return the number of containers."""
         found = self._client.containers(all=True, filters=selection(swarm))
-        forget(swarm)
+        delete_swarm_files(swarm)
         removed = 0
         for entry in found:
             removed += self._try(self._client.remove_container, entry["Id"], v=True, force=True)

@@ -91,7 +91,7 @@ class Link:
         return len(self._queue)
 
     def push(self, frame: bytes) -> None:
-        """Send a frame behind all others."""
+        """Queue a frame."""
         if self.channel is Channel.GOSSIP and not datagram_copies(
             self._owner.fault(self.target), self._owner.entropy
         ):

@@ -55,7 +55,7 @@ class MemoryFiles:
         shutil.rmtree(self._folder / task, ignore_errors=True)
 
 
-def forget(swarm: str) -> None:
+def delete_swarm_files(swarm: str) -> None:
     """Delete all files of a swarm."""
     home = _home()
     if home.exists() and _why_unsafe(home) is None:

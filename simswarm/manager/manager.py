@@ -45,7 +45,7 @@ from simswarm.base.effects import (
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import RemoteProtocolError, Unavailable
 from simswarm.base.values import replace
-from simswarm.manager.ca.bootstrap import NewSwarm, first_networks, initialize_swarm
+from simswarm.manager.ca.bootstrap import NewSwarm, create_default_networks, initialize_swarm
 from simswarm.manager.ca.external_ca import ExternalCAClient
 from simswarm.manager.ca.server import CertificateAuthority, RevokedNodes, removed_text
 from simswarm.manager.control_loops import LeaderLoops, leader_loops
@@ -93,7 +93,7 @@ remotes/remotes.go."""
 NO_VOTE_TEXT = "This manager has only just joined: it has no vote yet, and can't go on alone."
 
 _FROM_AGENT = frozenset(get_args(FromAgent))
-_TO_AUTHORITY = frozenset(get_args(ToCA))
+_TO_CA = frozenset(get_args(ToCA))
 _WATCH = codec.tags(Watch)
 
 
@@ -106,7 +106,7 @@ class ManagerOwner(Protocol):
     def on_removed(self) -> None:
         """Called when this manager is no longer a member of the Raft group."""
 
-    def on_led(self) -> None:
+    def on_loops_started(self) -> None:
         """Called when this manager leads and its control loops run."""
 
 
@@ -146,9 +146,11 @@ class Manager:
         self.external_cas = ExternalCAClient(out)
         self._calls = ApiProxy(out, self.replica)
         self._rules = rules_of(config.description.engine_version)
-        chance = entropy.fork("controlapi")
+        api_entropy = entropy.fork("controlapi")
         plugins = config.description.plugins
-        self._calls.api = ControlApi(self.store, chance, self._calls, self, self._rules, plugins)
+        self._calls.api = ControlApi(
+            self.store, api_entropy, self._calls, self, self._rules, plugins
+        )
         self._forwarder = Forwarder(out, self.replica)
         self._revoked = RevokedNodes(self.store)
         self.store.watch(self)
@@ -158,11 +160,11 @@ class Manager:
         self._observer = TraceObserver(self.store, out)
         self._epoch = 0
         """The Raft term in which this manager leads; 0 if it doesn't."""
-        self._led = 0
+        self._leadership_count = 0
         """Number of times that this process has started the control loops."""
         self._loops: LeaderLoops | None = None
         self._loops_by_owner: dict[str, ControlLoop] = {}
-        self._aside = False
+        self._ignores_peers = False
         """True while this manager ignores the other members, before it continues without them."""
 
     @property
@@ -232,7 +234,7 @@ class Manager:
         handler = _HANDLERS.get(type(message))
         if handler is None:
             return False
-        if identity.node_id in self._revoked and type(message) not in _TO_AUTHORITY:
+        if identity.node_id in self._revoked and type(message) not in _TO_CA:
             self._refuse_removed(Route(source), identity, message)
             return True
         handler(self, source, identity, message, frame)
@@ -263,8 +265,8 @@ class Manager:
             self._loops_by_owner[key.owner].on_timer(key.name)
         self.replica.consensus.process_ready()
 
-    def written(self, given: Written) -> None:
-        self.replica.consensus.written(given)
+    def written(self, written: Written) -> None:
+        self.replica.consensus.written(written)
         self.replica.consensus.process_ready()
 
     def posted(self, posted: Posted) -> None:
@@ -272,12 +274,12 @@ class Manager:
         self.external_cas.on_response(posted)
         self.replica.consensus.process_ready()
 
-    def engine_result(self, given: EngineResult) -> None:
+    def engine_result(self, result: EngineResult) -> None:
         """Pass an engine command's result to the loop that ran it, unless leadership was lost
         meanwhile."""
-        loop = self._loops_by_owner.get(given.owner)
+        loop = self._loops_by_owner.get(result.owner)
         if isinstance(loop, Dispatcher | VolumePlugins):
-            loop.on_result(given.id, given.outcome)
+            loop.on_result(result.id, result.outcome)
             self.replica.consensus.process_ready()
 
     def peer_lost(self, target: Address, channel: Channel) -> None:
@@ -300,13 +302,13 @@ class Manager:
         """
         if not self.replica.consensus.raw.raft.is_voter:
             raise Unavailable(NO_VOTE_TEXT)
-        self._aside = True
+        self._ignores_peers = True
         self.replica.consensus.prepare_new_cluster()
 
     def force_new_cluster(self) -> None:
         """Become the only member of the Raft group, with all entries known to be committed."""
         self.replica.consensus.force_new_cluster()
-        self._aside = False
+        self._ignores_peers = False
         self.replica.consensus.process_ready()
 
     def shutdown(self) -> None:
@@ -357,7 +359,7 @@ class Manager:
         initialize = partial(
             initialize_swarm, spec, self._new_swarm, self._node_id, config.name, config.description
         )
-        self.store.update(first_networks(self._entropy.fork(f"networks/{self._epoch}")))
+        self.store.update(create_default_networks(self._entropy.fork(f"networks/{self._epoch}")))
         self.store.update(NamedWrite("manager.become_leader", initialize), self)
 
     def on_outcome(self, write: Write, outcome: Outcome) -> None:
@@ -394,9 +396,14 @@ class Manager:
     def _start_loops(self) -> None:
         entropy = self._entropy.fork(f"leader/{self._epoch}")
         leadership = Leadership(
-            self.store, self._out, entropy, self._epoch, self._rules, led_before=self._led
+            self.store,
+            self._out,
+            entropy,
+            self._epoch,
+            self._rules,
+            led_before=self._leadership_count,
         )
-        self._led += 1
+        self._leadership_count += 1
         self._loops = loops = self.create_loops(leadership)
         self._loops_by_owner = {loop.owner: loop for loop in loops.in_order}
         for loop in loops.in_order:
@@ -404,7 +411,7 @@ class Manager:
         for loop in loops.in_order:
             loop.start()
         if self._owner is not None:
-            self._owner.on_led()
+            self._owner.on_loops_started()
 
     def _stop_loops(self) -> None:
         self.external_cas.stop()
@@ -426,20 +433,20 @@ class Manager:
     def _on_raft(
         self, source: Address, identity: Identity, message: RaftMessage, frame: bytes
     ) -> None:
-        if not self._aside:
+        if not self._ignores_peers:
             self.replica.consensus.receive(source, message)
 
     def _on_transport(
         self, source: Address, identity: Identity, message: TransportMessage, frame: bytes
     ) -> None:
-        if not self._aside:
+        if not self._ignores_peers:
             self.replica.consensus.receive_transport(source, message)
 
     def _on_agent(
         self, source: Address, identity: Identity, message: FromAgent, frame: bytes
     ) -> None:
         if self._loops is not None:
-            self._lead(Route(source), identity, message)
+            self._dispatch_as_leader(Route(source), identity, message)
         elif self.replica.is_leading:
             self._forwarder.refuse(source, message.session_id)  # for the moment until the loops run
         else:
@@ -447,7 +454,7 @@ class Manager:
 
     def _on_joiner(self, source: Address, identity: Identity, message: ToCA, frame: bytes) -> None:
         if self._loops is not None:
-            self._lead(Route(source), identity, message)
+            self._dispatch_as_leader(Route(source), identity, message)
         elif self.replica.is_leading:
             self._forwarder.refuse_certificate_request(source, NO_LEADER_TEXT)
         else:
@@ -466,19 +473,19 @@ class Manager:
         except RemoteProtocolError:
             return
         kind, route = type(inner), Route(message.origin, source)
-        if kind not in _FROM_AGENT and kind not in _TO_AUTHORITY:
+        if kind not in _FROM_AGENT and kind not in _TO_CA:
             return
         if identity.cluster_id and not may_send(message.identity, kind, identity.cluster_id):
-            return  # the one who passed it on should not have
+            return  # the forwarding manager should have refused it
         if message.identity.node_id in self._revoked and kind in _FROM_AGENT:
             self._refuse_removed(route, message.identity, inner)
         else:
-            self._lead(route, message.identity, inner)
+            self._dispatch_as_leader(route, message.identity, inner)
 
-    def _lead(self, route: Route, identity: Identity, message: Message) -> None:
+    def _dispatch_as_leader(self, route: Route, identity: Identity, message: Message) -> None:
         loops = self._loops
         assert loops is not None
-        if type(message) in _TO_AUTHORITY:
+        if type(message) in _TO_CA:
             if loops.authority is not None:
                 loops.authority.receive(route, identity, cast("ToCA", message))
         else:

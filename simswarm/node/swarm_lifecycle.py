@@ -290,7 +290,7 @@ class SwarmLifecycle:
         """Stop the manager at the end of this step: it is no longer a member of the Raft group."""
         self._removed = True
 
-    def on_led(self) -> None:
+    def on_loops_started(self) -> None:
         """Renew this manager's certificate if it leads alone: nobody else can."""
         own = self.enrolment.credentials
         if self._force_new_call and own is not None and self.manager is not None:

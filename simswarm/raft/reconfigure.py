@@ -86,7 +86,7 @@ def apply(raft: Raft, committed: Sequence[Entry]) -> None:
 
 
 def force_new_cluster(raft: Raft) -> bool:
-    """Make this member the only one by decree; False if it has no vote.
+    """Make this member the only one, without a quorum; False if it has no vote.
 
     Committed entries stay, the rest of its log is removed, and so are all other members. One entry
     removes one member, so that a restart never finds a configuration in between. The entries are

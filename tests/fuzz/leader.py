@@ -6,7 +6,7 @@ from simswarm.base.effects import Identity
 from simswarm.base.values import replace
 from simswarm.conformance.bench import Bench, cluster
 from simswarm.manager.allocator.allocator import Allocator
-from simswarm.manager.ca.bootstrap import first_networks
+from simswarm.manager.ca.bootstrap import create_default_networks
 from simswarm.manager.controlapi.api import ControlApi
 from simswarm.manager.dispatcher.logbroker import LogBroker
 from simswarm.manager.dispatcher.sessions import Sessions
@@ -33,7 +33,7 @@ class Leader:
     def __init__(self) -> None:
         self.bench = Bench()
         store, out, entropy = self.bench.store, self.bench.out, self.bench.entropy
-        self.bench.change(first_networks(entropy))
+        self.bench.change(create_default_networks(entropy))
         ready = NodeStatus(NodeState.READY, address="10.0.0.1")
         for name, role in (("m1", NodeRole.MANAGER), ("w1", NodeRole.WORKER)):
             described = NodeDescription(hostname=name)

@@ -11,7 +11,7 @@ import pytest
 from simswarm.base.engine import ContainerFile
 from simswarm.base.errors import Unavailable
 from simswarm.live import memoryfiles
-from simswarm.live.memoryfiles import MemoryFiles, forget
+from simswarm.live.memoryfiles import MemoryFiles, delete_swarm_files
 
 SECRET = ContainerFile("/run/secrets/password", b"swordfish", "0", "0", 0o400)
 
@@ -32,11 +32,11 @@ def test_files_lie_where_nobody_else_can_look_until_the_swarm_is_gone(home: Path
     assert Path(path).read_bytes() == b"swordfish"
     assert target == "/run/secrets/password"
     assert home.stat().st_mode & 0o777 == 0o700
-    forget("another")
+    delete_swarm_files("another")
     assert Path(path).exists()
-    forget("swarm")
+    delete_swarm_files("swarm")
     assert not home.exists()
-    forget("swarm")
+    delete_swarm_files("swarm")
 
 
 def test_a_folder_that_others_can_look_into_is_closed(home: Path) -> None:
@@ -71,5 +71,5 @@ def test_a_folder_that_another_user_prepared_is_refused_and_not_changed(
     kept.mkdir(parents=True)
     with pytest.raises(Unavailable, match="remove it"):
         write()
-    forget("swarm")
+    delete_swarm_files("swarm")
     assert kept.exists()

@@ -144,7 +144,7 @@ def module(events: Sequence[Event], members: Sequence[str], note: str) -> str:
     return "\n".join([*lines, ">>", "====", ""])
 
 
-def thinned(events: Sequence[Event]) -> list[Event]:
+def without_irrelevant(events: Sequence[Event]) -> list[Event]:
     """Remove events that the specification doesn't need, to keep TLC's state space small.
 
         send  that is never received         removed: the network has lost the message

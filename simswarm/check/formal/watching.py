@@ -29,7 +29,7 @@ from simswarm.base.time import MILLISECOND, Duration, Instant
 from simswarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 from simswarm.base.values import replace
 from simswarm.check.formal import tla
-from simswarm.check.formal.tla import Contents, Event, Head, thinned
+from simswarm.check.formal.tla import Contents, Event, Head, without_irrelevant
 from simswarm.manager.manager import Manager
 from simswarm.raft import (
     AppendEntries,
@@ -80,7 +80,7 @@ class TracedMember:
         """Member → index that it has acknowledged to this leader."""
 
 
-class _Forming:
+class _FormingSwarm:
     """The managers while the swarm forms."""
 
     def __init__(self, clock: Callable[[], Instant]) -> None:
@@ -131,15 +131,15 @@ class FormalTrace:
         self._names: dict[int, str] = {0: ""}
         self._logs: dict[str, list[Head]] = {}
         """Each member's log when it was last up."""
-        self._chosen: list[Head] = []
+        self._longest_committed: list[Head] = []
         """The longest log that was ever committed."""
         self.members: tuple[str, ...] = ()
-        self._forming = _Forming(clock)
+        self._forming = _FormingSwarm(clock)
         self._begun = False
 
     def events(self, origin: Instant = 0) -> list[Event]:
         """Return the relevant events, with times relative to `origin`."""
-        return [replace(event, at=event.at - origin) for event in thinned(self._raw)]
+        return [replace(event, at=event.at - origin) for event in without_irrelevant(self._raw)]
 
     def begin(self) -> bool:
         """Begin the trace if the swarm has formed and no message is under way."""
@@ -148,21 +148,23 @@ class FormalTrace:
             return False
         self._begun = True
         leader = next(name for name, member in group.items() if member.raw.raft.role is Role.LEADER)
-        self._chosen = [self._contents.formed(entry) for entry in self._forming.entries]
+        self._longest_committed = [self._contents.formed(entry) for entry in self._forming.entries]
         self._names |= {member.raw.raft.id: name for name, member in group.items()}
         self.members = tuple(self._names[number] for number in sorted(self._names) if number)
         states = []
         for name, consensus in group.items():
             raft = consensus.raw.raft
             hard = HardState(raft.term, raft.vote, raft.log.committed)
-            seen = self._members[name] = TracedMember(name, consensus, list(self._chosen), hard)
+            seen = self._members[name] = TracedMember(
+                name, consensus, list(self._longest_committed), hard
+            )
             seen.role = raft.role
             if raft.role is Role.LEADER:
                 seen.matched = dict.fromkeys(self._names, len(seen.log))
             vote, role = tla.text(self._names[raft.vote]), _ROLES[raft.role]
             state = tla.record((("term", str(raft.term)), ("vote", vote), ("role", role)))
             states.append((name, state))
-        fields = (("d", tla.record(states)), ("log", tla.entries(self._chosen)))
+        fields = (("d", tla.record(states)), ("log", tla.entries(self._longest_committed)))
         self._raw.append(self._event(leader, "begin", *fields))
         return True
 
@@ -196,7 +198,7 @@ class FormalTrace:
         self._record(seen, "restart", ("d", disk), ("c", str(seen.commit)))
         self._changes(seen, None)
         self._effects(seen, effects)
-        self._close(seen)
+        self._finish_step(seen)
 
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         """Follow a step of a node, before its effects are performed."""
@@ -211,7 +213,7 @@ class FormalTrace:
         message = _message(seen.consensus, input, effects) if type(input) is Deliver else None
         self._changes(seen, message, effects)
         self._effects(seen, effects)
-        self._close(seen)
+        self._finish_step(seen)
 
     def on_record(self, record: TraceRecord) -> None:
         """Refuse the trace when a manager continues alone, as Raft has no such step."""
@@ -309,7 +311,7 @@ class FormalTrace:
                 if not seen.barrier.holds(effect) and encoded:
                     self._record(seen, "send", message=encoded)
 
-    def _close(self, seen: TracedMember) -> None:
+    def _finish_step(self, seen: TracedMember) -> None:
         """Record the member's state and log after the step."""
         raft = seen.consensus.raw.raft
         log = raft.log
@@ -321,8 +323,8 @@ class FormalTrace:
             seen.log[start - 1 :] = tail
             fields = (("tail", f"<<{start}, {tla.entries(tail)}>>"),)
         seen.term, seen.role, seen.commit = raft.term, raft.role, log.committed
-        if raft.role is Role.LEADER and log.committed > len(self._chosen):
-            self._chosen = seen.log[: log.committed]
+        if raft.role is Role.LEADER and log.committed > len(self._longest_committed):
+            self._longest_committed = seen.log[: log.committed]
         if not seen.step_events:
             if not start and before == (seen.term, seen.role, seen.commit):
                 return
@@ -341,7 +343,7 @@ class FormalTrace:
         floor = log.compacted_index
         if floor > len(known) or (floor and log.term_at(floor) != known[floor - 1][0]):
             # a leader's snapshot has replaced the log
-            seen.log = self._chosen[:floor]
+            seen.log = self._longest_committed[:floor]
             return floor + 1
         if log.last_index == len(known) and (not known or log.last_term == known[-1][0]):
             return 0

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from simswarm.base.gotemplate import Struct, compiled, render, to_json
+from simswarm.base.gotemplate import Struct, parse_template, render, to_json
 
 MIN_WIDTH = 10
 GAP = 3
@@ -59,17 +59,17 @@ def format_list(
         fields = columns.shown.split()
         cells = [[columns.heading(field) for field in fields]]
         cells += [[str(row[field]) for field in fields] for row in rows]
-        return tabulated(cells)
+        return align_columns(cells)
     if form == "json":
         return "\n".join(map(to_json, map(_visible, rows)))
     template = form.removeprefix("table ").replace("\\t", "\t").replace("\\n", "\n")
-    compiled(template)
+    parse_template(template)  # report its errors even if there are no rows
     ordered = [_for_templates(row, columns) for row in rows]
     lines = [render(template, row) for row in ordered]
     if form.startswith("table "):
         fields = f"{columns.shown} {columns.more}".split()
         lines.insert(0, render(template, {field: columns.heading(field) for field in fields}))
-    return tabulated([line.split("\t") for line in lines])
+    return align_columns([line.split("\t") for line in lines])
 
 
 def _visible(row: Mapping[str, Any]) -> dict[str, Any]:
@@ -82,7 +82,7 @@ def _for_templates(row: Mapping[str, Any], columns: Columns) -> Struct:
     return Struct(columns.type, _visible(row), **methods)
 
 
-def tabulated(lines: Sequence[Sequence[str]]) -> str:
+def align_columns(lines: Sequence[Sequence[str]]) -> str:
     """Align cells: a column is as wide as its widest cell plus `GAP`, and at least `MIN_WIDTH`."""
     widths: dict[int, int] = {}
     for line in lines:

@@ -109,7 +109,7 @@ PREDEFINED = tuple(
 )
 
 
-def first_networks(entropy: Entropy) -> NamedWrite:
+def create_default_networks(entropy: Entropy) -> NamedWrite:
     """Return the write that creates the networks that every swarm has: ingress, bridge and host.
 
     The ingress network is created once, together with the swarm; if a user removes it, it stays

@@ -28,7 +28,7 @@ class Stack(NamedTuple):
     """Its services as deployed without a stack's name, in the order of the file."""
 
 
-_ONE: JsonSchema = {
+_STACK_SCHEMA: JsonSchema = {
     "anyOf": [
         {"type": "string", "description": "path of a stack file", "examples": ["./stack.yml"]},
         {
@@ -78,7 +78,7 @@ SecretOrConfigDataField = Annotated[
     CustomSyntax(_secret_or_config_data, _write_secret_or_config_data, {"type": "object"}),
 ]
 """A field that holds the data of a secret or config."""
-StackField = Annotated[Stack, CustomSyntax(_stack, _write_stack, _ONE)]
+StackField = Annotated[Stack, CustomSyntax(_stack, _write_stack, _STACK_SCHEMA)]
 """A field that holds one stack."""
-StacksField = Annotated[tuple[Stack, ...], CustomSyntax(_stacks, _write_stacks, _ONE)]
+StacksField = Annotated[tuple[Stack, ...], CustomSyntax(_stacks, _write_stacks, _STACK_SCHEMA)]
 """A field that holds the stacks that are deployed at the start."""
