@@ -24,7 +24,7 @@ from pathlib import Path
 from benchmarks.catalogues import CONTROLS
 from benchmarks.running import ROOT
 from simswarm.campaign.executor import Workers, process_pool
-from simswarm.hunt.search import Figures, Search
+from simswarm.hunt.search import Search, Totals
 from simswarm.hunt.target import Target
 
 TARGETS: dict[str, tuple[str, str]] = {
@@ -46,32 +46,32 @@ class Progress:
 
     def __init__(self, name: str, search: Search, log: Log) -> None:
         self._name, self._search, self._log = name, search, log
-        self._before = search.figures.runs
+        self._before = search.totals.runs
         self._reported = 0
         self._began = self._last = time.monotonic()
 
-    def add(self, figures: Figures) -> None:
+    def add(self, totals: Totals) -> None:
         """Add finished hunts."""
-        for seed, invariant, message in figures.failed[self._reported :]:
+        for seed, invariant, message in totals.failed[self._reported :]:
             again = TARGETS[self._name][1].format(seed)
             self._log(f"ALARM  seed {seed}: {invariant}: {message}\n       {again}")
-        self._reported = len(figures.failed)
+        self._reported = len(totals.failed)
         now = time.monotonic()
         if now - self._last < PERIOD:
             return
         self._last = now
         wanted = self._search.last - self._search.first + 1
-        rate = (figures.runs - self._before) / (now - self._began)
-        left = (wanted - figures.runs) / rate / 60 if rate else 0.0
+        rate = (totals.runs - self._before) / (now - self._began)
+        left = (wanted - totals.runs) / rate / 60 if rate else 0.0
         self._log(f"{self.summary()}, about {left:.0f} min left")
 
     def summary(self) -> str:
         """Return the progress in one line."""
-        figures, search = self._search.figures, self._search
-        cost = figures.cpu_seconds / max(1, figures.runs)
+        totals, search = self._search.totals, self._search
+        cost = totals.cpu_seconds / max(1, totals.runs)
         return (
-            f"{self._name}: {figures.runs:,} of {search.last - search.first + 1:,} hunts, "
-            f"{len(figures.failed)} alarms, {cost:.3f} CPU s a hunt"
+            f"{self._name}: {totals.runs:,} of {search.last - search.first + 1:,} hunts, "
+            f"{len(totals.failed)} alarms, {cost:.3f} CPU s a hunt"
         )
 
 
@@ -82,7 +82,7 @@ def hunt(name: str, count: int, folder: Path, workers: Workers, log: Log, first:
     progress = Progress(name, search, log)
     search.run(workers, workers.count, progress.add)
     log(progress.summary())
-    return len(search.figures.failed)
+    return len(search.totals.failed)
 
 
 def code_hash() -> str:

@@ -33,7 +33,7 @@ from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE
 
 if TYPE_CHECKING:
-    from simswarm.hunt.search import Figures, Search
+    from simswarm.hunt.search import Search, Totals
     from simswarm.hunt.target import Counterexample, Target
 
 SCENARIOS = {"O": "control-plane", "Q": "gossip"}
@@ -136,9 +136,9 @@ def hunt(
     limit = _budget(budget)
     first, last = _range(seeds, endless=limit is not None)
     from simswarm.campaign.journal import locked_folder
-    from simswarm.hunt.search import Search, place_of
+    from simswarm.hunt.search import Search, journal_folder
 
-    with locked_folder(place_of(target, first, last, out)):
+    with locked_folder(journal_folder(target, first, last, out)):
         search = Search(target, first, last, limit, keep_going, out, fresh)
         _search(search, executor, scheduler, workers, out)
 
@@ -279,7 +279,7 @@ def _search(
     found: list[tuple[Counterexample, Path]] = []
     with sigterm_interrupts():
         try:
-            if not search.is_over and not (search.figures.failed and not search.keep_going):
+            if not search.is_over and not (search.totals.failed and not search.keep_going):
                 pool = open_workers(executor, scheduler, workers, fork=state.owns_process)
                 waits = False
                 try:
@@ -308,8 +308,8 @@ def _announce(search: Search) -> None:
     planted = f" with {about['mutant']} planted" if about.get("mutant") else ""
     what = "managers alone" if "mutant" in about else search.target.label
     say(f"hunt  {what}, profile {about['profile']}, seeds from {search.first}{planted}")
-    if search.figures.runs:
-        say(f"{_done(search.figures)} are done already: going on at seed {search.next_seed}")
+    if search.totals.runs:
+        say(f"{_done(search.totals)} are done already: going on at seed {search.next_seed}")
 
 
 def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path]:
@@ -327,7 +327,7 @@ def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path]
 
 
 def _print_resume_hint(search: Search, found: list[tuple[Counterexample, Path]]) -> None:
-    say(f"\nstopped: {_done(search.figures)}")
+    say(f"\nstopped: {_done(search.totals)}")
     for _, path in found:
         say(f"found  {path}")
     say(f"go on with the same command: it takes up its journal at seed {search.next_seed}")
@@ -335,8 +335,8 @@ def _print_resume_hint(search: Search, found: list[tuple[Counterexample, Path]])
         put_json(_json(search) | {"verdict": "interrupted", "exit_code": 130})
 
 
-def _done(figures: Figures) -> str:
-    return f"{figures.runs:,} hunts, {figures.simulated / 1e9:,.0f} simulated seconds"
+def _done(totals: Totals) -> str:
+    return f"{totals.runs:,} hunts, {totals.simulated / 1e9:,.0f} simulated seconds"
 
 
 # ── reporting ────────────────────────────────────────────────────────────────────────────────
@@ -359,7 +359,7 @@ def _report(search: Search, found: list[tuple[Counterexample, Path]]) -> NoRetur
         if rows:
             put_json(_json(search) | {"verdict": "violated"} | rows[0] | {"found": rows})
         else:
-            put_json(_json(search) | {"verdict": "held" if search.figures.runs else "undecided"})
+            put_json(_json(search) | {"verdict": "held" if search.totals.runs else "undecided"})
     else:
         for counterexample, path in found:
             print_story(counterexample, path)
@@ -367,14 +367,14 @@ def _report(search: Search, found: list[tuple[Counterexample, Path]]) -> NoRetur
             _print_no_violation(search)
     if found:
         raise typer.Exit(FAILED)
-    raise typer.Exit(OK if search.figures.runs else UNDECIDED)
+    raise typer.Exit(OK if search.totals.runs else UNDECIDED)
 
 
 def _print_no_violation(search: Search) -> None:
-    figures = search.figures
-    put(f"held: {_done(figures)} in {figures.cpu_seconds:.1f} CPU-seconds")
-    seen = ", ".join(f"{name} {count:,}" for name, count in sorted(figures.counters.items()))
-    put(f"  not recoverable {figures.not_recoverable}, undecided {figures.unknown}")
+    totals = search.totals
+    put(f"held: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")
+    seen = ", ".join(f"{name} {count:,}" for name, count in sorted(totals.counters.items()))
+    put(f"  not recoverable {totals.not_recoverable}, undecided {totals.unknown}")
     if seen:
         put(f"  {seen}")
     if search.is_over:
@@ -384,39 +384,39 @@ def _print_no_violation(search: Search) -> None:
 
 
 def _json(search: Search) -> dict[str, Any]:
-    figures = search.figures
+    totals = search.totals
     about = search.target.about
     return {
         "profile": about["profile"],
         "mutant": about.get("mutant") or None,
         "scenario": None if "mutant" in about else search.target.label,
-        "runs": figures.runs,
-        "cpu_seconds": round(figures.cpu_seconds, 3),
-        "simulated_seconds": figures.simulated / 1e9,
-        "steps": figures.steps,
-        "not_recoverable": figures.not_recoverable,
-        "unknown": figures.unknown,
-        "seen": figures.counters,
+        "runs": totals.runs,
+        "cpu_seconds": round(totals.cpu_seconds, 3),
+        "simulated_seconds": totals.simulated / 1e9,
+        "steps": totals.steps,
+        "not_recoverable": totals.not_recoverable,
+        "unknown": totals.unknown,
+        "seen": totals.counters,
         "next_seed": search.next_seed,
     }
 
 
 @contextmanager
-def _progress(search: Search) -> Iterator[Callable[[Figures], None]]:
+def _progress(search: Search) -> Iterator[Callable[[Totals], None]]:
     """Show the hunts done and their rate. Yields a function for new figures."""
-    before, simulated = search.figures.runs, search.figures.simulated
+    before, simulated = search.totals.runs, search.totals.simulated
     began = time.monotonic()
 
-    def add(figures: Figures) -> None:
+    def add(totals: Totals) -> None:
         elapsed = max(time.monotonic() - began, 1e-3)
-        rate = (figures.runs - before) / elapsed
-        seconds = (figures.simulated - simulated) / 1e9 / elapsed
-        left = (search.last - search.first + 1 - figures.runs) / rate if rate else math.inf
+        rate = (totals.runs - before) / elapsed
+        seconds = (totals.simulated - simulated) / 1e9 / elapsed
+        left = (search.last - search.first + 1 - totals.runs) / rate if rate else math.inf
         if search.budget is not None:
             left = min(left, search.budget - elapsed)
         tell(
-            f"{figures.runs:,} hunts, {rate:.0f}/s, {seconds:,.0f} simulated s/s, "
-            f"{len(figures.failed)} violations" + (f", {time_left(left)}" if rate else "")
+            f"{totals.runs:,} hunts, {rate:.0f}/s, {seconds:,.0f} simulated s/s, "
+            f"{len(totals.failed)} violations" + (f", {time_left(left)}" if rate else "")
         )
 
     with activity("hunting") as tell:

@@ -150,7 +150,7 @@ class Operator:
             self._world.boot(name)
 
     def _change(self, request: Change, before: Membership) -> ConfChange | None:
-        """Return a fault as a change of Raft's membership; None if the present configuration
+        """Return a request as a change of Raft's membership; None if the present configuration
         doesn't allow it."""
         if request.change == "leave":
             return members.LEAVE if before.outgoing else None

@@ -1,12 +1,12 @@
 """Searches many seeds on many workers for a violation.
 
-    seeds A..B ──chunks──> workers: draw, play ──figures──> here ──> journal
+    seeds A..B ──chunks──> workers: draw, play ──totals──> here ──> journal
     first violation ─────> here: play again, shrink ──> Counterexample
 
 A run depends only on target and seed, so that an interrupted search continues with the remaining
 seeds. Workers run hunts; the calling process shrinks what they find.
 
-Not here: what a hunt is (`target.py`, `run.py`), how it looks (`cli/hunt.py`), where workers come
+Not here: what a hunt is (`target.py`, `run.py`), its output (`cli/hunt.py`), where workers come
 from (`campaign/executor.py`).
 """
 
@@ -23,7 +23,7 @@ from simswarm.campaign.journal import Journal, Row, run_parameters, short_id
 from simswarm.hunt.run import NOT_RECOVERABLE, UNKNOWN, Outcome
 from simswarm.hunt.target import Target
 
-AHEAD = 2
+QUEUED_CHUNKS = 2
 """Chunks in the queue beyond those that are running."""
 POLL_SECONDS = 0.2
 """Seconds between two checks of the time budget."""
@@ -41,7 +41,7 @@ class Chunk:
 
 
 @dataclass
-class Figures:
+class Totals:
     """Totals of many hunts."""
 
     runs: int = 0
@@ -55,15 +55,13 @@ class Figures:
     failed: list[tuple[int, str, str]] = field(default_factory=list)
     """(Seed, invariant, message) of violations."""
 
-    def take(self, seed: int, outcome: Outcome) -> None:
+    def add_run(self, seed: int, outcome: Outcome) -> None:
         """Add a run."""
         failed = [(seed, outcome.invariant, outcome.message)] if outcome.violated else []
         lost, unknown = (outcome.verdict == verdict for verdict in (NOT_RECOVERABLE, UNKNOWN))
-        self.add(
-            Figures(1, 0.0, outcome.at, outcome.steps, lost, unknown, outcome.counters, failed)
-        )
+        self.add(Totals(1, 0.0, outcome.at, outcome.steps, lost, unknown, outcome.counters, failed))
 
-    def add(self, other: Figures) -> None:
+    def add(self, other: Totals) -> None:
         """Add other totals."""
         self.runs += other.runs
         self.cpu_seconds += other.cpu_seconds
@@ -76,16 +74,16 @@ class Figures:
         self.failed += other.failed
 
 
-def run_chunk(chunk: Chunk) -> Figures:
+def run_chunk(chunk: Chunk) -> Totals:
     """Play the seeds of a chunk, in a worker."""
-    figures = Figures()
+    totals = Totals()
     begun = time.process_time()
     for seed, outcome in chunk.target.outcomes(range(chunk.first, chunk.first + chunk.count)):
-        figures.take(seed, outcome)
-        if figures.failed and chunk.stop:
+        totals.add_run(seed, outcome)
+        if totals.failed and chunk.stop:
             break
-    figures.cpu_seconds = time.process_time() - begun
-    return figures
+    totals.cpu_seconds = time.process_time() - begun
+    return totals
 
 
 # ── what is done already ─────────────────────────────────────────────────────────────────────
@@ -98,7 +96,7 @@ class FinishedSeeds:
         """Continue the folder's journal, unless that search is complete."""
         self._chunks: dict[int, int] = {}
         self._journal = None if folder is None else Journal(folder)
-        self.figures = Figures()
+        self.totals = Totals()
         """Totals of all finished seeds."""
         if self._journal is None:
             return
@@ -117,15 +115,15 @@ class FinishedSeeds:
             return
         self._chunks[row["first"]] = row["count"]
         failed = [(int(seed), str(name), str(why)) for seed, name, why in row["failed"]]
-        kept = {key: row[key] for key in asdict(Figures()) if key != "failed"}
-        self.figures.add(Figures(**kept, failed=failed))
+        kept = {key: row[key] for key in asdict(Totals()) if key != "failed"}
+        self.totals.add(Totals(**kept, failed=failed))
 
-    def add(self, chunk: Chunk, figures: Figures) -> None:
+    def add(self, chunk: Chunk, totals: Totals) -> None:
         """Record a finished chunk."""
         self._chunks[chunk.first] = chunk.count
-        self.figures.add(figures)
+        self.totals.add(totals)
         if self._journal is not None:
-            row = {"first": chunk.first, "count": chunk.count, **asdict(figures)}
+            row = {"first": chunk.first, "count": chunk.count, **asdict(totals)}
             self._journal.add([row])
 
     def end(self, reason: str) -> None:
@@ -148,7 +146,7 @@ class FinishedSeeds:
 # ── searching ────────────────────────────────────────────────────────────────────────────────
 
 
-def place_of(target: Target, first: int, last: int, folder: Path) -> Path:
+def journal_folder(target: Target, first: int, last: int, folder: Path) -> Path:
     """Return the folder of a search's journal."""
     return folder / f"{target.label}-{short_id(_parameters(target, first, last))}"
 
@@ -176,13 +174,13 @@ class Search:
 
     def __post_init__(self) -> None:
         searched = self.target, self.first, self.last
-        place = self.folder and place_of(*searched, self.folder)
+        place = self.folder and journal_folder(*searched, self.folder)
         self.done = FinishedSeeds(_parameters(*searched), place, fresh=self.fresh)
 
     @property
-    def figures(self) -> Figures:
+    def totals(self) -> Totals:
         """Totals, including earlier calls."""
-        return self.done.figures
+        return self.done.totals
 
     @property
     def next_seed(self) -> int:
@@ -190,16 +188,16 @@ class Search:
         return next(self.done.remaining(self.first, self.last), (self.last + 1,))[0]
 
     def run(
-        self, workers: Executor, count: int, on_figures: Callable[[Figures], None] | None = None
+        self, workers: Executor, count: int, on_totals: Callable[[Totals], None] | None = None
     ) -> None:
         """Search until a violation is found, or the seeds or the time are used up."""
         began = time.monotonic()
-        left = self.done.remaining(self.first, self.last, self.target.chunk)
-        running: dict[Future[Figures], Chunk] = {}
-        late = False
-        while not self._is_answered:
-            for _ in range(0 if late else count + AHEAD - len(running)):
-                seeds = next(left, None)
+        remaining_chunks = self.done.remaining(self.first, self.last, self.target.chunk)
+        running: dict[Future[Totals], Chunk] = {}
+        is_out_of_time = False
+        while not self._should_stop:
+            for _ in range(0 if is_out_of_time else count + QUEUED_CHUNKS - len(running)):
+                seeds = next(remaining_chunks, None)
                 if seeds is not None:
                     chunk = Chunk(self.target, *seeds, stop=not self.keep_going)
                     running[workers.submit(run_chunk, chunk)] = chunk
@@ -209,21 +207,21 @@ class Search:
             finished, _ = wait(running, timeout=POLL_SECONDS, return_when=FIRST_COMPLETED)
             for future in [future for future in running if future in finished]:
                 self.done.add(running.pop(future), executor.result_of(future))
-            if on_figures is not None:
-                on_figures(self.figures)
-            late = self.budget is not None and time.monotonic() - began > self.budget
-            for future in [future for future in running if late and not future.running()]:
+            if on_totals is not None:
+                on_totals(self.totals)
+            is_out_of_time = self.budget is not None and time.monotonic() - began > self.budget
+            for future in [future for future in running if is_out_of_time and not future.running()]:
                 del running[future]
 
     @property
-    def _is_answered(self) -> bool:
-        return bool(self.figures.failed) and not self.keep_going
+    def _should_stop(self) -> bool:
+        return bool(self.totals.failed) and not self.keep_going
 
     @property
     def distinct(self) -> list[tuple[int, str, str]]:
         """For each violated invariant, the failure with the smallest seed."""
         found: dict[str, tuple[int, str, str]] = {}
-        for failure in sorted(self.figures.failed):
+        for failure in sorted(self.totals.failed):
             found.setdefault(failure[1], failure)
         return list(found.values())
 

@@ -433,7 +433,7 @@ def rarer_words(record: TraceRecord) -> list[str]:
     return found
 
 
-def disk_words(record: TraceRecord) -> str:
+def describe_disk(record: TraceRecord) -> str:
     """Describe the new state of a disk."""
     if record.get("corrupt"):
         return f"is damaged: {record.get('corrupt')}"
@@ -533,7 +533,7 @@ SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
     "node.role": _role_words,
     "node.removed": lambda record: f"{record.get('subject')} is removed from the swarm",
     "node.left": lambda record: f"{record.node} has left the swarm, which isn't told",
-    "disk.fault": lambda record: f"disk of {record.node} {disk_words(record)}",
+    "disk.fault": lambda record: f"disk of {record.node} {describe_disk(record)}",
     "clock.fault": lambda record: f"clock of {record.node} {clock_words(record)}",
 }
 """Records that are told one by one. Empty: nothing is said."""

@@ -14,7 +14,7 @@ from typing import Any, Literal, NamedTuple, TypeVar
 
 from simswarm.base.time import MILLISECOND, Instant
 from simswarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
-from simswarm.report.story import disk_words
+from simswarm.report.story import describe_disk
 from simswarm.viewer.links import FaultyLinks
 
 Status = Literal["waiting", "starting", "running", "stopping", "gone", "abandoned"]
@@ -120,7 +120,7 @@ class Tracks:
                 self._forget_after(record.get("index"))
 
     def _forget_after(self, index: int) -> None:
-        """Take back the changes that only the lost managers knew."""
+        """Drop the changes that only the lost managers knew."""
         for changes in self._committed.values():
             changes[:] = [change for change in changes if change.get("index") <= index]
         for task in self.tasks:
@@ -170,7 +170,7 @@ class Tracks:
             case "agent.session" if record.get("to") == "open":
                 self._update_node(node, remark="")
             case "disk.fault":
-                words = disk_words(record)
+                words = describe_disk(record)
                 self._update_node(node, disk="" if words == "is sound" else f"disk {words}")
             case "network.partition" | "network.link" | "network.heal" | "network.routes":
                 self._links.on_record(record)

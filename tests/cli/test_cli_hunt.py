@@ -125,7 +125,7 @@ def test_a_hunt_that_was_stopped_goes_on_with_the_same_command(capsys, tmp_path)
 
 
 def stopped_after(seeds: int):
-    def run(self, workers, count, on_figures=None):
+    def run(self, workers, count, on_totals=None):
         order = Chunk(self.target, self.first, seeds)
         self.done.add(order, run_chunk(order))
         raise KeyboardInterrupt
@@ -151,8 +151,8 @@ def stopped(self, seed, on_text=None):
 
 
 def test_a_seed_that_fails_elsewhere_alone_is_not_deterministic(capsys, tmp_path):
-    def elsewhere(self, workers, count, on_figures=None):
-        self.done.figures.failed.append((3, "made up", "on a worker"))
+    def elsewhere(self, workers, count, on_totals=None):
+        self.done.totals.failed.append((3, "made up", "on a worker"))
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Search, "run", elsewhere)

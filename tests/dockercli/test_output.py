@@ -35,9 +35,9 @@ def printed(case) -> str:
         case "service ls" | "stack services":
             return services.service_list(objects, list_format)
         case "service ps" | "node ps" | "stack ps":
-            whole = command.parsed.is_set("no-trunc")
+            no_trunc = command.parsed.is_set("no-trunc")
             known = tasks.Names(names["sv"], names["nd"])
-            return tasks.task_list(objects, known, list_format, now, whole=whole)
+            return tasks.task_list(objects, known, list_format, now, no_trunc=no_trunc)
         case "node ls":
             return nodes.node_list(objects, names["own"], list_format, root=names["root"])
         case "secret ls" | "config ls":
@@ -84,5 +84,5 @@ def test_spans_in_words(duration, words):
 
 def test_moments_are_written_as_the_api_does():
     for instant in (0, 1_767_225_600 * SECOND + 250_000_000, 1_767_225_600 * SECOND + 1):
-        assert units.instant_of(units.moment(instant)) == instant
+        assert units.parse_rfc3339(units.moment(instant)) == instant
     assert units.moment(1_767_225_600 * SECOND + 250_000_000) == "2026-01-01T00:00:00.25Z"

@@ -27,7 +27,7 @@ Records = list[dict[str, Any]]
 
 def played(seeds: range = SEEDS, **settings: Any) -> list[History]:
     named = {path.replace("__", "."): value for path, value in settings.items()}
-    return run_seeds(lock(load_scenario(SCENARIO, row_title, runnable=True)), seeds)
+    return run_seeds(lock(load_scenario(SCENARIO, named, runnable=True)), seeds)
 
 
 @pytest.fixture(scope="module")

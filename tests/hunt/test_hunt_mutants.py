@@ -24,8 +24,8 @@ SLOW = [id for id, found in MUTANTS.items() if not found.equivalent and id not i
 
 
 def found_within(id: str, seeds: int):
-    figures = run_chunk(Chunk(Managers("swarm", id), 1, seeds))
-    return figures.failed[0] if figures.failed else None
+    totals = run_chunk(Chunk(Managers("swarm", id), 1, seeds))
+    return totals.failed[0] if totals.failed else None
 
 
 @pytest.mark.parametrize("id", QUICK)
@@ -92,9 +92,9 @@ def test_a_search_stops_at_the_first_violation_and_knows_where_to_go_on():
     with ThreadPoolExecutor(1) as pool:
         found = Search(Managers("swarm", "R07"), 1, 400)
         found.run(pool, 1)
-        assert found.figures.failed
+        assert found.totals.failed
         clean = Search(Managers("calm"), 1, 25)
         clean.run(pool, 1)
-    assert not clean.figures.failed
-    assert clean.figures.runs == 25
+    assert not clean.totals.failed
+    assert clean.totals.runs == 25
     assert clean.next_seed == 26

@@ -18,7 +18,7 @@ from simswarm.hunt.mutants import planted
 from simswarm.hunt.plan import Crash, Pause, Plan, targets
 from simswarm.hunt.planfile import Finding, read
 from simswarm.hunt.run import VIOLATED, Outcome, play
-from simswarm.hunt.search import Chunk, Figures, Search, run_chunk
+from simswarm.hunt.search import Chunk, Search, Totals, run_chunk
 from simswarm.hunt.simplifications import plan_shrinker
 from simswarm.hunt.target import Managers, smallest_of
 
@@ -34,20 +34,20 @@ def searched(search: Search) -> Search:
 
 def test_a_search_stops_at_the_first_violation():
     found = searched(Search(BUG, 1, 400))
-    assert found.figures.failed
-    assert found.figures.runs < 400
+    assert found.totals.failed
+    assert found.totals.runs < 400
 
 
 def test_a_search_goes_through_all_seeds_where_nothing_fails():
     clean = searched(Search(Managers("calm"), 3, 27))
-    assert (clean.figures.runs, clean.next_seed, clean.is_over) == (25, 28, True)
-    assert not clean.figures.failed
+    assert (clean.totals.runs, clean.next_seed, clean.is_over) == (25, 28, True)
+    assert not clean.totals.failed
 
 
 def test_chunks_cover_exactly_what_is_left(tmp_path):
     search = Search(TwoBugs(), 1, 20, keep_going=True, folder=tmp_path)
     for first, size in ((1, 4), (9, 4)):
-        search.done.add(Chunk(search.target, first, size), Figures(runs=size))
+        search.done.add(Chunk(search.target, first, size), Totals(runs=size))
     again = Search(TwoBugs(), 1, 20, keep_going=True, folder=tmp_path)
     assert again.next_seed == 5
     seeds = [at + n for at, size in again.done.remaining(1, 20, 4) for n in range(size)]
@@ -59,22 +59,22 @@ def test_what_was_stopped_goes_on_where_it_was(tmp_path):
     order = Chunk(first.target, 1, 10)
     first.done.add(order, run_chunk(order))
     again = Search(Managers("calm"), 1, 30, folder=tmp_path)
-    assert (again.figures.runs, again.next_seed) == (10, 11)
+    assert (again.totals.runs, again.next_seed) == (10, 11)
     searched(again)
-    assert again.figures.runs == 30
-    assert again.figures.simulated == searched(Search(Managers("calm"), 1, 30)).figures.simulated
+    assert again.totals.runs == 30
+    assert again.totals.simulated == searched(Search(Managers("calm"), 1, 30)).totals.simulated
 
 
 def test_what_was_seen_through_is_asked_anew(tmp_path):
     first = searched(Search(Managers("calm"), 1, 10, folder=tmp_path))
     first.done.end("held")
-    assert Search(Managers("calm"), 1, 10, folder=tmp_path).figures.runs == 0
+    assert Search(Managers("calm"), 1, 10, folder=tmp_path).totals.runs == 0
 
 
 def test_fresh_forgets(tmp_path):
     searched(Search(Managers("calm"), 1, 10, folder=tmp_path))
-    assert Search(Managers("calm"), 1, 10, folder=tmp_path).figures.runs == 10
-    assert Search(Managers("calm"), 1, 10, folder=tmp_path, fresh=True).figures.runs == 0
+    assert Search(Managers("calm"), 1, 10, folder=tmp_path).totals.runs == 10
+    assert Search(Managers("calm"), 1, 10, folder=tmp_path, fresh=True).totals.runs == 0
 
 
 def test_other_hunts_have_other_journals(tmp_path):
@@ -84,7 +84,7 @@ def test_other_hunts_have_other_journals(tmp_path):
         Search(Managers("disk"), 1, 10, folder=tmp_path),
         Search(Managers("calm", "R07"), 1, 10, folder=tmp_path),
     ):
-        assert other.figures.runs == 0
+        assert other.totals.runs == 0
 
 
 def test_a_torn_line_is_dropped_and_a_damaged_journal_refused(tmp_path):
@@ -94,7 +94,7 @@ def test_a_torn_line_is_dropped_and_a_damaged_journal_refused(tmp_path):
     path = next(tmp_path.rglob("journal.ndjson"))
     whole = path.read_text()
     path.write_text(whole + '{"first": 11, "cou')
-    assert Search(Managers("calm"), 1, 20, folder=tmp_path).figures.runs == 10
+    assert Search(Managers("calm"), 1, 20, folder=tmp_path).totals.runs == 10
     path.write_text("[1]\n" + whole)
     with pytest.raises(FailedPrecondition, match="damaged"):
         Search(Managers("calm"), 1, 20, folder=tmp_path)
@@ -103,14 +103,14 @@ def test_a_torn_line_is_dropped_and_a_damaged_journal_refused(tmp_path):
 def test_a_violation_in_the_journal_is_not_looked_for_again(tmp_path):
     first = searched(Search(BUG, 1, 400, folder=tmp_path))
     again = Search(BUG, 1, 400, folder=tmp_path)
-    assert min(again.figures.failed) == min(first.figures.failed)
-    assert searched(again).figures.runs == first.figures.runs
+    assert min(again.totals.failed) == min(first.totals.failed)
+    assert searched(again).totals.runs == first.totals.runs
 
 
 def test_a_budget_ends_a_search_and_leaves_the_rest():
     search = searched(Search(Managers("calm"), 1, 1 << 31, budget=0.05))
     assert not search.is_over
-    assert search.figures.runs > 0
+    assert search.totals.runs > 0
 
 
 class TwoBugs:
@@ -127,8 +127,8 @@ class TwoBugs:
 
 def test_keep_going_collects_distinct_violations():
     search = searched(Search(TwoBugs(), 1, 60, keep_going=True))
-    assert (search.figures.runs, search.is_over) == (60, True)
-    assert len(search.figures.failed) == 28
+    assert (search.totals.runs, search.is_over) == (60, True)
+    assert len(search.totals.failed) == 28
     assert search.distinct == [(3, "third", "seed 3"), (5, "fifth", "seed 5")]
 
 
@@ -153,7 +153,7 @@ def test_a_worker_that_dies_is_told_and_what_is_done_is_kept(tmp_path):
     with pytest.raises(FailedPrecondition, match=r"a worker is gone .*the same command continues"):
         search.run(Dying(), 1)
     again = searched(Search(Managers("calm"), 1, 30, folder=tmp_path))
-    assert again.figures.runs == 30
+    assert again.totals.runs == 30
 
 
 def test_a_probe_says_how_long_finding_took():
@@ -172,7 +172,7 @@ def test_a_probe_gives_up_when_its_budget_or_its_seeds_are_used_up():
 
 def test_figures_add_up():
     parts = [run_chunk(Chunk(Managers("churn"), first, 5)) for first in (1, 6)]
-    both = Figures()
+    both = Totals()
     for part in parts:
         both.add(part)
     whole = run_chunk(Chunk(Managers("churn"), 1, 10))

@@ -23,7 +23,7 @@ from simswarm.dockercli.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.dockercli.filters import NETWORKS, Test, select
 from simswarm.dockercli.flags import FORCE, BadValue, Flag, FlagSet, Parsed, UsageError
 from simswarm.dockercli.formatters.table import LABELS, Columns, ListFormat, format_list
-from simswarm.dockercli.formatters.units import SHORT_ID, instant_of, natural_sort_key
+from simswarm.dockercli.formatters.units import SHORT_ID, natural_sort_key, parse_rfc3339
 from simswarm.dockercli.local_networks import (
     LOCAL_DRIVERS,
     NULL_DRIVER,
@@ -178,7 +178,7 @@ def _prune_filters(parsed: Parsed, now: Instant) -> Mapping[str, Test]:
     known: Mapping[str, Test] = {
         "label": NETWORKS["label"],
         "label!": lambda item, value: not NETWORKS["label"](item, value),
-        "until": lambda item, value: instant_of(item["Created"]) <= until,
+        "until": lambda item, value: parse_rfc3339(item["Created"]) <= until,
     }
     select([], parsed.filters, known)
     return known

@@ -141,8 +141,8 @@ def task_table(
         }
         for one in tasks
     ]
-    kept, whole = select(shown, filters, TASKS), parsed.is_set("no-trunc")
-    return task_list(kept, names, parsed.list_format, context.now, whole=whole)
+    kept, no_trunc = select(shown, filters, TASKS), parsed.is_set("no-trunc")
+    return task_list(kept, names, parsed.list_format, context.now, no_trunc=no_trunc)
 
 
 def _node_id(nodes: Sequence[Node], name: str) -> str:

@@ -13,10 +13,10 @@ from simswarm.dockercli.formatters.table import Columns, ListFormat, format_list
 from simswarm.dockercli.formatters.units import (
     SHORT_ID,
     ago,
-    instant_of,
+    ellipsis,
     natural_sort_key,
+    parse_rfc3339,
     plain_image,
-    shortened,
 )
 
 Json = Mapping[str, Any]
@@ -40,15 +40,15 @@ def task_list(
     list_format: ListFormat,
     now: Instant,
     *,
-    whole: bool = False,
+    no_trunc: bool = False,
 ) -> str:
-    """Print tasks by name, the newest of each first. `whole`: don't truncate anything."""
+    """Format tasks by name, the newest of each first."""
     named = [(_name(task, names), task) for task in tasks]
-    named.sort(key=lambda one: -instant_of(one[1]["CreatedAt"]))
+    named.sort(key=lambda one: -parse_rfc3339(one[1]["CreatedAt"]))
     named.sort(key=lambda one: natural_sort_key(one[0]))
     rows, before = [], ""
     for name, task in named:
-        row = _row(task, names, now, whole=whole)
+        row = _row(task, names, now, no_trunc=no_trunc)
         shown = f" \\_ {name}" if name == before and not list_format.format else name
         rows.append({**row, "Name": shown})
         before = name
@@ -60,17 +60,17 @@ def _name(task: Json, names: Names) -> str:
     return f"{service}.{task.get('Slot') or task.get('NodeID', '')}"
 
 
-def _row(task: Json, names: Names, now: Instant, *, whole: bool) -> Json:
+def _row(task: Json, names: Names, now: Instant, *, no_trunc: bool) -> Json:
     status, image = task["Status"], task["Spec"]["ContainerSpec"]["Image"]
     error = status.get("Err", "")
-    if error and not whole:
-        error = shortened(error, ERROR_LENGTH)
+    if error and not no_trunc:
+        error = ellipsis(error, ERROR_LENGTH)
     since = ago(status["Timestamp"], now).lower()
     ports = status.get("PortStatus", {}).get("Ports") or ()
     return {
-        "ID": task["ID"] if whole else task["ID"][:SHORT_ID],
+        "ID": task["ID"] if no_trunc else task["ID"][:SHORT_ID],
         "_ID": task["ID"],
-        "Image": image if whole else plain_image(image),
+        "Image": image if no_trunc else plain_image(image),
         "Node": names.nodes.get(task.get("NodeID", ""), task.get("NodeID", "")),
         "DesiredState": task["DesiredState"].capitalize(),
         "CurrentState": f"{status['State'].capitalize()} {since}",

@@ -35,7 +35,7 @@ def log_time(instant: Instant) -> str:
     return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%S}.{rest:09}Z"
 
 
-def instant_of(text: str) -> Instant:
+def parse_rfc3339(text: str) -> Instant:
     """Parse an instant that `moment` wrote."""
     found = _MOMENT.fullmatch(text)
     if found is None:
@@ -72,7 +72,7 @@ def human_duration(duration: Duration) -> str:
 
 def ago(text: str, now: Instant) -> str:
     """Write roughly how long ago an instant of the API was."""
-    return f"{human_duration(now - instant_of(text))} ago"
+    return f"{human_duration(now - parse_rfc3339(text))} ago"
 
 
 def size(amount: int) -> str:
@@ -116,7 +116,7 @@ def titled(title: str, lines: Iterable[str]) -> list[str]:
     return [title, *found] if found else []
 
 
-def shortened(text: str, length: int) -> str:
+def ellipsis(text: str, length: int) -> str:
     """Truncate a text to at most `length` characters."""
     return text if len(text) <= length else text[: length - 1] + "…"
 

@@ -2,13 +2,13 @@
 
 A part of the file is a pydantic model that allows no unknown key. A small syntax (a duration, a
 target) is a `CustomSyntax` in an annotation: a reader, a writer and a JSON Schema.
-A `ShorthandModel` model may be written as one value (`crash: leader`) instead of a mapping.
+A `ShorthandModel` may be written as one value (`crash: leader`) instead of a mapping.
 
 Invariants:
     I1. A validator that refuses raises `format_error(...)`: our code, our words, never pydantic's.
     I2. What `write` makes reads back as the same value.
 
-Not here: where an error stands in the file (`positions.py`), its code's meaning (`codes.py`).
+Not here: the position of an error in the file (`positions.py`), its code's meaning (`codes.py`).
 """
 
 from __future__ import annotations

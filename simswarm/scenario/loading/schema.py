@@ -1,7 +1,7 @@
 """The JSON Schema of the scenario format, for editors and other programs.
 
 It is made from the models, so it can't fall behind them. It accepts everything that `check`
-accepts, and says less: references, conditions and stack contents are checked only here.
+accepts, and says less: references, conditions and stack contents are checked only by `check`.
 """
 
 from __future__ import annotations
