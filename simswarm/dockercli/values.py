@@ -158,8 +158,8 @@ def ratio(text: str) -> float:
     except OverflowError:
         raise BadValue(f"strconv.ParseFloat: parsing {quoted(text)}: value out of range") from None
     (kept,) = struct.unpack("<f", single)
-    ellipsis = (float(f"{kept:.{digits}g}") for digits in range(1, 10))
-    return next(one for one in ellipsis if struct.pack("<f", one) == single)
+    shortened = (float(f"{kept:.{digits}g}") for digits in range(1, 10))
+    return next(one for one in shortened if struct.pack("<f", one) == single)
 
 
 _ASCII_ANY_CASE = re.ASCII | re.IGNORECASE

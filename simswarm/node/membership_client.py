@@ -74,7 +74,7 @@ class RaftMembershipClient:
     _saving: Token = 0
     _deleting: dict[Token, str] = field(default_factory=dict)
 
-    def recall(self, disk: Mapping[str, bytes], own: Credentials) -> RaftMemberConfig | None:
+    def load(self, disk: Mapping[str, bytes], own: Credentials) -> RaftMemberConfig | None:
         """Return the membership at boot: that of an earlier boot, or of a founder of the swarm.
 
         Raises:

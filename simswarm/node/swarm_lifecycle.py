@@ -194,7 +194,7 @@ class SwarmLifecycle:
         self._out.use_credentials(after.chain, after.key, after.trust)
         manages = after.role is NodeRole.MANAGER
         if before is None:
-            member = self.membership.recall(self._disk, after) if manages else None
+            member = self.membership.load(self._disk, after) if manages else None
             if member is not None:
                 self._start_manager(member, self._disk, after)
             self._start_agent(after)

@@ -206,12 +206,12 @@ def test_verify_runs_again_in_a_second_process(cli):
 def test_a_run_that_is_not_the_same_again_ends_in_5_and_names_the_step(cli, monkeypatch):
     from simswarm.runner import determinism
 
-    honest = determinism.elsewhere
+    honest = determinism.ask_new_process
 
     def lying(request):
         return honest({**request, "lock": request["lock"].replace("seed: 1", "seed: 2")})
 
-    monkeypatch.setattr(determinism, "elsewhere", lying)
+    monkeypatch.setattr(determinism, "ask_new_process", lying)
     code, _, err = cli("run", "tiny.yaml", "--verify")
     assert code == 5
     assert "NOT DETERMINISTIC: step " in err
