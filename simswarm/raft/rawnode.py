@@ -116,11 +116,11 @@ class RawNode:
         A leader refuses while it transfers leadership, after it has lost its vote, and when
         `max_uncommitted_bytes` is reached.
         """
-        assert data, "empty data is reserved for the no-op entry"
+        assert data, "empty data is the no-op's"
         raft = self.raft
         if raft.role is not _LEADER or raft.transferee or raft.steps_down_at:
             return None
-        if raft.config.max_uncommitted_bytes and not leader.reserve_room(raft, len(data)):
+        if raft.config.max_uncommitted_bytes and not leader.has_room(raft, len(data)):
             return None
         return leader.append(raft, data)
 
@@ -269,7 +269,7 @@ class RawNode:
         if log.applied != log.committed:
             committed = log.take_committed(raft.config.max_apply_bytes)
         if committed and raft.watches_entries:
-            self._on_committed(committed)
+            self._watch(committed)
         if raft.append_due:
             # Applying these entries may lead to a proposal at once, which can then carry the commit
             # index: hold it back until the next batch.
@@ -284,7 +284,7 @@ class RawNode:
             return Ready(hard_state, entries, messages, committed, soft, snapshot, states)
         return Ready(hard_state, entries, messages, committed, soft)
 
-    def _on_committed(self, committed: tuple[Entry, ...]) -> None:
+    def _watch(self, committed: tuple[Entry, ...]) -> None:
         raft = self.raft
         if raft.config.max_uncommitted_bytes:
             raft.unapplied_bytes -= sum(len(entry.data) for entry in committed)
