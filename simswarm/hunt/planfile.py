@@ -53,7 +53,7 @@ from simswarm.hunt.planevents import (
     unit_of,
 )
 from simswarm.scenario.grammar.durations import signed_duration
-from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, format_error
+from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid
 from simswarm.scenario.grammar.quantities import AnyText, Flag, Integer
 from simswarm.scenario.loading.load import read as read_scenario
 from simswarm.scenario.loading.reading import Reading
@@ -169,7 +169,7 @@ def _read(
 def _milliseconds(value: object) -> int:
     whole, rest = divmod(signed_duration(value), MILLISECOND)
     if rest:
-        raise format_error("E105", "a hunt counts in whole milliseconds")
+        raise invalid("E105", "a hunt counts in whole milliseconds")
     return whole
 
 
@@ -177,7 +177,7 @@ def _percent(value: object) -> int:
     text = str(value).strip()
     number = text.removesuffix("%").strip()
     if not text.endswith("%") or not number.removeprefix("-").isdecimal():
-        raise format_error("E111", "a percentage is a whole number with a %, such as 5%")
+        raise invalid("E111", "a percentage is a whole number with a %, such as 5%")
     return int(number)
 
 

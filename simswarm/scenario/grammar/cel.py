@@ -10,7 +10,7 @@ comparison between them (a leaf) is a CEL program of its own, whose error counts
 Invariants:
     I1. Only this module knows the CEL engine.
     I2. Evaluating is a pure function of the values at the condition's paths.
-    I3. A refused expression raises `format_error(...)` with the offset of the place in its text.
+    I3. A refused expression raises `invalid(...)` with the offset of the place in its text.
 
 Not here: which names exist (`references.py`), what the tree holds (`variables.py`).
 """
@@ -25,7 +25,7 @@ from typing import Annotated, Any, TypeAlias
 
 from simswarm.base.values import Value
 from simswarm.scenario.grammar.celcost import MACROS, MAX_STEPS, Token, steps
-from simswarm.scenario.grammar.forms import CustomSyntax, describe, format_error, shorten
+from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, shorten
 
 # `cel` imports its own command line, which takes longer to load than the rest of simswarm.
 sys.modules["cel.cli"] = ModuleType("cel.cli")
@@ -92,7 +92,7 @@ class _Leaf:
         that takes too long."""
         tokens = [token for token in _tokens(self.source) if token.kind != "space"]
         if steps(tokens, variables) > MAX_STEPS:
-            raise format_error(
+            raise invalid(
                 "E143",
                 "this can take too long: every 'all', 'exists', 'map' or 'filter' multiplies",
                 "put fewer of them into each other, or shorter lists",
@@ -106,7 +106,7 @@ class _Leaf:
         except Exception as error:
             raise self._refused(str(error)) from None
         if not isinstance(result, bool):
-            raise format_error(
+            raise invalid(
                 "E142",
                 f"{describe(self.source)} is neither true nor false",
                 "compare it with something: … >= 1",
@@ -119,10 +119,10 @@ class _Leaf:
             name = text.split("'")[1] if "'" in text else "?"
             message, hint = f"there is no function '{name}' in CEL", ""
             place = max(self.source.find(name), 0)
-            return format_error("E141", message, hint, offset=self.offset + place, length=len(name))
+            return invalid("E141", message, hint, offset=self.offset + place, length=len(name))
         message = "the types don't fit: " + text.split(". ")[0].split(": ", 1)[-1]
         hint = "time is in seconds (a number), names and states are texts in quotes"
-        return format_error("E142", message, hint, offset=self.offset, length=len(self.source))
+        return invalid("E142", message, hint, offset=self.offset, length=len(self.source))
 
 
 _Holds: TypeAlias = Callable[[Mapping[str, Any]], bool]
@@ -135,7 +135,7 @@ class Condition:
     def __init__(self, source: str) -> None:
         self.source = source
         if len(source) > MAX_LENGTH:
-            raise format_error("E140", f"a condition of more than {MAX_LENGTH} characters")
+            raise invalid("E140", f"a condition of more than {MAX_LENGTH} characters")
         _compile_whole(source)
         tokens = [token for token in _tokens(source) if token.kind != "space"]
         self._leaves: list[_Leaf] = []
@@ -198,7 +198,7 @@ def _compile_whole(source: str) -> None:
     except Exception as error:
         found = _POSITION.search(str(error))
         if found is None:
-            raise format_error("E140", "this is no CEL expression") from None
+            raise invalid("E140", "this is no CEL expression") from None
         lines = source.split("\n")
         line = min(int(found[1]), len(lines)) - 1
         offset = sum(len(text) + 1 for text in lines[:line]) + int(found[2]) - 1
@@ -208,7 +208,7 @@ def _compile_whole(source: str) -> None:
             hint = "equality is written =="
         elif re.search(r"\b(and|or|not)\b", source):
             hint = "and, or, not are written &&, ||, !"
-        raise format_error("E140", message, hint, offset=min(offset, len(source))) from None
+        raise invalid("E140", message, hint, offset=min(offset, len(source))) from None
 
 
 def _syntax(text: str) -> str:
@@ -343,9 +343,7 @@ def condition(value: object) -> Condition:
         return Condition(str(value).lower())
     if not isinstance(value, str) or not value.strip():
         hint = "such as: services.web.running >= 3"
-        raise format_error(
-            "E140", f"a condition is an expression in CEL, not {describe(value)}", hint
-        )
+        raise invalid("E140", f"a condition is an expression in CEL, not {describe(value)}", hint)
     return Condition(value)
 
 

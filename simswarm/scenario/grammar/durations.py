@@ -18,7 +18,7 @@ from typing import Annotated, Any, TypeAlias
 
 from simswarm.base.time import Duration, format_duration, parse_duration
 from simswarm.base.values import Value
-from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, describe, format_error
+from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, describe, invalid
 from simswarm.sim.distributions import Fixed as Fixed
 from simswarm.sim.distributions import Quantiles as Quantiles
 from simswarm.sim.distributions import Uniform as Uniform
@@ -40,8 +40,8 @@ def duration(value: object) -> Duration:
         if 0 <= span <= LONGEST:
             return span
         if span > LONGEST:
-            raise format_error("E105", "a duration of more than 146 years")
-    raise format_error("E110", NEEDS_UNIT, _with_unit(value))
+            raise invalid("E105", "a duration of more than 146 years")
+    raise invalid("E110", NEEDS_UNIT, _with_unit(value))
 
 
 def signed_duration(value: object) -> Duration:
@@ -75,19 +75,17 @@ def distribution(value: object) -> Distribution:
     if isinstance(value, str) and ".." in value:
         low, high = (duration(part) for part in value.split("..", 1))
         if low > high:
-            raise format_error("E113", "the range ends before it begins", f"write '{swap(value)}'")
+            raise invalid("E113", "the range ends before it begins", f"write '{swap(value)}'")
         return Uniform(low, high)
     return Fixed(duration(value))
 
 
 def _quantiles(value: Mapping[Any, Any]) -> Uniform | Quantiles:
     if set(value) != {"p50", "p99"}:
-        raise format_error(
-            "E113", "a distribution is a duration, a range 2s..5s, or {p50: 2s, p99: 9s}"
-        )
+        raise invalid("E113", "a distribution is a duration, a range 2s..5s, or {p50: 2s, p99: 9s}")
     p50, p99 = duration(value["p50"]), duration(value["p99"])
     if p50 > p99:
-        raise format_error("E113", "p50 can't be longer than p99")
+        raise invalid("E113", "p50 can't be longer than p99")
     # a logarithmic distribution needs two different quantiles above 0
     return Quantiles(p50, p99) if 0 < p50 < p99 else Uniform(p50, p99)
 
@@ -113,10 +111,10 @@ def write_distribution(value: Distribution | str) -> str | dict[str, str]:
 def time_range(value: object) -> TimeRange:
     """Read `4m..7m`."""
     if not isinstance(value, str) or ".." not in value:
-        raise format_error("E113", f"{describe(value)} is no range of time", "such as 4m..7m")
+        raise invalid("E113", f"{describe(value)} is no range of time", "such as 4m..7m")
     start, end = (duration(part) for part in value.split("..", 1))
     if start >= end:
-        raise format_error("E113", "the range ends before it begins")
+        raise invalid("E113", "the range ends before it begins")
     return TimeRange(start, end)
 
 
@@ -166,7 +164,5 @@ class SpreadOr(CustomSyntax):
             if value.strip() == self._word:
                 return self._word
             hint = f"'{self._word}' means: {self._meaning}"
-            raise format_error(
-                "E104", f"{describe(value)} is neither a duration nor a known word", hint
-            )
+            raise invalid("E104", f"{describe(value)} is neither a duration nor a known word", hint)
         return distribution(value)

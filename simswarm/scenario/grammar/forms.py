@@ -5,7 +5,7 @@ target) is a `CustomSyntax` in an annotation: a reader, a writer and a JSON Sche
 A `ShorthandModel` may be written as one value (`crash: leader`) instead of a mapping.
 
 Invariants:
-    I1. A validator that refuses raises `format_error(...)`: our code, our words, never pydantic's.
+    I1. A validator that refuses raises `invalid(...)`: our code, our words, never pydantic's.
     I2. What `write` makes reads back as the same value.
 
 Not here: the position of an error in the file (`positions.py`), its code's meaning (`codes.py`).
@@ -31,7 +31,7 @@ T = TypeVar("T")
 JsonSchema: TypeAlias = dict[str, Any]
 
 
-def format_error(code: str, message: str, hint: str = "", **place: Any) -> PydanticCustomError:
+def invalid(code: str, message: str, hint: str = "", **place: Any) -> PydanticCustomError:
     """Create an error about the scenario format.
 
     Args:
@@ -54,7 +54,7 @@ def each(read: Callable[[object], T], values: Sequence[object]) -> tuple[T, ...]
         except PydanticCustomError as error:
             context = dict(error.context or {})
             item = (index, *context.pop("item", ()))
-            raise format_error(error.type, **context, item=item) from None
+            raise invalid(error.type, **context, item=item) from None
     return tuple(found)
 
 
@@ -104,7 +104,7 @@ class OneOrMany:
     def _as_list(self, value: object) -> object:
         if isinstance(value, list | tuple):
             if not value and not self._may_be_empty:
-                raise format_error("E103", "an empty list: at least one is needed")
+                raise invalid("E103", "an empty list: at least one is needed")
             return value
         return [value]
 

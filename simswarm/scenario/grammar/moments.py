@@ -18,7 +18,7 @@ from typing import Annotated, TypeAlias
 from simswarm.base.time import Duration, format_duration
 from simswarm.base.values import Value
 from simswarm.scenario.grammar.durations import duration
-from simswarm.scenario.grammar.forms import CustomSyntax, describe, format_error
+from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid
 
 END = "end"
 NEMESIS = "nemesis"
@@ -73,9 +73,9 @@ def event_id(value: object) -> str:
     """Read the id of an event."""
     if not isinstance(value, str) or not _ID.fullmatch(value):
         hint = "an id is a word of letters, digits, - and _ that starts with a letter"
-        raise format_error("E123", f"{describe(value)} can't be an id", hint)
+        raise invalid("E123", f"{describe(value)} can't be an id", hint)
     if value in RESERVED_IDS:
-        raise format_error(
+        raise invalid(
             "E123", f"the id '{value}' is reserved", f"'{value}' has a meaning of its own"
         )
     return value
@@ -86,7 +86,7 @@ def after(value: object) -> AfterEvent:
     found = _AFTER.fullmatch(value) if isinstance(value, str) else None
     if found is None or found[1] == END:
         hint = "write the id of an event, perhaps with a delay: crash + 30s"
-        raise format_error("E110", f"{describe(value)} is no moment after an event", hint)
+        raise invalid("E110", f"{describe(value)} is no moment after an event", hint)
     return AfterEvent(found[1], duration(found[2]) if found[2] else 0)
 
 
@@ -113,9 +113,7 @@ def moment(value: object) -> Moment:
 def window(value: object) -> Window:
     """Read what an expectation's `during` names."""
     if not isinstance(value, str):
-        raise format_error(
-            "E110", f"{describe(value)} is no window", "such as noise, good..end, or end"
-        )
+        raise invalid("E110", f"{describe(value)} is no window", "such as noise, good..end, or end")
     first, dots, last = (part.strip() for part in value.partition(".."))
     if dots:
         return Between(moment(first), moment(last))
@@ -123,7 +121,7 @@ def window(value: object) -> Window:
         return Finally()
     if not _ID.fullmatch(first):
         hint = "write an event's id, or two moments with .. between: good..end"
-        raise format_error("E110", f"{describe(value)} is no window", hint)
+        raise invalid("E110", f"{describe(value)} is no window", hint)
     return Throughout(first)
 
 

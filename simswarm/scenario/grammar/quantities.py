@@ -23,7 +23,7 @@ from simswarm.base.numerals import scaled
 from simswarm.base.time import HOUR, MINUTE, SECOND, Duration
 from simswarm.base.values import Value
 from simswarm.dockercli.values import MAX_REPLICAS
-from simswarm.scenario.grammar.forms import CustomSyntax, describe, format_error, text_of
+from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, text_of
 
 Millionths: TypeAlias = int
 WHOLE: Millionths = 1_000_000
@@ -74,10 +74,10 @@ def share(value: object) -> Millionths:
         hint = ""
         if isinstance(value, int | float) and not isinstance(value, bool):
             hint = f"did you mean '{text_of(value)}%'?"
-        raise format_error("E111", "a percentage needs a %, such as 5% or 0.1%", hint)
+        raise invalid("E111", "a percentage needs a %, such as 5% or 0.1%", hint)
     millionths = scaled(found[1], WHOLE // 100)
     if millionths > WHOLE:
-        raise format_error("E105", "a percentage of more than 100%")
+        raise invalid("E105", "a percentage of more than 100%")
     return millionths
 
 
@@ -94,12 +94,12 @@ def rate(value: object) -> Rate:
         hint = f"did you mean '{value}/s'?" if isinstance(value, int) else ""
         if isinstance(value, str) and "." in value:
             hint = "the number must be whole: write 30/m for 0.5/s"
-        raise format_error("E112", "a rate is a number per time, such as 50/s or 10/m", hint)
+        raise invalid("E112", "a rate is a number per time, such as 50/s or 10/m", hint)
     if int(found[1]) == 0:
-        raise format_error("E105", "a rate of 0 sends no requests")
+        raise invalid("E105", "a rate of 0 sends no requests")
     if int(found[1]) * SECOND > MAX_RATE * _PER[found[2]]:
         hint = "requests load nothing, so a lower rate loses the same share of them"
-        raise format_error("E105", f"a rate is at most {MAX_RATE}/s, found {found[0]}", hint)
+        raise invalid("E105", f"a rate is at most {MAX_RATE}/s, found {found[0]}", hint)
     return Rate(int(found[1]), _PER[found[2]])
 
 
@@ -112,12 +112,10 @@ def memory(value: object) -> int:
     """Read an amount of memory into bytes."""
     found = _MEMORY.fullmatch(text_of(value).strip()) if not isinstance(value, bool) else None
     if found is None:
-        raise format_error(
-            "E114", "an amount of memory is a number with a unit, such as 512m or 4g"
-        )
+        raise invalid("E114", "an amount of memory is a number with a unit, such as 512m or 4g")
     size = scaled(found[1], 1024 ** _BINARY[(found[2] or "").lower()])
     if size > LARGEST:
-        raise format_error("E105", "more memory than any machine has")
+        raise invalid("E105", "more memory than any machine has")
     return size
 
 
@@ -125,7 +123,7 @@ def cpus(value: object) -> int:
     """Read a number of processors into billionths."""
     text = text_of(value).strip()
     if isinstance(value, bool) or not _DECIMAL.fullmatch(text):
-        raise format_error("E114", "a number of processors, such as 2 or 0.5")
+        raise invalid("E114", "a number of processors, such as 2 or 0.5")
     return scaled(text, BILLION)
 
 
@@ -139,10 +137,10 @@ def bandwidth(value: object) -> int:
     """Read a bandwidth into bits a second."""
     found = _BANDWIDTH.fullmatch(value.strip()) if isinstance(value, str) else None
     if found is None:
-        raise format_error("E114", "a bandwidth is a number with a unit, such as 500kbit or 10mbit")
+        raise invalid("E114", "a bandwidth is a number with a unit, such as 500kbit or 10mbit")
     bits = scaled(found[1], 1000 ** _BINARY[found[2].lower()])
     if bits == 0:
-        raise format_error("E105", "a bandwidth of nothing", "use loss: 100%, or a partition")
+        raise invalid("E105", "a bandwidth of nothing", "use loss: 100%, or a partition")
     return bits
 
 
@@ -159,7 +157,7 @@ def parts_per_million(value: object) -> int:
     # at -1000000ppm a clock would stand still
     found = re.fullmatch(r"(-\d{1,6}|\+?\d{1,7})\s*ppm", str(value).strip())
     if found is None:
-        raise format_error("E114", "a drift is in parts per million, such as 50ppm or -20ppm")
+        raise invalid("E114", "a drift is in parts per million, such as 50ppm or -20ppm")
     return int(found[1])
 
 
@@ -168,14 +166,14 @@ def seeds(value: object) -> Seeds:
     parts = value if isinstance(value, list) else [value]
     found = tuple(_seed_range(part) for part in parts)
     if not found or any(first > last for first, last in found):
-        raise format_error("E113", f"{describe(value)} holds no seed", "such as 1..200")
+        raise invalid("E113", f"{describe(value)} holds no seed", "such as 1..200")
     return Seeds(found)
 
 
 def _seed_range(value: object) -> tuple[int, int]:
     match = _SEEDS.fullmatch(text_of(value)) if not isinstance(value, bool) else None
     if match is None:
-        raise format_error("E113", f"{describe(value)} is no range of seeds", "such as 1..200")
+        raise invalid("E113", f"{describe(value)} is no range of seeds", "such as 1..200")
     return int(match[1]), int(match[2] or match[1])
 
 
@@ -189,18 +187,18 @@ def _text(value: object) -> str:
     if isinstance(value, str | int | float) and not isinstance(value, bool):
         return text_of(value)
     hint = f'quote it: "{str(value).lower()}"' if isinstance(value, bool) else ""
-    raise format_error("E103", f"expected text, found {describe(value)}", hint)
+    raise invalid("E103", f"expected text, found {describe(value)}", hint)
 
 
 def _not_empty(value: str) -> str:
     if not value.strip():
-        raise format_error("E103", "expected text, found nothing")
+        raise invalid("E103", "expected text, found nothing")
     return value
 
 
 def _whole(value: object) -> int:
     if isinstance(value, bool) or not isinstance(value, int):
-        raise format_error("E103", f"expected a whole number, found {describe(value)}")
+        raise invalid("E103", f"expected a whole number, found {describe(value)}")
     return value
 
 
@@ -208,7 +206,7 @@ def _flag(value: object) -> bool:
     if not isinstance(value, bool):
         meant = {"on": "true", "yes": "true", "off": "false", "no": "false"}.get(str(value).lower())
         hint = f"did you mean '{meant}'?" if meant else ""
-        raise format_error("E103", f"expected true or false, found {describe(value)}", hint)
+        raise invalid("E103", f"expected true or false, found {describe(value)}", hint)
     return value
 
 

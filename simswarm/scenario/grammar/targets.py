@@ -21,7 +21,7 @@ from enum import Enum
 from typing import Annotated, TypeAlias
 
 from simswarm.base.values import Value
-from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, describe, each, format_error
+from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, describe, each, invalid
 
 _NAME = r"[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?"
 _WORD = re.compile(_NAME)
@@ -81,7 +81,7 @@ _SYNTAX = "a target is a node, leader, managers, zone=a, running(web), random(2,
 def target(value: object) -> Target:
     """Read one target."""
     if not isinstance(value, str):
-        raise format_error("E130", f"{describe(value)} is no target", _SYNTAX)
+        raise invalid("E130", f"{describe(value)} is no target", _SYNTAX)
     text = value.strip()
     if text in WORDS:
         return Group(text)
@@ -95,7 +95,7 @@ def target(value: object) -> Target:
         return _random(found[1], found[2].strip())
     if _WORD.fullmatch(text):
         return Named(text)
-    raise format_error("E130", f"{describe(value)} is no target", _hint(text))
+    raise invalid("E130", f"{describe(value)} is no target", _hint(text))
 
 
 def is_name(text: str) -> bool:
@@ -111,9 +111,9 @@ def label_selector(text: str) -> Labelled | None:
 
 def _random(count: str | None, of: str) -> Random:
     if of.startswith("random"):
-        raise format_error("E130", "random of random", "give one count: random(2, workers)")
+        raise invalid("E130", "random of random", "give one count: random(2, workers)")
     if count == "0":
-        raise format_error("E130", "random of none", "leave the event out, or give a count")
+        raise invalid("E130", "random of none", "leave the event out, or give a count")
     return Random(int(count or 1), target(of))
 
 
@@ -134,7 +134,7 @@ def targets(value: object) -> tuple[Target, ...]:
     if not isinstance(value, list):
         return (target(value),)
     if not value:
-        raise format_error("E130", "an empty list is no target", _SYNTAX)
+        raise invalid("E130", "an empty list is no target", _SYNTAX)
     return each(target, value)
 
 

@@ -34,7 +34,7 @@ from simswarm.scenario.grammar.forms import (
     Many,
     ShorthandModel,
     describe,
-    format_error,
+    invalid,
 )
 from simswarm.scenario.grammar.quantities import (
     AnyText,
@@ -114,10 +114,10 @@ class Label(FrozenModel):
             return data
         if len(data) != 1:
             hint = "one event for each, or label: {target: [w1, w2], add: {disk: ssd}}"
-            raise format_error("E110", "label takes one target, or {NODE: {KEY: VALUE}}", hint)
+            raise invalid("E110", "label takes one target, or {NODE: {KEY: VALUE}}", hint)
         ((target, labels),) = data.items()
         if not isinstance(labels, Mapping):
-            raise format_error(
+            raise invalid(
                 "E103", f"expected labels, found {describe(labels)}", "such as {disk: ssd}"
             )
         return {
@@ -189,7 +189,7 @@ def _read_request(value: object) -> Value:
     if isinstance(value, Request | LocalRequest):
         return value
     hint = "simswarm serve --record writes them; by hand, use docker: COMMAND"
-    raise format_error("E110", "this is not an encoded request", hint)
+    raise invalid("E110", "this is not an encoded request", hint)
 
 
 def _write_request(request: Value) -> str:
@@ -211,7 +211,7 @@ class Call(FrozenModel):
     @model_validator(mode="after")
     def _does_one_thing(self) -> Call:
         if (self.request is None) == (self.cancel is None):
-            raise format_error("E102", "a call needs either request or cancel")
+            raise invalid("E102", "a call needs either request or cancel")
         return self
 
 
@@ -267,20 +267,18 @@ class Crash(OnNodes):
     def _can_be(self) -> Crash:
         if self.containers != "die" and (self.lose != "nothing" or self.at_effect is not None):
             hint = "a machine that loses power takes them with it"
-            raise format_error("E125", "containers run on only where dockerd alone dies", hint)
+            raise invalid("E125", "containers run on only where dockerd alone dies", hint)
         if self.graceful and (self.lose, self.at_effect, self.containers) != (
             "nothing",
             None,
             "die",
         ):
             hint = "leave out lose, at_effect and containers"
-            raise format_error(
-                "E125", "a graceful stop loses nothing, and ends all containers", hint
-            )
+            raise invalid("E125", "a graceful stop loses nothing, and ends all containers", hint)
         if sum(key is not None for key in (self.at_effect, self.on, self.corrupt)) > 1:
-            raise format_error("E125", "a crash has only one of at_effect, on and corrupt")
+            raise invalid("E125", "a crash has only one of at_effect, on and corrupt")
         if self.nth is not None and self.on is None:
-            raise format_error("E102", "nth counts events: it needs on", "on: vote, nth: 2")
+            raise invalid("E102", "nth counts events: it needs on", "on: vote, nth: 2")
         return self
 
 
@@ -344,13 +342,13 @@ class LinkFault(Link):
         rest = self.model_fields_set - {"source", "target", "oneway", "only"}
         if not rest:
             keys = ", ".join(_LINK_KEYS)
-            raise format_error("E102", "a link fault needs something to do", f"one of: {keys}")
+            raise invalid("E102", "a link fault needs something to do", f"one of: {keys}")
         for kind in self.drop or ():
             if kind not in KINDS and kind not in FORMER_KINDS:
                 hint = did_you_mean(kind, KINDS) or "such as AppendEntries, LeaderHeartbeat"
-                raise format_error("E104", f"unknown kind of message '{kind}'", hint, key="drop")
+                raise invalid("E104", f"unknown kind of message '{kind}'", hint, key="drop")
         if self.burst is not None and self.loss is None:
-            raise format_error(
+            raise invalid(
                 "E102", "burst says how losses come: it needs loss", "loss: 5%, burst: 20"
             )
         return self
@@ -415,7 +413,7 @@ class DiskFault(OnNodes):
     def _does_something(self) -> DiskFault:
         if not (self.model_fields_set - {"target"}):
             hint = "such as disk: {target: m1, full: true}"
-            raise format_error("E102", "a disk fault needs slow, full, error or corrupt", hint)
+            raise invalid("E102", "a disk fault needs slow, full, error or corrupt", hint)
         return self
 
 
@@ -432,7 +430,7 @@ class ClockFault(OnNodes):
     def _does_something(self) -> ClockFault:
         if not (self.model_fields_set - {"target"}):
             hint = "such as clock: {target: m1, jump: 1h}"
-            raise format_error("E102", "a clock fault needs skew, drift, jump or late", hint)
+            raise invalid("E102", "a clock fault needs skew, drift, jump or late", hint)
         return self
 
 
@@ -477,7 +475,7 @@ def _container(value: object) -> Container:
     found = _CONTAINER.fullmatch(str(getattr(value, "text", value)))
     if found is None:
         hint = "SERVICE.SLOT, such as web.3; SERVICE.NODE for a global service"
-        raise format_error("E130", f"{describe(value)} names no container", hint)
+        raise invalid("E130", f"{describe(value)} names no container", hint)
     is_slot = found[2].isdecimal()
     return Container(
         found[1], int(found[2][:9]) if is_slot else None, None if is_slot else found[2]

@@ -30,7 +30,7 @@ from simswarm.scenario.grammar.forms import (
     ManyOrNone,
     ShorthandModel,
     describe,
-    format_error,
+    invalid,
     text_of,
 )
 from simswarm.scenario.grammar.quantities import (
@@ -86,7 +86,7 @@ def _amount(value: object) -> int | tuple[str, ...]:
         return value
     if isinstance(value, list | tuple) and value and all(isinstance(one, str) for one in value):
         return tuple(value)
-    raise format_error("E103", "a generic resource is a count, or a list of the pieces' names")
+    raise invalid("E103", "a generic resource is a count, or a list of the pieces' names")
 
 
 Amount = Annotated[
@@ -146,7 +146,7 @@ class RaftTuning(FrozenModel):
             message = "election_tick must be larger than heartbeat_tick"
             given = self.model_fields_set
             key = "election_tick" if "election_tick" in given else "heartbeat_tick"
-            raise format_error("E105", message, "Swarm has 10 and 1", key=key)
+            raise invalid("E105", message, "Swarm has 10 and 1", key=key)
         return self
 
 
@@ -174,9 +174,7 @@ def _address_pool(value: object) -> str:
     try:
         return str(IPv4Network(text_of(value)))
     except ValueError:
-        raise format_error(
-            "E110", f"{describe(value)} is no subnet", "such as 10.0.0.0/8"
-        ) from None
+        raise invalid("E110", f"{describe(value)} is no subnet", "such as 10.0.0.0/8") from None
 
 
 AddressPool = Annotated[str, CustomSyntax(_address_pool, None, {"type": "string"})]
@@ -189,14 +187,12 @@ def _volumes(value: object) -> Mapping[str, tuple[str, ...]]:
         return dict.fromkeys(value, ())
     if not isinstance(value, Mapping):
         hint = "[data], or {data: w1} where its data is on one node"
-        raise format_error("E103", f"expected names of volumes, found {describe(value)}", hint)
+        raise invalid("E103", f"expected names of volumes, found {describe(value)}", hint)
     found: dict[str, tuple[str, ...]] = {}
     for name, nodes in value.items():
         listed = nodes if isinstance(nodes, list | tuple) else [] if nodes is None else [nodes]
         if not all(isinstance(one, str) for one in listed):
-            raise format_error(
-                "E103", f"expected the node of the volume '{name}'", f"{{{name}: w1}}"
-            )
+            raise invalid("E103", f"expected the node of the volume '{name}'", f"{{{name}: w1}}")
         found[name] = tuple(listed)
     return found
 
@@ -222,7 +218,7 @@ def _checked(name: str, check: Callable[[], None]) -> str:
     try:
         check()
     except InvalidSpec as error:
-        raise format_error("E110", f"the swarm refuses {describe(name)}: {error.message}") from None
+        raise invalid("E110", f"the swarm refuses {describe(name)}: {error.message}") from None
     return name
 
 
@@ -252,9 +248,7 @@ def client_choice(cluster: object) -> ClientChoice:
 
 def _client(value: object) -> str:
     if version(text_of(value)) is None:
-        raise format_error(
-            "E110", f"{describe(value)} is no version of docker", "such as 20.10 or 28"
-        )
+        raise invalid("E110", f"{describe(value)} is no version of docker", "such as 20.10 or 28")
     return text_of(value)
 
 
@@ -308,7 +302,7 @@ class Cluster(FrozenModel):
         existing = self.existing
         if not self.formed and (existing.networks or existing.secrets or existing.configs):
             message = "without a swarm there are no networks, secrets and configs"
-            raise format_error(
+            raise invalid(
                 "E105", message, "create them by events, or form the swarm", key="existing"
             )
         known = (*self.manager_names, *self.worker_names)
@@ -316,16 +310,14 @@ class Cluster(FrozenModel):
             for node in nodes:
                 if node not in known:
                     message = f"the volume '{name}' can't be on '{node}': there is no such node"
-                    raise format_error("E105", message, "nodes are m1 …, w1 …", key="existing")
+                    raise invalid("E105", message, "nodes are m1 …, w1 …", key="existing")
         return self
 
     @model_validator(mode="after")
     def _subnets_fit_in_the_pool(self) -> Cluster:
         if self.prefix <= IPv4Network(self.address_pool).prefixlen:
             message = f"{self.address_pool} can't be cut in subnets of /{self.prefix}"
-            raise format_error(
-                "E105", message, "a larger pool, or smaller subnets", key="address_pool"
-            )
+            raise invalid("E105", message, "a larger pool, or smaller subnets", key="address_pool")
         return self
 
     @property

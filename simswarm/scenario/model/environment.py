@@ -18,7 +18,7 @@ from typing import Annotated
 
 from simswarm.base.values import Value
 from simswarm.model.secrets_configs import fingerprint
-from simswarm.scenario.grammar.forms import CustomSyntax, describe, format_error, text_of
+from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, text_of
 
 _SECRET = re.compile(
     r"PASSW(OR)?D|PASSPHRASE|SECRET|TOKEN|CREDENTIAL|(PASS|PWD|KEYS?|SALT)[0-9]*($|[^A-Z])"
@@ -77,7 +77,7 @@ def read_variable(name: str, value: object, *, keep_secrets: bool = False) -> Va
         case _:
             hint = '"" is an empty value' if value is None else ""
             message = f"the value of a variable is a text, not {describe(value)}"
-            raise format_error("E103", message, hint)
+            raise invalid("E103", message, hint)
     if not is_secret(name, text):
         return Variable(text)
     shown = fingerprint(text.encode())

@@ -21,7 +21,7 @@ from simswarm.scenario.grammar.durations import (
     Spread,
     Uniform,
 )
-from simswarm.scenario.grammar.forms import JsonSchema, ShorthandModel, format_error
+from simswarm.scenario.grammar.forms import JsonSchema, ShorthandModel, invalid
 from simswarm.scenario.grammar.moments import After, AfterEvent, At, EventId
 from simswarm.scenario.grammar.quantities import Positive
 from simswarm.scenario.model import actions
@@ -54,7 +54,7 @@ class Every(ShorthandModel):
         match period:
             case Fixed(typical) | Uniform(high=typical) | Quantiles(p50=typical):
                 if typical < SHORTEST:
-                    raise format_error("E105", "an event repeats every millisecond at most")
+                    raise invalid("E105", "an event repeats every millisecond at most")
         return period
 
 
@@ -121,22 +121,18 @@ class Event(Located):
             if len(found) > 1:
                 listed = " and ".join(found)
                 hint = "make them two events"
-                raise format_error("E110", f"one {thing} per event, found {listed}: {hint}")
+                raise invalid("E110", f"one {thing} per event, found {listed}: {hint}")
             if not found:
-                raise format_error(
-                    "E110", f"an event needs one {thing}", f"one of: {', '.join(keys)}"
-                )
+                raise invalid("E110", f"an event needs one {thing}", f"one of: {', '.join(keys)}")
             if data[found[0]] is None:
-                raise format_error("E103", f"'{found[0]}' has no value", key=found[0])
+                raise invalid("E103", f"'{found[0]}' has no value", key=found[0])
         return data
 
     @model_validator(mode="after")
     def _can_be_undone(self) -> Event:
         if self.undo_after is not None and not isinstance(self.action, actions.UNDOABLE):
             hint = "for undoes faults, drain, pause_node and image"
-            raise format_error(
-                "E124", f"'{self.verb}' can't be undone after a time", hint, key="for"
-            )
+            raise invalid("E124", f"'{self.verb}' can't be undone after a time", hint, key="for")
         return self
 
     @property

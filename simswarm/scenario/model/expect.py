@@ -21,13 +21,7 @@ from simswarm.base.time import Duration
 from simswarm.base.values import Value
 from simswarm.scenario.grammar.cel import Condition, ConditionField
 from simswarm.scenario.grammar.durations import Span
-from simswarm.scenario.grammar.forms import (
-    FrozenModel,
-    JsonSchema,
-    Many,
-    ShorthandModel,
-    format_error,
-)
+from simswarm.scenario.grammar.forms import FrozenModel, JsonSchema, Many, ShorthandModel, invalid
 from simswarm.scenario.grammar.moments import (
     Finally,
     Moment,
@@ -127,7 +121,7 @@ class Running(Reached):
     @model_validator(mode="after")
     def _has_a_number(self) -> Running:
         if self.at_least is None and self.at_most is None and self.exactly is None:
-            raise format_error("E102", "running needs at_least, at_most or exactly")
+            raise invalid("E102", "running needs at_least, at_most or exactly")
         return self
 
 
@@ -160,7 +154,7 @@ class Raft(FrozenModel):
     @model_validator(mode="after")
     def _has_a_number(self) -> Raft:
         if self.leader_changes is None and self.committed_lost is None:
-            raise format_error("E102", "raft needs leader_changes or committed_lost")
+            raise invalid("E102", "raft needs leader_changes or committed_lost")
         return self
 
 
@@ -176,7 +170,7 @@ class Placement(Reached):
     @model_validator(mode="after")
     def _has_a_place(self) -> Placement:
         if self.only is None and self.never is None:
-            raise format_error("E102", "placement needs only or never")
+            raise invalid("E102", "placement needs only or never")
         return self
 
 
@@ -191,7 +185,7 @@ class Exposure(FrozenModel):
     @model_validator(mode="after")
     def _is_about_one(self) -> Exposure:
         if (self.secret is None) == (self.config is None):
-            raise format_error("E102", "exposure needs a secret or a config")
+            raise invalid("E102", "exposure needs a secret or a config")
         return self
 
 
@@ -275,19 +269,17 @@ class Expectation(Located):
         found = [key for key in data if key in KINDS]
         if len(found) > 1:
             listed = " and ".join(found)
-            raise format_error("E110", f"one kind per expectation, found {listed}: make them two")
+            raise invalid("E110", f"one kind per expectation, found {listed}: make them two")
         if not found:
             suggestions = (did_you_mean(str(key), KINDS) for key in data)
             hint = next(filter(None, suggestions), f"one of: {', '.join(KINDS)}")
-            raise format_error("E110", "an expectation needs one kind", hint)
+            raise invalid("E110", "an expectation needs one kind", hint)
         kind = found[0]
         if data[kind] is None:
-            raise format_error("E103", f"'{kind}' has no value", key=kind)
+            raise invalid("E103", f"'{kind}' has no value", key=kind)
         for key in ("after", "within", "during"):
             if key in data and key not in _BESIDE.get(kind, ()):
-                raise format_error(
-                    "E125", f"'{key}' has no meaning here", _belongs(kind, key), key=key
-                )
+                raise invalid("E125", f"'{key}' has no meaning here", _belongs(kind, key), key=key)
         return data
 
     @property

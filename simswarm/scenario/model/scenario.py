@@ -17,7 +17,7 @@ from simswarm.scenario.grammar.forms import (
     Many,
     ManyOrNone,
     describe,
-    format_error,
+    invalid,
 )
 from simswarm.scenario.grammar.quantities import (
     AnyText,
@@ -45,7 +45,7 @@ def _name(value: object) -> str:
     if isinstance(value, str) and re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,79}", value):
         return value
     hint = "letters, digits, dots, - and _; it becomes part of file names"
-    raise format_error("E110", f"{describe(value)} can't be the name of a scenario", hint)
+    raise invalid("E110", f"{describe(value)} can't be the name of a scenario", hint)
 
 
 Name = Annotated[str, CustomSyntax(_name, None, {"type": "string", "pattern": "^[A-Za-z0-9]"})]

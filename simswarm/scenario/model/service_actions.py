@@ -14,7 +14,7 @@ from simswarm.scenario.grammar.forms import (
     Many,
     ShorthandModel,
     describe,
-    format_error,
+    invalid,
 )
 from simswarm.scenario.grammar.quantities import (
     AnyText,
@@ -31,7 +31,7 @@ from simswarm.scenario.model.stack import StackField
 def _ratio(value: object) -> float:
     if isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value <= 1:
         return float(value)
-    raise format_error("E110", f"a failure ratio is a number from 0 to 1, not {describe(value)}")
+    raise invalid("E110", f"a failure ratio is a number from 0 to 1, not {describe(value)}")
 
 
 Ratio = Annotated[float, CustomSyntax(_ratio, None, {"type": "number", "minimum": 0, "maximum": 1})]

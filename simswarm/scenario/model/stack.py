@@ -13,7 +13,7 @@ from typing import Annotated, Any, NamedTuple
 from simswarm.model.compose import Config
 from simswarm.model.specs import ServiceSpec
 from simswarm.scenario.compose.secrets_configs import SecretOrConfigData
-from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, format_error
+from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, invalid
 
 
 class Stack(NamedTuple):
@@ -44,13 +44,13 @@ _STACK_SCHEMA: JsonSchema = {
 def _stack(value: object) -> Stack:
     if isinstance(value, Stack):
         return value
-    raise format_error("E103", "a stack is the path of a stack file, or its content")
+    raise invalid("E103", "a stack is the path of a stack file, or its content")
 
 
 def _stacks(value: object) -> tuple[Stack, ...]:
     if isinstance(value, tuple) and all(isinstance(one, Stack) for one in value):
         return value
-    raise format_error("E103", "a stack is the path of a stack file, its content, or {name: path}")
+    raise invalid("E103", "a stack is the path of a stack file, its content, or {name: path}")
 
 
 def _write_stack(value: Stack) -> Any:
@@ -66,7 +66,7 @@ def _write_stacks(value: tuple[Stack, ...]) -> Any:
 def _secret_or_config_data(value: object) -> SecretOrConfigData:
     if isinstance(value, SecretOrConfigData):
         return value
-    raise format_error("E103", "this is written into locked scenarios alone")
+    raise invalid("E103", "this is written into locked scenarios alone")
 
 
 def _write_secret_or_config_data(value: SecretOrConfigData) -> Any:

@@ -11,7 +11,7 @@ from simswarm.base.time import SECOND
 from simswarm.base.values import label
 from simswarm.model.specs import ServiceSpec
 from simswarm.scenario.grammar.durations import Span
-from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, format_error
+from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid
 from simswarm.scenario.grammar.quantities import Memory, Positive, RateField, Text
 from simswarm.scenario.grammar.targets import Labelled, Named, Targets, label_selector, write_target
 from simswarm.sim.traffic.requests import BY_PORT, Via
@@ -27,7 +27,7 @@ def _services(value: object) -> Named | Labelled:
     if re.fullmatch(r"[A-Za-z0-9][\w.-]*", text):
         return Named(text)
     message = f"{describe(value)} is neither a service nor a selector"
-    raise format_error("E130", message, "such as web, or labels.live==true")
+    raise invalid("E130", message, "such as web, or labels.live==true")
 
 
 Services = Annotated[
@@ -64,7 +64,7 @@ class Flow(FrozenModel):
     def _enters_from_outside(self) -> Flow:
         if self.entry is not None and (self.source != OUTSIDE or self.via not in BY_PORT):
             message = "'entry' is for requests from outside"
-            raise format_error("E102", message, "leave it out, or leave out 'from' and 'via'")
+            raise invalid("E102", message, "leave it out, or leave out 'from' and 'via'")
         return self
 
     @property
