@@ -20,7 +20,14 @@ from pathlib import Path
 from simswarm.campaign.executor import process_pool
 from simswarm.fidelity.judging import Comparison, compare
 from simswarm.fidelity.recorded import read_recording
-from simswarm.fidelity.showing import is_notable, named, recorded, rest, shortened, summary
+from simswarm.fidelity.showing import (
+    equal_facts,
+    is_notable,
+    phase_title,
+    recorded,
+    row_title,
+    summary,
+)
 from simswarm.fidelity.sides import sample
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
@@ -109,8 +116,8 @@ def main() -> None:
                 print(f"{name}: {summary(found)}", flush=True)
                 text = "\n".join(section(name, found)).rstrip()
                 parts[name] = row(name, found, args.seeds), text
-                facts = [row.fields() for row in found.rows if row.verdict != "equal"]
-                data[name] = found.fields() | {"facts": facts}
+                facts = [row.to_json() for row in found.rows if row.verdict != "equal"]
+                data[name] = found.to_json() | {"facts": facts}
     parts = dict(sorted(parts.items()))
     table = [TABLE, *(line for line, _ in parts.values())]
     args.out.mkdir(parents=True, exist_ok=True)
@@ -127,11 +134,11 @@ def markdown(comparison: Comparison) -> Iterator[str]:
     yield from (f"| {text} | | | **differs** |" for text in comparison.steps)
     for phase, found in groupby(comparison.rows, key=lambda row: row.phase):
         rows = list(found)
-        yield f"| **{_cell(shortened(phase))}** | | | {rest(rows)} |"
+        yield f"| **{_cell(phase_title(phase))}** | | | {equal_facts(rows)} |"
         for row in rows:
             if is_notable(row):
                 verdict = "**differs**" if row.verdict == "different" else row.verdict
-                cells = named(row), recorded(row), row.simulated, verdict
+                cells = row_title(row), recorded(row), row.simulated, verdict
                 yield "| " + " | ".join(_cell(cell) for cell in cells) + " |"
 
 

@@ -34,7 +34,7 @@ from simswarm.base.time import Duration
 from simswarm.base.values import labels
 from simswarm.base.volume_queue import Answer, VolumeQueue
 from simswarm.model.defaults import STOP_GRACE
-from simswarm.model.expansion import expanded, expanded_payload
+from simswarm.model.expansion import expand_templates, expanded_payload
 from simswarm.model.objects import (
     Config,
     NodeDescription,
@@ -171,7 +171,7 @@ def container_config(
         InvalidSpec: a template in the spec can't be expanded, or the scheduler assigned no volume
             to one of the task's mounts.
     """
-    spec = expanded(task, node)
+    spec = expand_templates(task, node)
     task_volumes = [(volume.source, volume.target) for volume in task.volumes]
     for mount in task.spec.container.mounts:
         if mount.kind == CLUSTER and (mount.source, mount.target) not in task_volumes:
@@ -290,8 +290,8 @@ class NodeVolumes:
         wanted = self._wanted.get(id)
         if wanted is None:
             return ()
-        act: VolumeOperation = "mount" if isinstance(wanted, AssignVolume) else "unmount"
-        return (CallVolumePlugin(wanted.plugin, act, wanted.volume),)
+        operation: VolumeOperation = "mount" if isinstance(wanted, AssignVolume) else "unmount"
+        return (CallVolumePlugin(wanted.plugin, operation, wanted.volume),)
 
     def on_answers(self, id: str, answers: tuple[Answer, ...]) -> None:
         """Handle the plugin's answer. If the opposite is wanted by now, that comes next."""
@@ -303,7 +303,7 @@ class NodeVolumes:
 
     def _succeeded(self, id: str, command: CallVolumePlugin) -> None:
         wanted = isinstance(self._wanted[id], AssignVolume)
-        if command.act == "mount":
+        if command.operation == "mount":
             self._mounted[id] = None
             if wanted:
                 self._user.on_volume_mounted(id)

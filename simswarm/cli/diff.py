@@ -6,8 +6,8 @@ from typing import Annotated, Any
 
 import typer
 
-from simswarm.cli.bundles import newest, open_bundle, trusting
-from simswarm.cli.exits import Refused, guarded
+from simswarm.cli.bundles import newest, open_bundle, reporting_damage
+from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.state import put, put_json, state
 
 
@@ -24,8 +24,8 @@ def diff(
     elif bundles is not None and len(bundles) == 2:
         a, b = (open_bundle(text) for text in bundles)
     else:
-        raise Refused("diff compares two bundles: simswarm diff A B, or --last")
-    with trusting(a, b):
+        raise InvalidUsage("diff compares two bundles: simswarm diff A B, or --last")
+    with reporting_damage(a, b):
         found = compare(a, b)
         if state.format == "text":
             _print(found)

@@ -1,8 +1,8 @@
 """`simswarm hunt`: runs with random faults until an invariant is violated, and shrinks the failing
 run.
 
-Not here: saving and printing counterexamples (`cli/caught.py`), `simswarm run` for hunts' files
-(`cli/hunt_file.py`).
+Not here: saving and printing counterexamples (`counterexamples.py`), `simswarm run` for hunts'
+files (`cli/hunt_file.py`).
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from simswarm.cli.exits import (
     NOT_DETERMINISTIC,
     OK,
     UNDECIDED,
-    Refused,
-    answer_failure,
+    InvalidUsage,
     guarded,
+    put_failure,
     sigterm_interrupts,
 )
 from simswarm.cli.progress import activity, time_left
@@ -33,7 +33,7 @@ from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE
 
 if TYPE_CHECKING:
-    from simswarm.hunt.search import Figures, Search
+    from simswarm.hunt.search import Search, Totals
     from simswarm.hunt.target import Counterexample, Target
 
 SCENARIOS = {"O": "control-plane", "Q": "gossip"}
@@ -126,19 +126,19 @@ def hunt(
     if file is None:
         for flag, value in for_files.items():
             if value:
-                raise Refused(f"{flag} goes with a FILE")
+                raise InvalidUsage(f"{flag} goes with a FILE")
         target = _managers(profile, mutant)
     else:
         if mutant and not _needs_whole_swarm(mutant):
-            raise Refused(f"--mutant {mutant} is for managers alone: leave FILE out")
+            raise InvalidUsage(f"--mutant {mutant} is for managers alone: leave FILE out")
         given = overrides(set, env, env_file)
         target = _swarm(file, profile, given, between, keep_quorum, mutant.upper())
     limit = _budget(budget)
     first, last = _range(seeds, endless=limit is not None)
     from simswarm.campaign.journal import locked_folder
-    from simswarm.hunt.search import Search, place_of
+    from simswarm.hunt.search import Search, journal_folder
 
-    with locked_folder(place_of(target, first, last, out)):
+    with locked_folder(journal_folder(target, first, last, out)):
         search = Search(target, first, last, limit, keep_going, out, fresh)
         _search(search, executor, scheduler, workers, out)
 
@@ -148,21 +148,21 @@ def hunt(
 
 def _managers(profile: str, mutant: str) -> Target:
     from simswarm.hunt.draw import PROFILES
-    from simswarm.hunt.mutants import MUTANTS, OF_SWARMS
+    from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
     from simswarm.hunt.target import Managers
 
     _require_known("--profile", profile, PROFILES)
     if mutant:
         _require_known(
-            "--mutant", mutant.upper(), (*MUTANTS, *OF_SWARMS), "--mutant list shows all"
+            "--mutant", mutant.upper(), (*MUTANTS, *SWARM_MUTANTS), "--mutant list shows all"
         )
     return Managers(profile, mutant.upper())
 
 
 def _needs_whole_swarm(mutant: str) -> bool:
-    from simswarm.hunt.mutants import OF_SWARMS
+    from simswarm.hunt.mutants import SWARM_MUTANTS
 
-    return mutant.upper() in OF_SWARMS
+    return mutant.upper() in SWARM_MUTANTS
 
 
 def _swarm(
@@ -182,13 +182,15 @@ def _swarm(
 
     path = find_scenario(file)
     if is_hunt(path):
-        raise Refused(f"{file} is what a hunt has found: simswarm run {file} plays it")
+        raise InvalidUsage(f"{file} is what a hunt has found: simswarm run {file} plays it")
     _require_known("--profile", profile, PROFILES)
     scenario = load_scenario(path, given, runnable=True)
     window = _window(between)
     if (failure := run_scenario(scenario).failure) is not None:
         why = f"{failure.name}: {failure.message}"
-        raise Refused(f"{file} fails without any fault drawn ({why}): run and shrink are for that")
+        raise InvalidUsage(
+            f"{file} fails without any fault drawn ({why}): run and shrink are for that"
+        )
     if mutant:
         scenario = scenario.model_copy(update={"x_mutant": mutant})
     return Swarm(lock(scenario), profile, keep_quorum, window)
@@ -199,29 +201,29 @@ def _require_known(flag: str, word: str, known: Any, where: str = "") -> None:
 
     if word not in known:
         hint = did_you_mean(word, known) or where or f"there are {', '.join(known)}"
-        raise Refused(f"{flag}: there is no '{word}'; {hint}")
+        raise InvalidUsage(f"{flag}: there is no '{word}'; {hint}")
 
 
 def _window(text: str | None) -> tuple[int, int] | None:
     if text is None:
         return None
-    from simswarm.cli.run import span_of
+    from simswarm.cli.run import duration_option
 
     first, dots, last = text.partition("..")
     if not dots:
-        raise Refused(f"--between {text}: such as 20s..2m")
-    start, end = span_of(first, "--between"), span_of(last, "--between")
+        raise InvalidUsage(f"--between {text}: such as 20s..2m")
+    start, end = duration_option(first, "--between"), duration_option(last, "--between")
     if not start < end:
-        raise Refused(f"--between {text}: it ends before it begins")
+        raise InvalidUsage(f"--between {text}: it ends before it begins")
     return start, end
 
 
 def _budget(text: str | None) -> float | None:
     if text is None:
         return None
-    from simswarm.cli.run import span_of
+    from simswarm.cli.run import duration_option
 
-    return span_of(text, "--budget") / 1e9
+    return duration_option(text, "--budget") / 1e9
 
 
 def _range(seeds: str | None, *, endless: bool) -> tuple[int, int]:
@@ -231,16 +233,16 @@ def _range(seeds: str | None, *, endless: bool) -> tuple[int, int]:
     try:
         low, high = (int(first), int(last)) if dots else (1, int(first))
     except ValueError:
-        raise Refused(f"--seeds {seeds}: a number, or such as 1001..2000") from None
+        raise InvalidUsage(f"--seeds {seeds}: a number, or such as 1001..2000") from None
     if not 0 <= low <= high:
-        raise Refused(f"--seeds {seeds}: the first seed must not be above the last")
+        raise InvalidUsage(f"--seeds {seeds}: the first seed must not be above the last")
     return low, high
 
 
 def _list_mutants() -> None:
-    from simswarm.hunt.mutants import MUTANTS, OF_SWARMS
+    from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
 
-    every = (*MUTANTS.values(), *OF_SWARMS.values())
+    every = (*MUTANTS.values(), *SWARM_MUTANTS.values())
     if state.format != "text":
         put_json(
             [
@@ -260,7 +262,7 @@ def _replay(path: Path) -> None:
     from simswarm.hunt.api import is_hunt
 
     if not is_hunt(path):
-        raise Refused(f"{path}: no hunt's scenario; simswarm run plays every other")
+        raise InvalidUsage(f"{path}: no hunt's scenario; simswarm run plays every other")
     hunt_file.run(path, None, {}, None, None, verify=False, asked=[str(path)])
 
 
@@ -274,10 +276,10 @@ def _search(
     from simswarm.hunt.target import NotReproducible
 
     _announce(search)
-    caught: list[tuple[Counterexample, Path]] = []
+    found: list[tuple[Counterexample, Path]] = []
     with sigterm_interrupts():
         try:
-            if not search.is_over and not (search.figures.failed and not search.keep_going):
+            if not search.is_over and not (search.totals.failed and not search.keep_going):
                 pool = open_workers(executor, scheduler, workers, fork=state.owns_process)
                 waits = False
                 try:
@@ -290,15 +292,15 @@ def _search(
             for seed, invariant, message in search.distinct[:MAX_SHRUNK]:
                 say(f"seed {seed} fails: {invariant}", style="bold red")
                 say(f"  {message}")
-                caught.append(_shrink(search.target, seed, out))
+                found.append(_shrink(search.target, seed, out))
         except KeyboardInterrupt:
-            _print_resume_hint(search, caught)
+            _print_resume_hint(search, found)
             raise
         except NotReproducible as error:
             say(f"NOT DETERMINISTIC: {error.message}")
-            answer_failure(NOT_DETERMINISTIC, error.message)
+            put_failure(NOT_DETERMINISTIC, error.message)
             raise typer.Exit(NOT_DETERMINISTIC) from None
-    _report(search, caught)
+    _report(search, found)
 
 
 def _announce(search: Search) -> None:
@@ -306,72 +308,73 @@ def _announce(search: Search) -> None:
     planted = f" with {about['mutant']} planted" if about.get("mutant") else ""
     what = "managers alone" if "mutant" in about else search.target.label
     say(f"hunt  {what}, profile {about['profile']}, seeds from {search.first}{planted}")
-    if search.figures.runs:
-        say(f"{_done(search.figures)} are done already: going on at seed {search.next_seed}")
+    if search.totals.runs:
+        say(f"{_done(search.totals)} are done already: going on at seed {search.next_seed}")
 
 
 def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path]:
     """Shrink a seed's failing scenario, and save the smallest file at every step."""
-    from simswarm.cli.caught import remark, saving, write
+    from simswarm.cli.counterexamples import header_comment, saving, write
 
     path = out / f"{target.label}-{seed}.yaml"
-    found = target.catch(seed)
-    write(path, remark(found, str(path)) + found.text)
+    found = target.counterexample(seed)
+    write(path, header_comment(found, str(path)) + found.text)
     say(f"saved {path}; shrinking it …")
     with saving(path) as save:
-        small = target.make_small(seed, save)
-    write(path, remark(small, str(path)) + small.text)
+        small = target.shrink(seed, save)
+    write(path, header_comment(small, str(path)) + small.text)
     return small, path
 
 
-def _print_resume_hint(search: Search, caught: list[tuple[Counterexample, Path]]) -> None:
-    say(f"\nstopped: {_done(search.figures)}")
-    for _, path in caught:
+def _print_resume_hint(search: Search, found: list[tuple[Counterexample, Path]]) -> None:
+    say(f"\nstopped: {_done(search.totals)}")
+    for _, path in found:
         say(f"found  {path}")
     say(f"go on with the same command: it takes up its journal at seed {search.next_seed}")
     if state.format != "text":
         put_json(_json(search) | {"verdict": "interrupted", "exit_code": 130})
 
 
-def _done(figures: Figures) -> str:
-    return f"{figures.runs:,} hunts, {figures.simulated / 1e9:,.0f} simulated seconds"
+def _done(totals: Totals) -> str:
+    return f"{totals.runs:,} hunts, {totals.simulated / 1e9:,.0f} simulated seconds"
 
 
 # ── reporting ────────────────────────────────────────────────────────────────────────────────
 
 
-def _report(search: Search, caught: list[tuple[Counterexample, Path]]) -> NoReturn:
-    from simswarm.cli.caught import fields, save_page, tell
+def _report(search: Search, found: list[tuple[Counterexample, Path]]) -> NoReturn:
+    from simswarm.cli.counterexamples import print_story, save_page, to_json
 
-    if caught:
+    if found:
         search.done.end("violated")
     elif search.is_over:
         search.done.end("held")
     if state.format != "text":
-        for _, path in caught:
+        for _, path in found:
             save_page(path)
-        found = [
-            fields(catch, path) | {"page": str(path.with_suffix(".html"))} for catch, path in caught
+        rows = [
+            to_json(counterexample, path) | {"page": str(path.with_suffix(".html"))}
+            for counterexample, path in found
         ]
-        if found:
-            put_json(_json(search) | {"verdict": "violated"} | found[0] | {"found": found})
+        if rows:
+            put_json(_json(search) | {"verdict": "violated"} | rows[0] | {"found": rows})
         else:
-            put_json(_json(search) | {"verdict": "held" if search.figures.runs else "undecided"})
+            put_json(_json(search) | {"verdict": "held" if search.totals.runs else "undecided"})
     else:
-        for catch, path in caught:
-            tell(catch, path)
-        if not caught:
+        for counterexample, path in found:
+            print_story(counterexample, path)
+        if not found:
             _print_no_violation(search)
-    if caught:
+    if found:
         raise typer.Exit(FAILED)
-    raise typer.Exit(OK if search.figures.runs else UNDECIDED)
+    raise typer.Exit(OK if search.totals.runs else UNDECIDED)
 
 
 def _print_no_violation(search: Search) -> None:
-    figures = search.figures
-    put(f"held: {_done(figures)} in {figures.cpu_seconds:.1f} CPU-seconds")
-    seen = ", ".join(f"{name} {count:,}" for name, count in sorted(figures.counters.items()))
-    put(f"  not recoverable {figures.not_recoverable}, undecided {figures.unknown}")
+    totals = search.totals
+    put(f"held: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")
+    seen = ", ".join(f"{name} {count:,}" for name, count in sorted(totals.counters.items()))
+    put(f"  not recoverable {totals.not_recoverable}, undecided {totals.unknown}")
     if seen:
         put(f"  {seen}")
     if search.is_over:
@@ -381,39 +384,39 @@ def _print_no_violation(search: Search) -> None:
 
 
 def _json(search: Search) -> dict[str, Any]:
-    figures = search.figures
+    totals = search.totals
     about = search.target.about
     return {
         "profile": about["profile"],
         "mutant": about.get("mutant") or None,
         "scenario": None if "mutant" in about else search.target.label,
-        "runs": figures.runs,
-        "cpu_seconds": round(figures.cpu_seconds, 3),
-        "simulated_seconds": figures.simulated / 1e9,
-        "steps": figures.steps,
-        "not_recoverable": figures.not_recoverable,
-        "unknown": figures.unknown,
-        "seen": figures.counters,
+        "runs": totals.runs,
+        "cpu_seconds": round(totals.cpu_seconds, 3),
+        "simulated_seconds": totals.simulated / 1e9,
+        "steps": totals.steps,
+        "not_recoverable": totals.not_recoverable,
+        "unknown": totals.unknown,
+        "seen": totals.counters,
         "next_seed": search.next_seed,
     }
 
 
 @contextmanager
-def _progress(search: Search) -> Iterator[Callable[[Figures], None]]:
+def _progress(search: Search) -> Iterator[Callable[[Totals], None]]:
     """Show the hunts done and their rate. Yields a function for new figures."""
-    before, simulated = search.figures.runs, search.figures.simulated
+    before, simulated = search.totals.runs, search.totals.simulated
     began = time.monotonic()
 
-    def add(figures: Figures) -> None:
+    def add(totals: Totals) -> None:
         elapsed = max(time.monotonic() - began, 1e-3)
-        rate = (figures.runs - before) / elapsed
-        seconds = (figures.simulated - simulated) / 1e9 / elapsed
-        left = (search.last - search.first + 1 - figures.runs) / rate if rate else math.inf
+        rate = (totals.runs - before) / elapsed
+        seconds = (totals.simulated - simulated) / 1e9 / elapsed
+        left = (search.last - search.first + 1 - totals.runs) / rate if rate else math.inf
         if search.budget is not None:
             left = min(left, search.budget - elapsed)
         tell(
-            f"{figures.runs:,} hunts, {rate:.0f}/s, {seconds:,.0f} simulated s/s, "
-            f"{len(figures.failed)} violations" + (f", {time_left(left)}" if rate else "")
+            f"{totals.runs:,} hunts, {rate:.0f}/s, {seconds:,.0f} simulated s/s, "
+            f"{len(totals.failed)} violations" + (f", {time_left(left)}" if rate else "")
         )
 
     with activity("hunting") as tell:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
-from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, Refused
+from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, InvalidUsage
 from simswarm.cli.state import put, say, state
 
 if TYPE_CHECKING:
@@ -49,8 +49,8 @@ def run(
         write_trace(trace, done.records)
     bundle = done.save(folder=out or DEFAULT_FOLDER)
     tell(done)
-    show.closing(done, asked, str(bundle))
-    show.answer(done)
+    show.footer(done, asked, str(bundle))
+    show.json_result(done)
     if differs:
         say(f"NOT DETERMINISTIC: {differs}")
         raise typer.Exit(NOT_DETERMINISTIC)
@@ -73,7 +73,7 @@ def tell(done: HuntRun, necessary: tuple[bool, ...] = (), steps: Sequence[str] =
     for line in (*done.story(), "", *steps):
         say(line)
     if done.why_undecided:
-        line = f"  {show.WORDS['undecided']}  {done.why_undecided}"
+        line = f"  {show.VERDICT_LABELS['undecided']}  {done.why_undecided}"
         if state.format == "text":
             put(line)
         else:
@@ -98,4 +98,4 @@ def refuse_flags(**flags: object) -> None:
     for name, value in flags.items():
         if value:
             flag = "--" + name.rstrip("_").replace("_", "-")
-            raise Refused(f"{flag} has no meaning for a hunt: change its file instead")
+            raise InvalidUsage(f"{flag} has no meaning for a hunt: change its file instead")

@@ -8,15 +8,18 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import Refused, guarded
+from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.state import put, put_result, say
 
 if TYPE_CHECKING:
     from simswarm.report.figure import Drawing
     from simswarm.runner.results.bundle import Bundle
 
-OF_GOSSIP = ("spread", "views", "stale")
-OF_SWEEP, OF_RUN = ("ecdf",), ("tasks", "roles", "requests", "exposure", "topology", *OF_GOSSIP)
+GOSSIP_KINDS = ("spread", "views", "stale")
+SWEEP_KINDS, RUN_KINDS = (
+    ("ecdf",),
+    ("tasks", "roles", "requests", "exposure", "topology", *GOSSIP_KINDS),
+)
 
 
 @guarded
@@ -46,13 +49,13 @@ def plot(
     """Draw a figure and keep the numbers behind it."""
     source = _found(source)
     of_sweep = source.is_dir()
-    known = OF_SWEEP if of_sweep else OF_RUN
+    known = SWEEP_KINDS if of_sweep else RUN_KINDS
     chosen = kind or known[0]
     if chosen not in known:
         what = "a sweep" if of_sweep else "one run"
-        raise Refused(f"--kind {chosen}: of {what} there are {', '.join(known)}")
+        raise InvalidUsage(f"--kind {chosen}: of {what} there are {', '.join(known)}")
     if at is not None and chosen not in ("spread", "views"):
-        raise Refused("--at goes with --kind spread or --kind views")
+        raise InvalidUsage("--at goes with --kind spread or --kind views")
     if of_sweep:
         metric, drawing = _ecdf(source, metric, by)
         target = out or source / f"{metric}-ecdf"
@@ -77,13 +80,15 @@ def _ecdf(folder: Path, metric: str | None, by: str | None) -> tuple[str, Drawin
 
     path = folder / "runs.csv"
     if not path.exists():
-        raise Refused(f"{folder}: no runs.csv here, so this is no sweep")
+        raise InvalidUsage(f"{folder}: no runs.csv here, so this is no sweep")
     rows = read_csv(path)
     columns = list(rows[0]) if rows else []
     measures = [name.removesuffix(".waited") for name in columns if name.endswith(".waited")]
     name = metric or next(iter(measures), "")
     if name not in measures:
-        raise Refused(f"--metric {name}: this sweep measured {', '.join(measures) or 'nothing'}")
+        raise InvalidUsage(
+            f"--metric {name}: this sweep measured {', '.join(measures) or 'nothing'}"
+        )
     groups: dict[str, list[dict[str, Any]]] = {}
     for row in rows:
         groups.setdefault(_group(row, columns, by), []).append(
@@ -117,7 +122,7 @@ def _group(row: dict[str, str], columns: list[str], by: str | None) -> str:
     """Return the label of the curve that a run belongs to."""
     grid = columns[1 : columns.index("seed")]
     if by is not None and by not in grid:
-        raise Refused(f"--by {by}: the grid varies {', '.join(grid) or 'nothing'}")
+        raise InvalidUsage(f"--by {by}: the grid varies {', '.join(grid) or 'nothing'}")
     return ", ".join(f"{path}={row[path]}" for path in ([by] if by else grid)) or "all"
 
 
@@ -138,19 +143,19 @@ def _topology(source: Path) -> Drawing:
 
 
 def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
-    from simswarm.cli.bundles import open_bundle, trusting
-    from simswarm.cli.run import span_of
+    from simswarm.cli.bundles import open_bundle, reporting_damage
+    from simswarm.cli.run import duration_option
     from simswarm.report.gossip_plots import spread, views
     from simswarm.report.plots import PLOTS
 
     kept = open_bundle(str(bundle))
-    with trusting(kept):
+    with reporting_damage(kept):
         records = list(kept.records())
         end = float(kept.result["simulated_seconds"])
-        seconds = None if at is None else span_of(at, "--at") / 1e9
+        seconds = None if at is None else duration_option(at, "--at") / 1e9
         if seconds is not None and seconds > end:
-            raise Refused(f"--at {at}: the run ends at {end:g} s")
-        if kind in OF_GOSSIP and all(record["kind"] != "overlay.network" for record in records):
+            raise InvalidUsage(f"--at {at}: the run ends at {end:g} s")
+        if kind in GOSSIP_KINDS and all(record["kind"] != "overlay.network" for record in records):
             records = _with_gossip(kept, end)
         if seconds is None:
             return PLOTS[kind](records, end)
@@ -163,7 +168,7 @@ def _with_gossip(bundle: Bundle, end: float) -> list[dict[str, Any]]:
     from simswarm.scenario.loading.load import load_locked
 
     if "live" in bundle.result or is_hunt(bundle.lock):
-        raise Refused(f"{bundle.path}: only simulated runs of a whole swarm have gossip")
+        raise InvalidUsage(f"{bundle.path}: only simulated runs of a whole swarm have gossip")
     say("this run had no gossip: repeating it with gossip")
     scenario = load_locked(bundle.lock)
     cluster = scenario.cluster.model_copy(update={"gossip": True})

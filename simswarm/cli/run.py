@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, Refused, RunCrashed, guarded
+from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, InvalidUsage, RunCrashed, guarded
 from simswarm.cli.state import say, state
 from simswarm.cli.variables import (
     ENV,
@@ -72,7 +72,7 @@ def run(
             until=until, fork_at=fork_at, with_=with_, env=env or env_file, predict=predict
         )
         _prepare_output(out, trace)
-        asked = repeating(file, set)
+        asked = repeat_arguments(file, set)
         hunt_file.run(file, seed, settings(set or []), out, trace, verify=verify, asked=asked)
     given = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), given, runnable=True)
@@ -80,14 +80,14 @@ def run(
     if fork_at is not None:
         from simswarm.runner.fork import forked
 
-        scenario = forked(scenario, span_of(fork_at, "--fork-at"), with_ or [], seed)
+        scenario = forked(scenario, duration_option(fork_at, "--fork-at"), with_ or [], seed)
         meta["fork"] = {"at": fork_at, "with": with_ or []}
     elif with_:
-        raise Refused("--with needs --fork-at, the time at which it happens")
-    end = None if until is None else span_of(until, "--until")
+        raise InvalidUsage("--with needs --fork-at, the time at which it happens")
+    end = None if until is None else duration_option(until, "--until")
     _prepare_output(out, trace)
     options = {"--until": until, "--fork-at": fork_at, "--with": with_}
-    asked = repeating(file, set, env, env_file, options)
+    asked = repeat_arguments(file, set, env, env_file, options)
     try:
         done = perform(scenario, seed, end, predict=predict)
     except Stopped as stopped:
@@ -117,7 +117,7 @@ def _compare_again(done: Run) -> Difference | None:
     return again
 
 
-def repeating(
+def repeat_arguments(
     file: str,
     set: Sequence[str] | None,
     env: Sequence[str] | None = None,
@@ -141,7 +141,7 @@ def _prepare_output(out: Path | None, trace: Path | None) -> None:
     (out or DEFAULT_FOLDER).mkdir(parents=True, exist_ok=True)
     if trace is not None:
         if trace.is_dir():
-            raise Refused(f"--trace {trace} is a folder")
+            raise InvalidUsage(f"--trace {trace} is a folder")
         trace.parent.mkdir(parents=True, exist_ok=True)
 
 
@@ -250,8 +250,8 @@ def report(
     lines = Story().tell(done.records)
     show.story(lines, turning_points(lines, done.records) if predict and not state.quiet else ())
     show.verdicts(done)
-    show.closing(done, asked, str(bundle))
-    show.answer(done)
+    show.footer(done, asked, str(bundle))
+    show.json_result(done)
 
 
 def overrides(
@@ -270,16 +270,16 @@ def settings(words: list[str]) -> dict[str, Any]:
         try:
             path, value = parse_setting(word)
         except BadPath as error:
-            raise Refused(f"--set: {error.message} ({error.hint})") from None
+            raise InvalidUsage(f"--set: {error.message} ({error.hint})") from None
         found[path] = value
     return found
 
 
-def span_of(text: str, flag: str) -> int:
+def duration_option(text: str, flag: str) -> int:
     """Read a duration from the command line."""
     from simswarm.base.time import parse_duration
 
     try:
         return parse_duration(text)
     except ValueError as error:
-        raise Refused(f"{flag} {text}: {error}") from None
+        raise InvalidUsage(f"{flag} {text}: {error}") from None

@@ -9,11 +9,11 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from simswarm.base.gotemplate import BadTemplate, Struct, compiled, render
+from simswarm.base.gotemplate import BadTemplate, Struct, parse_template, render
 from simswarm.base.values import Value
 from simswarm.dockercli import operations
-from simswarm.dockercli.command import Command, CommandContext, Play, Scripted, Syntax
-from simswarm.dockercli.errors import NotNamed, Refusal, template_error
+from simswarm.dockercli.command import Command, CommandContext, Scripted, ScriptFunction, Syntax
+from simswarm.dockercli.errors import NameNotResolved, Refusal, template_error
 from simswarm.dockercli.flags import FILTER, FORMAT, QUIET, Flag, FlagSet, Parsed, UsageError
 from simswarm.dockercli.script import Conversation, Script
 
@@ -21,27 +21,27 @@ Json = Mapping[str, Any]
 
 
 def list_syntax(
-    play: Play,
+    script: ScriptFunction,
     *flags: Flag,
-    least: int = 0,
-    most: int | None = 0,
+    min_args: int = 0,
+    max_args: int | None = 0,
     usual: Sequence[Flag] = (FILTER, FORMAT, QUIET),
 ) -> Syntax:
     """Return the syntax of a command that prints a list; it has the `usual` flags and `flags`."""
 
     def make(parsed: Parsed) -> Command:
         _check_template(parsed, template_error)
-        return Scripted(play, parsed)
+        return Scripted(script, parsed)
 
-    return Syntax(make, FlagSet(*usual, *flags), least, most)
+    return Syntax(make, FlagSet(*usual, *flags), min_args, max_args)
 
 
-def inspect_syntax(kind: str, play: Play, *flags: Flag) -> Syntax:
-    """Return the syntax of `inspect`; `play` must end with `inspected`."""
+def inspect_syntax(kind: str, script: ScriptFunction, *flags: Flag) -> Syntax:
+    """Return the syntax of `inspect`; `script` must end with `format_inspect`."""
 
     def inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         try:
-            return (yield from play(parsed, context))
+            return (yield from script(parsed, context))
         except NotInspected:
             raise
         except Refusal as refusal:  # nothing could be looked up
@@ -54,13 +54,13 @@ def inspect_syntax(kind: str, play: Play, *flags: Flag) -> Syntax:
         _check_template(parsed, lambda error: _status(kind, template_error(error), 64))
         return Scripted(inspect, parsed)
 
-    return Syntax(make, FlagSet(Flag("format", letter="f"), *flags), 1, None)
+    return Syntax(make, FlagSet(Flag("format", shorthand="f"), *flags), 1, None)
 
 
 def _check_template(parsed: Parsed, describe: Callable[[BadTemplate], str]) -> None:
     form = "" if parsed.is_set("pretty") else parsed.last("format") or ""
     try:
-        compiled(form)
+        parse_template(form)
     except BadTemplate as error:
         raise UsageError(describe(error), form) from None
 
@@ -69,7 +69,7 @@ class NotInspected(Refusal):
     """Some of the objects don't exist, or the template asks for a missing field."""
 
 
-def inspected(
+def format_inspect(
     kind: str,
     parsed: Parsed,
     find: Callable[[str], Json],
@@ -87,10 +87,10 @@ def inspected(
         NotInspected: not all could be printed.
     """
     found, failed = [], []
-    for one in parsed.rest:
+    for one in parsed.args:
         try:
             found.append(find(one))
-        except NotNamed as error:
+        except NameNotResolved as error:
             no = "no" if kind == "service" else "No"  # so it is recorded
             failed.append(error.error if error.ambiguous else f"Error: {no} such {kind}: {one}")
     if describe is not None and parsed.is_set("pretty"):
@@ -125,7 +125,7 @@ class RemoveCommand(Value, frozen=True):
     names: tuple[str, ...]
     force: bool = False
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         return operations.remove(self.kind, self.names, force=self.force)
 
@@ -134,6 +134,6 @@ def remove_syntax(kind: str, *flags: Flag) -> Syntax:
     """Return the syntax of `rm`."""
 
     def make(parsed: Parsed) -> Command:
-        return RemoveCommand(kind, parsed.rest, parsed.is_set("force"))
+        return RemoveCommand(kind, parsed.args, parsed.is_set("force"))
 
     return Syntax(make, FlagSet(*flags), 1, None)

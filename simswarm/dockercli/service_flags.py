@@ -30,8 +30,8 @@ from simswarm.dockercli.flags import (
     Kind,
     Parsed,
     UsageError,
+    one_of,
     quoted,
-    word,
 )
 from simswarm.dockercli.shell_words import shell_words
 from simswarm.dockercli.spec_changes import (
@@ -40,7 +40,7 @@ from simswarm.dockercli.spec_changes import (
     OPTIONS,
     ListChange,
     ServiceChange,
-    given,
+    without_none,
 )
 from simswarm.model.networks import NetworkReference
 from simswarm.model.secrets_configs import KINDS, Reference
@@ -186,27 +186,27 @@ _ACTIONS[""], _ORDERS[""] = FailureAction.PAUSE, UpdateOrder.STOP_FIRST
 _CONDITIONS[""], _MODES[""] = RestartCondition.ANY, EndpointMode.VIP
 
 
-_MODE = word(_MODES, 'invalid resolution mode: "{}"')
+_MODE = one_of(_MODES, 'invalid resolution mode: "{}"')
 _POLICY: Mapping[str, Reader] = {
     "parallelism": values.unsigned,
-    "delay": values.span,
+    "delay": values.duration,
     # the message is the same for rollbacks
-    "failure-action": word(_ACTIONS, "unrecognized update failure action {}"),
-    "monitor": values.span,
+    "failure-action": one_of(_ACTIONS, "unrecognized update failure action {}"),
+    "monitor": values.duration,
     "max-failure-ratio": values.ratio,
-    "order": word(_ORDERS, "unrecognized update order {}"),
+    "order": one_of(_ORDERS, "unrecognized update order {}"),
 }
 _SETTINGS: Mapping[str, tuple[str, Reader]] = {
     "entrypoint": ("task.container.command", shell_words),
     "hostname": ("task.container.hostname", str),
-    "stop-grace-period": ("task.container.stop_grace", values.span),
+    "stop-grace-period": ("task.container.stop_grace", values.duration),
     "stop-signal": ("task.container.stop_signal", str),
     "health-cmd": (f"{HEALTH}.test", lambda text: ("CMD-SHELL", text) if text else ()),
-    "health-interval": (f"{HEALTH}.interval", values.positive_span),
-    "health-timeout": (f"{HEALTH}.timeout", values.positive_span),
+    "health-interval": (f"{HEALTH}.interval", values.non_negative_duration),
+    "health-timeout": (f"{HEALTH}.timeout", values.non_negative_duration),
     "health-retries": (f"{HEALTH}.retries", values.integer),
-    "health-start-period": (f"{HEALTH}.start_period", values.positive_span),
-    "health-start-interval": (f"{HEALTH}.start_interval", values.positive_span),
+    "health-start-period": (f"{HEALTH}.start_period", values.non_negative_duration),
+    "health-start-interval": (f"{HEALTH}.start_interval", values.non_negative_duration),
     "user": (f"{OPTIONS}.user", str),
     "workdir": (f"{OPTIONS}.directory", str),
     "isolation": (f"{OPTIONS}.isolation", str),
@@ -217,11 +217,11 @@ _SETTINGS: Mapping[str, tuple[str, Reader]] = {
     "reserve-memory": ("task.reservations.memory_bytes", values.size),
     "restart-condition": (
         "task.restart.condition",
-        word(_CONDITIONS, 'invalid RestartCondition: "{}"'),
+        one_of(_CONDITIONS, 'invalid RestartCondition: "{}"'),
     ),
-    "restart-delay": ("task.restart.delay", values.span),
+    "restart-delay": ("task.restart.delay", values.duration),
     "restart-max-attempts": ("task.restart.max_attempts", values.unsigned),
-    "restart-window": ("task.restart.window", values.span),
+    "restart-window": ("task.restart.window", values.duration),
     "replicas-max-per-node": ("task.placement.max_replicas", values.unsigned),
     "endpoint-mode": ("endpoint.mode", _MODE),
     **{
@@ -327,7 +327,7 @@ def service_change(parsed: Parsed, *, is_update: bool) -> ServiceChange:
         raise UsageError(str(error), "--generic-resource") from None
     lists[GENERIC] = replace(lists[GENERIC], add=generic)
     return ServiceChange(
-        given(settings),
+        without_none(settings),
         {path: change for path, change in lists.items() if change != ListChange()},
         replicas=parsed.one("replicas", values.replicas),
         max_concurrent=parsed.one("max-concurrent", values.unsigned),

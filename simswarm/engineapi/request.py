@@ -13,11 +13,11 @@ from starlette.responses import Response
 
 from simswarm.base.errors import SimswarmError
 from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.dockercli.api_json import Json, head
+from simswarm.dockercli.api_json import Json, metadata_json
 from simswarm.dockercli.filters import Filters
 from simswarm.dockercli.flags import FALSE, TRUE
 from simswarm.dockercli.formatters.units import moment
-from simswarm.dockercli.script import answer
+from simswarm.dockercli.script import expect_result
 from simswarm.engineapi.bodies import decode, parse_json
 from simswarm.engineapi.daemons import Daemon, Engines
 from simswarm.engineapi.errors import ApiError, not_simulated
@@ -163,10 +163,10 @@ class ApiRequest:
         """Convert a simulated wall-clock time to real time, and format it."""
         return moment(max(0, wall + self.shift))
 
-    def head(self, item: objects.StoredObject) -> Json:
+    def metadata(self, item: objects.StoredObject) -> Json:
         """Return an object's id, version and times for the client."""
         times = (max(0, at + self.shift) for at in (item.meta.created_at, item.meta.updated_at))
-        return head(item.id, objects.Meta(item.meta.version, *times))
+        return metadata_json(item.id, objects.Meta(item.meta.version, *times))
 
     # ── the swarm ────────────────────────────────────────────────────────────────────────────
 
@@ -179,7 +179,7 @@ class ApiRequest:
         self, message: control.Request | control.LocalRequest, expected: type[ResultT]
     ) -> ResultT:
         """Send a request to the node; raise `Refusal` unless it is answered as expected."""
-        return answer(await self.send(message), expected)
+        return expect_result(await self.send(message), expected)
 
     async def send(self, message: control.Request | control.LocalRequest) -> control.Result:
         """Send a request to the node, and return its answer.

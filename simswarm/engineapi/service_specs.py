@@ -14,9 +14,9 @@ from typing import Any, TypeVar
 
 from simswarm.base.engine import ContainerOptions, HealthCheck, OpenStdin, Ulimit, Windows
 from simswarm.base.values import labels
-from simswarm.dockercli.api_json import Json, dashed, filled
+from simswarm.dockercli.api_json import Json, dashed, omit_empty
 from simswarm.dockercli.errors import rpc_error
-from simswarm.dockercli.values import MOST_REPLICAS
+from simswarm.dockercli.values import MAX_REPLICAS
 from simswarm.engineapi.bodies import decode
 from simswarm.engineapi.errors import ApiError, api_error, not_simulated
 from simswarm.model import specs
@@ -74,7 +74,9 @@ def drop_newer_fields(body: Json, api_version: tuple[int, ...]) -> None:
             parent.pop(key, None)
 
 
-def member(body: Json, key: str, default: Member, error: str, *, any_case: bool = False) -> Member:
+def enum_field(
+    body: Json, key: str, default: Member, error: str, *, any_case: bool = False
+) -> Member:
     """Read a word of an enumeration. `error` is the message for an unknown one, with `{}`."""
     members: dict[str, Member] = {dashed(item): item for item in (default, *type(default))}
     if not any_case and key in body and body[key] not in members:
@@ -191,9 +193,9 @@ def _isolation(container: Json) -> str | Windows:
 
 def _credential_source(credentials: Json) -> str:
     """Return the key of the one source that a credential spec must have."""
-    match [f'"{source.lower()}"' for source in filled(**credentials)]:
+    match [f'"{source.lower()}"' for source in omit_empty(**credentials)]:
         case [_]:
-            return next(iter(filled(**credentials)))
+            return next(iter(omit_empty(**credentials)))
         case []:
             reason = 'must either provide "file", "registry", or "config" for credential spec'
         case [first, second]:
@@ -226,7 +228,9 @@ def _mount(body: Json) -> specs.Mount:
         "tmpfs.mode": tmpfs.get("Mode"),
     }
     options = {key: str(value).lower() for key, value in settings.items() if value}
-    options |= filled(driver=driver.get("Name"))  # as in stacks, the plugin is taken to be there
+    options |= omit_empty(
+        driver=driver.get("Name")
+    )  # as in stacks, the plugin is taken to be there
     options |= {f"labels.{key}": value for key, value in volume.get("Labels", {}).items()}
     options |= {f"driver_opts.{key}": value for key, value in driver.get("Options", {}).items()}
     source, target = body.get("Source", ""), body.get("Target", "")
@@ -254,7 +258,7 @@ def _restart_policy(body: Json | None) -> specs.RestartPolicy | None:
     if body is None:
         return None
     error = 'invalid RestartCondition: "{}"'
-    condition = member(body, "Condition", specs.RestartCondition.ANY, error)
+    condition = enum_field(body, "Condition", specs.RestartCondition.ANY, error)
     return specs.RestartPolicy(
         condition, body.get("Delay"), body["MaxAttempts"], body.get("Window")
     )
@@ -267,10 +271,10 @@ def _update_config(body: Json | None) -> specs.UpdateConfig | None:
     return specs.UpdateConfig(
         body["Parallelism"],
         body.get("Delay", 0),
-        member(body, "FailureAction", specs.FailureAction.PAUSE, error),
+        enum_field(body, "FailureAction", specs.FailureAction.PAUSE, error),
         body.get("Monitor"),
         float(body["MaxFailureRatio"]),
-        member(body, "Order", specs.UpdateOrder.STOP_FIRST, "unrecognized update order {}"),
+        enum_field(body, "Order", specs.UpdateOrder.STOP_FIRST, "unrecognized update order {}"),
     )
 
 
@@ -287,15 +291,15 @@ def _endpoint(body: Json | None) -> specs.EndpointSpec | None:
         )
         for port in body.get("Ports", ())
     )
-    mode = member(body, "Mode", specs.EndpointMode.VIP, 'invalid resolution mode: "{}"')
+    mode = enum_field(body, "Mode", specs.EndpointMode.VIP, 'invalid resolution mode: "{}"')
     return specs.EndpointSpec(mode, ports)
 
 
 def _mode(body: Json) -> specs.ServiceMode:
     if len(body) > 1:
         raise ApiError(400, "must specify only one service mode")
-    if any(count > MOST_REPLICAS for counts in body.values() for count in counts.values()):
-        raise not_simulated(f"services with more than {MOST_REPLICAS:,} replicas")
+    if any(count > MAX_REPLICAS for counts in body.values() for count in counts.values()):
+        raise not_simulated(f"services with more than {MAX_REPLICAS:,} replicas")
     match body:
         case {"Global": _}:
             return specs.Global()

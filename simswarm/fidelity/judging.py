@@ -26,7 +26,7 @@ from simswarm.fidelity.network_facts import (
     network_facts,
     unobserved,
 )
-from simswarm.fidelity.phases import Phase, Program, differing, program, split_into_phases
+from simswarm.fidelity.phases import Phase, SharedSteps, differing, shared_steps, split_into_phases
 from simswarm.fidelity.recorded import POLL
 
 LOW, HIGH = 0.005, 0.995
@@ -46,7 +46,7 @@ class Row:
     verdict: Verdict
     why: str = ""
 
-    def fields(self) -> dict[str, Any]:
+    def to_json(self) -> dict[str, Any]:
         """Return the row as JSON."""
         return {
             "act": self.phase,
@@ -78,7 +78,7 @@ class Comparison:
         """True if nothing differs."""
         return not self.differences and not self.steps
 
-    def fields(self) -> dict[str, Any]:
+    def to_json(self) -> dict[str, Any]:
         """Return the comparison as JSON."""
         return {
             "same": self.same,
@@ -86,7 +86,7 @@ class Comparison:
             "seeds": self.seeds,
             "steps_that_differ": list(self.steps),
             "differences": len(self.differences),
-            "facts": [row.fields() for row in self.rows],
+            "facts": [row.to_json() for row in self.rows],
         }
 
 
@@ -103,10 +103,10 @@ def compare(
     simulated = [as_observed(history, recorded[0]) for history in simulated]
     given = None if given is None else as_observed(given, recorded[0])
     sides = [*simulated, *([given] if given else [])]
-    played = program(recorded, sides)
+    steps = shared_steps(recorded, sides)
     differences = _step_differences(recorded, sides)
-    judge = _Judge(played, recorded, simulated, given)
-    rows = [row for number in range(len(played.titles)) for row in judge.phase(number)]
+    judge = _Judge(steps, recorded, simulated, given)
+    rows = [row for number in range(len(steps.titles)) for row in judge.phase(number)]
     return Comparison(len(recorded), len(simulated), tuple(rows), differences)
 
 
@@ -132,14 +132,14 @@ class _Judge:
 
     def __init__(
         self,
-        played: Program,
+        steps: SharedSteps,
         recorded: Sequence[History],
         simulated: Sequence[History],
         given: History | None,
     ) -> None:
-        self._recorded = [split_into_phases(played, history) for history in recorded]
-        self._simulated = [split_into_phases(played, history) for history in simulated]
-        self._given = split_into_phases(played, given) if given else None
+        self._recorded = [split_into_phases(steps, history) for history in recorded]
+        self._simulated = [split_into_phases(steps, history) for history in simulated]
+        self._given = split_into_phases(steps, given) if given else None
 
     def phase(self, number: int) -> list[Row]:
         """Return the rows for all facts of one phase."""
@@ -158,8 +158,8 @@ class _Judge:
                 owns.append(_cut(self._given[0], self._given[1][number], length))
         title = self._recorded[0][1][number].title
         names = sorted({name for found in (*reals, *owns, *samples[0]) for name in found})
-        blur = self._recorded[0][0].blur
-        return [_row(title, name, reals, samples, owns, blur) for name in names]
+        precision = self._recorded[0][0].precision
+        return [_row(title, name, reals, samples, owns, precision) for name in names]
 
 
 def _cut(history: History, phase: Phase, length: float | None) -> Facts:
@@ -174,7 +174,7 @@ def _row(
     reals: Sequence[Facts],
     samples: Sequence[Sequence[Facts]],
     owns: Sequence[Facts],
-    blur: float,
+    precision: float,
 ) -> Row:
     """Compare one fact."""
     default: Value | None = 0 if name.kind == "count" else None
@@ -191,9 +191,9 @@ def _row(
     if name.kind == "timer" and set(recorded) == {None} and _must_be_seen(everything):
         wrong.append("it never was")
     for number, value in enumerate(recorded):
-        if not _is_inside(name.kind, blur, value, drawn[number] or own):
+        if not _is_inside(name.kind, precision, value, drawn[number] or own):
             wrong.append(f"run {number + 1}: {as_text(value)}")
-        if own and not _is_inside(name.kind, blur, own[number], [*drawn[number], value]):
+        if own and not _is_inside(name.kind, precision, own[number], [*drawn[number], value]):
             wrong.append(f"the given run: {as_text(own[number])}")
     if wrong:
         return Row(phase, name, recorded, shown, "different", "; ".join(dict.fromkeys(wrong)))
@@ -208,7 +208,7 @@ def _must_be_seen(sample: Sequence[Value | None]) -> bool:
 
 
 def _is_inside(
-    kind: Kind, blur: float, value: Value | None, sample: Sequence[Value | None]
+    kind: Kind, precision: float, value: Value | None, sample: Sequence[Value | None]
 ) -> bool:
     """Return True if the simulation also gives this value."""
     known = [one for one in sample if one is not None]
@@ -221,7 +221,7 @@ def _is_inside(
             one for text in known for one in str(text).split(JOINED)
         }
     numbers = sorted(map(float, known))
-    margin = blur if kind == "timer" else 0.0
+    margin = precision if kind == "timer" else 0.0
     return bool(numbers) and (
         _quantile(numbers, LOW) - margin <= float(value) <= _quantile(numbers, HIGH) + margin
     )

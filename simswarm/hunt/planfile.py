@@ -53,13 +53,13 @@ from simswarm.hunt.planevents import (
     unit_of,
 )
 from simswarm.scenario.grammar.durations import signed_duration
-from simswarm.scenario.grammar.forms import Frozen, Read, describe, wrong
+from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid
 from simswarm.scenario.grammar.quantities import AnyText, Flag, Integer
 from simswarm.scenario.loading.load import read as read_scenario
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.write import as_file, flow
 from simswarm.scenario.model import Event
-from simswarm.scenario.text.errors import Problem, ScenarioErrors, did_you_mean, in_order
+from simswarm.scenario.text.errors import Problem, ScenarioErrors, did_you_mean, sorted_problems
 from simswarm.scenario.text.positions import Path
 from simswarm.scenario.text.translate import Translator
 
@@ -146,13 +146,13 @@ def read(source: str | FilePath, settings: Mapping[str, Any] | None = None) -> F
     """
     finding, problems = _read(source, settings or {})
     if finding is None or any(problem.is_error for problem in problems):
-        raise ScenarioErrors(in_order(problems))
+        raise ScenarioErrors(sorted_problems(problems))
     return finding
 
 
 def check(source: str | FilePath) -> list[Problem]:
     """Return every error in a hunt's file."""
-    return in_order(_read(source, {})[1])
+    return sorted_problems(_read(source, {})[1])
 
 
 def _read(
@@ -169,7 +169,7 @@ def _read(
 def _milliseconds(value: object) -> int:
     whole, rest = divmod(signed_duration(value), MILLISECOND)
     if rest:
-        raise wrong("E105", "a hunt counts in whole milliseconds")
+        raise invalid("E105", "a hunt counts in whole milliseconds")
     return whole
 
 
@@ -177,19 +177,19 @@ def _percent(value: object) -> int:
     text = str(value).strip()
     number = text.removesuffix("%").strip()
     if not text.endswith("%") or not number.removeprefix("-").isdecimal():
-        raise wrong("E111", "a percentage is a whole number with a %, such as 5%")
+        raise invalid("E111", "a percentage is a whole number with a %, such as 5%")
     return int(number)
 
 
 _UNITS: dict[str, Any] = {
-    "Milliseconds": Annotated[int, Read(_milliseconds, None, {})],
-    "Percent": Annotated[int, Read(_percent, None, {})],
+    "Milliseconds": Annotated[int, CustomSyntax(_milliseconds, None, {})],
+    "Percent": Annotated[int, CustomSyntax(_percent, None, {})],
 }
 _TYPES: dict[Any, Any] = {int: Integer, bool: Flag, str: AnyText}
 
 
 @cache
-def _model_of(kind: type[Value]) -> type[Frozen]:
+def _model_of(kind: type[Value]) -> type[FrozenModel]:
     """Return the model of the part of the file that describes a plan or a fault."""
     fields: dict[str, Any] = {}
     for field in msgspec.structs.fields(kind):
@@ -197,7 +197,7 @@ def _model_of(kind: type[Value]) -> type[Frozen]:
             unit = _UNITS.get(unit_of(kind, field.name))
             annotation = unit or _TYPES.get(field.type, field.type)
             fields[field.name] = (annotation, ... if field.required else field.default)
-    return create_model(kind.__name__, __base__=Frozen, **fields)
+    return create_model(kind.__name__, __base__=FrozenModel, **fields)
 
 
 class _Reader:

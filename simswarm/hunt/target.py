@@ -1,8 +1,8 @@
 """Targets of a hunt: managers alone (here), or a scenario's whole swarm (`swarm/target.py`).
 
-    target.outcomes(seeds)   the outcome of each seed's run               (in a worker)
-    target.catch(seed)       the failed run of a seed, as a file          (in the process that asks)
-    target.make_small(…)     the smallest file that fails in the same way
+    target.outcomes(seeds)        the outcome of each seed's run        (in a worker)
+    target.counterexample(seed)   the failed run of a seed, as a file   (in the process that asks)
+    target.shrink(…)              the smallest file that fails in the same way
 
 A target is a plain value, so that it can be sent to workers, and the same seed gives the same run
 there.
@@ -41,13 +41,13 @@ class Counterexample:
     message: str
     at: int
     digest: str
-    drawn: int
+    original_count: int
     """The number of faults and events before shrinking."""
-    left: tuple[str, ...]
-    """The remaining ones, as they stand in the file."""
+    faults: tuple[str, ...]
+    """The remaining faults and events, as the file has them."""
     necessary: tuple[bool, ...] = ()
     """For each, True if the failure needs it; empty if the run wasn't shrunk."""
-    played: int = 0
+    runs: int = 0
     """The number of runs for shrinking."""
     finding: Finding | None = None
     """The plan, if managers run alone."""
@@ -81,14 +81,14 @@ class Target(Protocol):
     def outcomes(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
         """Return the result of each seed's run."""
 
-    def catch(self, seed: int) -> Counterexample:
+    def counterexample(self, seed: int) -> Counterexample:
         """Return the failing run of a seed, without shrinking it.
 
         Raises:
             NotReproducible: it doesn't fail.
         """
 
-    def make_small(self, seed: int, on_text: OnText | None = None) -> Counterexample:
+    def shrink(self, seed: int, on_text: OnText | None = None) -> Counterexample:
         """Return the smallest file that fails in the same way as a seed's run."""
 
 
@@ -118,16 +118,16 @@ class Managers:
             for seed in seeds:
                 yield seed, play(plan_of(seed, self.profile), oracles=self.watch, digest=False)
 
-    def catch(self, seed: int) -> Counterexample:
+    def counterexample(self, seed: int) -> Counterexample:
         """Return the plan of a seed, without shrinking it."""
         finding = self._finding(seed)
         with planted(self.mutant):
             outcome = play(finding.plan, oracles=self.watch)
         if not outcome.violated:
             raise NotReproducible(seed)
-        return _caught(finding, finding.plan, outcome, seed)
+        return _counterexample(finding, finding.plan, outcome, seed)
 
-    def make_small(
+    def shrink(
         self, seed: int, on_text: OnText | None = None, budget: int = BUDGET
     ) -> Counterexample:
         """Leave out and simplify until nothing more can go."""
@@ -157,9 +157,9 @@ def smallest_of(
         budget: The maximum number of runs.
     """
 
-    def on_best(best: Plan, outcome: Outcome, played: int) -> None:
+    def on_best(best: Plan, outcome: Outcome, runs: int) -> None:
         if on_text is not None:
-            on_text(write(_with(finding, best, outcome)), played)
+            on_text(write(_with(finding, best, outcome)), runs)
 
     with planted(finding.mutant):
         outcome = play(finding.plan)
@@ -169,15 +169,17 @@ def smallest_of(
         small = shrinker.shrink()
         necessary = shrinker.necessary()
         outcome = play(small, keep_trace=True)
-    caught = _caught(finding, small, outcome, seed)
-    return dataclasses.replace(caught, necessary=necessary, played=shrinker.played)
+    caught = _counterexample(finding, small, outcome, seed)
+    return dataclasses.replace(caught, necessary=necessary, runs=shrinker.runs)
 
 
 def _with(finding: Finding, plan: Plan, outcome: Outcome) -> Finding:
     return replace(finding, plan=plan, violated=outcome.invariant)
 
 
-def _caught(finding: Finding, plan: Plan, outcome: Outcome, seed: int | None) -> Counterexample:
+def _counterexample(
+    finding: Finding, plan: Plan, outcome: Outcome, seed: int | None
+) -> Counterexample:
     showing = _with(finding, plan, outcome)
     return Counterexample(
         plan.seed if seed is None else seed,

@@ -215,7 +215,7 @@ class Endpoint(Value, frozen=True):
 
     spec: EndpointSpec | None = None
     ports: tuple[Port, ...] = ()
-    virtual: tuple[VirtualAddress, ...] = ()
+    virtual_ips: tuple[VirtualAddress, ...] = ()
 
 
 class Service(Value, frozen=True, tag=2):
@@ -354,7 +354,7 @@ class Cluster(Value, frozen=True, tag=4):
     unlock_version: int = 0
     """The version of the cluster object when that key was set."""
     network_keys: tuple[NetworkKey, ...] = ()
-    barred: tuple[tuple[str, Instant], ...] = ()
+    blacklisted: tuple[tuple[str, Instant], ...] = ()
     """Removed nodes: their ids, and when their certificates expire."""
 
 
@@ -406,7 +406,7 @@ class Volume(Value, frozen=True, tag=8):
     """One per node that has the volume, is about to get it, or is still releasing it."""
     pending_delete: bool = False
 
-    def on(self, node_id: str) -> Publication | None:
+    def publication_on(self, node_id: str) -> Publication | None:
         """Return the volume's publication on a node, or None."""
         return next(
             (publication for publication in self.publications if publication.node_id == node_id),

@@ -22,7 +22,7 @@ from typing import Any, Literal
 from pydantic import ValidationError
 
 from simswarm.base.errors import InvalidSpec, NotFound, SimswarmError
-from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant, Span, span_of
+from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant, Span, duration_argument
 from simswarm.check.invariant import Violation
 from simswarm.dockercli import Done, Followable, UsageError, parse
 from simswarm.dockercli.commands.service import has_start_interval
@@ -42,7 +42,7 @@ from simswarm.runner.results.run import Trace
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.grammar.targets import WORDS, Named, Random
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.loading.stacks import command_of
+from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.model import Event, actions
 from simswarm.sim.machine.engine import Fate
 from simswarm.viewer import Page, Recording, swarm_page
@@ -151,13 +151,17 @@ class Cluster:
             NotConverged: it did not converge in time.
         """
         if until == "converged":
-            self._wait_until_converged(span_of("10m" if span is None else span))
+            self._wait_until_converged(duration_argument("10m" if span is None else span))
         else:
             if (span is None) == (until is None):
                 raise ValueError("advance takes a span, or until=")
             if isinstance(until, str) and until.isalpha():
                 raise ValueError(f"until={until!r}: expected 'converged' or a time such as '30s'")
-            target = self._runner.end + span_of(span) if span is not None else span_of(until or 0)
+            target = (
+                self._runner.end + duration_argument(span)
+                if span is not None
+                else duration_argument(until or 0)
+            )
             self._advance_to(target)
         return self.now
 
@@ -170,7 +174,7 @@ class Cluster:
         self._advance_to(self._runner.end + STEP)  # let the last action take effect first
         while not convergence.is_stable(self._runner.end):
             if self._runner.end >= end:
-                raise NotConverged(f"not converged: {convergence.what_lacks()}")
+                raise NotConverged(f"not converged: {convergence.unconverged_reason()}")
             since, now = convergence.since, self._runner.end
             remaining = SECOND if since is None else since + convergence.monitor - now
             self._advance_to(min(end, self._runner.end + max(STEP, min(remaining, SECOND))))
@@ -190,7 +194,7 @@ class Cluster:
             Unsupported: it can't be run, or never ends (`follow` is for that).
             ScenarioErrors: a stack file that it names is wrong.
         """
-        return self._run_docker(command_of(line, stdin, self._runner.scenario))
+        return self._run_docker(parse_docker_action(line, stdin, self._runner.scenario))
 
     def follow(self, line: str) -> StreamingCommand:
         """Start `service logs --follow …` or `events`, which don't end: their `lines` grow as
@@ -232,7 +236,7 @@ class Cluster:
         Raises:
             CommandFailed: it was refused.
         """
-        self._operate(drain=target)
+        self._act_and_wait(drain=target)
 
     def activate(self, target: str | Sequence[str]) -> None:
         """Set the availability of nodes to `active`.
@@ -240,9 +244,9 @@ class Cluster:
         Raises:
             CommandFailed: it was refused.
         """
-        self._operate(activate=target)
+        self._act_and_wait(activate=target)
 
-    def _operate(self, **action: Any) -> None:
+    def _act_and_wait(self, **action: Any) -> None:
         """Execute an action that sends a docker command, and wait for the answer."""
         seen, limit = len(self._runner.world.trace), self._runner.end + COMMAND_LIMIT
         self.act(**action)
@@ -318,7 +322,7 @@ class Cluster:
             "verdict": "fail" if self.violations else None,
             "invariants": [invariant_json(invariant) for invariant in self._runner.invariants],
         }
-        moment = self._runner.end if at is None else span_of(at)
+        moment = self._runner.end if at is None else duration_argument(at)
         return swarm_page(Recording(scenario, result, self.trace), at=moment, predict=predict)
 
     def plot(self, kind: str = "tasks") -> Drawing:

@@ -23,7 +23,7 @@ from typing import Any
 from simswarm import __version__
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import ScenarioError
-from simswarm.base.time import SECOND, Duration, Instant, Span, span_of
+from simswarm.base.time import SECOND, Duration, Instant, Span, duration_argument
 from simswarm.check.invariant import Invariant
 from simswarm.dockercli import Done
 from simswarm.dockercli.deploy import deploy
@@ -212,18 +212,18 @@ class ScenarioRunner:
         self.play(progress)
         return self.finish()
 
-    def settle(self, limit: Instant, progress: Progress | None = None) -> str:
+    def run_until_converged(self, limit: Instant, progress: Progress | None = None) -> str:
         """Run in whole seconds until the swarm has converged, or up to `limit`. Return the reason
         why it hasn't converged, or an empty text."""
         convergence = self.simulation.convergence
         self.advance(self.end + SECOND)
-        while self.end < limit and not self._is_settled():
+        while self.end < limit and not self._is_converged():
             if progress is not None:
                 progress(self.end, limit)
             self.advance(self.end + SECOND)
-        return "" if convergence.is_stable(self.end) else convergence.what_lacks()
+        return "" if convergence.is_stable(self.end) else convergence.unconverged_reason()
 
-    def _is_settled(self) -> bool:
+    def _is_converged(self) -> bool:
         return self.simulation.convergence.is_stable(self.end) and not self.simulation.clients.open
 
     @property
@@ -250,7 +250,7 @@ class ScenarioRunner:
             return True
         # the last event needs time to take effect
         lasted = self.end - known_end >= self.simulation.convergence.monitor
-        return lasted and self._is_settled()
+        return lasted and self._is_converged()
 
     def interrupt(self, why: str = "the run was interrupted") -> None:
         """End the run now; expectations without a verdict become undecided."""
@@ -304,7 +304,7 @@ class ScenarioRunner:
             "expectations": [expectation_json(outcome) for outcome in self.expectations],
             "invariants": [invariant_json(invariant) for invariant in invariants],
             **state_json(view),
-            "data_left_behind": [one.fields() for one in left],
+            "data_left_behind": [one.to_json() for one in left],
             **traffic_json(self.simulation.traffic),
             **nemesis_json(self.scenario),
             "timing": {
@@ -398,7 +398,7 @@ def run(
         scenario = load_scenario(source, set, runnable=True)
     else:
         scenario = load_scenario(find_scenario(str(source)), set, runnable=True)
-    end = None if until is None else span_of(until)
+    end = None if until is None else duration_argument(until)
     return play(scenario, seed=seed, until=end, views=True)
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from simswarm.cli.app import run
-from simswarm.hunt.mutants import MUTANTS, OF_SWARMS
+from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
 from simswarm.hunt.search import Chunk, Search, run_chunk
 from simswarm.hunt.target import Managers
 
@@ -125,7 +125,7 @@ def test_a_hunt_that_was_stopped_goes_on_with_the_same_command(capsys, tmp_path)
 
 
 def stopped_after(seeds: int):
-    def run(self, workers, count, on_figures=None):
+    def run(self, workers, count, on_totals=None):
         order = Chunk(self.target, self.first, seeds)
         self.done.add(order, run_chunk(order))
         raise KeyboardInterrupt
@@ -136,7 +136,7 @@ def stopped_after(seeds: int):
 def test_nothing_found_is_lost_when_making_it_small_is_stopped(capsys, tmp_path):
     words = ["--mutant", "R02", "-j", "1", "--out", str(tmp_path)]
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Managers, "make_small", stopped)
+        patch.setattr(Managers, "shrink", stopped)
         assert run(["hunt", *words]) == 130
     assert "go on with the same command" in capsys.readouterr().err
     path = next(tmp_path.glob("r02-swarm-*.yaml"))
@@ -151,8 +151,8 @@ def stopped(self, seed, on_text=None):
 
 
 def test_a_seed_that_fails_elsewhere_alone_is_not_deterministic(capsys, tmp_path):
-    def elsewhere(self, workers, count, on_figures=None):
-        self.done.figures.failed.append((3, "made up", "on a worker"))
+    def elsewhere(self, workers, count, on_totals=None):
+        self.done.totals.failed.append((3, "made up", "on a worker"))
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Search, "run", elsewhere)
@@ -188,7 +188,7 @@ def lines_of(journals: list[Path]) -> int:
 def test_all_mutants_are_listed(capsys):
     assert run(["hunt", "--mutant", "list"]) == 0
     rows = [line.split("  ", 1) for line in capsys.readouterr().out.splitlines()]
-    assert [name.strip() for name, _ in rows] == [*MUTANTS, *OF_SWARMS]
+    assert [name.strip() for name, _ in rows] == [*MUTANTS, *SWARM_MUTANTS]
 
 
 @pytest.mark.parametrize(
@@ -224,11 +224,11 @@ def test_a_wrong_word_is_answered_with_the_nearest(capsys):
 
 def test_help_names_every_profile(capsys):
     from simswarm.hunt.draw import PROFILES
-    from simswarm.hunt.swarm.target import PROFILES as OF_SWARMS
+    from simswarm.hunt.swarm.target import PROFILES as SWARM_MUTANTS
 
     assert run(["hunt", "--help"]) == 0
     words = capsys.readouterr().out.replace("│", " ").replace(",", " ").replace(";", " ").split()
-    assert {*PROFILES, *OF_SWARMS} <= set(words)
+    assert {*PROFILES, *SWARM_MUTANTS} <= set(words)
 
 
 def test_a_counterexample_comes_with_its_steps_and_a_page(capsys, tmp_path, monkeypatch):

@@ -29,19 +29,19 @@ RECORDED = [
 def printed(case) -> str:
     command = parse(case["command"]).command
     assert isinstance(command, Scripted)
-    look = command.parsed.look
+    list_format = command.parsed.list_format
     objects, now, names = case["objects"], case["now"], case["names"]
     match case["kind"]:
         case "service ls" | "stack services":
-            return services.service_list(objects, look)
+            return services.service_list(objects, list_format)
         case "service ps" | "node ps" | "stack ps":
-            whole = command.parsed.is_set("no-trunc")
+            no_trunc = command.parsed.is_set("no-trunc")
             known = tasks.Names(names["sv"], names["nd"])
-            return tasks.task_list(objects, known, look, now, whole=whole)
+            return tasks.task_list(objects, known, list_format, now, no_trunc=no_trunc)
         case "node ls":
-            return nodes.node_list(objects, names["own"], look, root=names["root"])
+            return nodes.node_list(objects, names["own"], list_format, root=names["root"])
         case "secret ls" | "config ls":
-            return secrets.secret_or_config_list(case["kind"].split()[0], objects, look, now)
+            return secrets.secret_or_config_list(case["kind"].split()[0], objects, list_format, now)
         case "service inspect":
             return service_details.described(objects[0], names["nets"], now)
         case "node inspect":
@@ -79,10 +79,10 @@ def test_there_is_something_of_every_kind():
     ],
 )
 def test_spans_in_words(duration, words):
-    assert units.span(duration) == words
+    assert units.human_duration(duration) == words
 
 
 def test_moments_are_written_as_the_api_does():
     for instant in (0, 1_767_225_600 * SECOND + 250_000_000, 1_767_225_600 * SECOND + 1):
-        assert units.instant_of(units.moment(instant)) == instant
+        assert units.parse_rfc3339(units.moment(instant)) == instant
     assert units.moment(1_767_225_600 * SECOND + 250_000_000) == "2026-01-01T00:00:00.25Z"

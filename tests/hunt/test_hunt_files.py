@@ -34,7 +34,7 @@ from simswarm.hunt.plan import (
 from simswarm.hunt.planfile import Finding, check, read, write
 from simswarm.hunt.result import INVARIANTS
 from simswarm.hunt.run import play
-from simswarm.hunt.verify import difference, played_elsewhere
+from simswarm.hunt.verify import difference, run_in_new_process
 from simswarm.lab.strategies import hunt_plans
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import check as check_scenario
@@ -70,8 +70,8 @@ def test_a_file_plays_like_the_plan_it_was_written_from(profile):
     for seed in (1, 2, 3):
         plan = plan_of(seed, profile)
         run = simswarm.run(write(Finding(plan)))
-        played = play(plan)
-        assert (run.digest, run.outcome.verdict) == (played.digest, played.verdict)
+        runs = play(plan)
+        assert (run.digest, run.outcome.verdict) == (runs.digest, runs.verdict)
 
 
 def test_a_file_is_a_scenario_of_the_public_format():
@@ -291,7 +291,7 @@ def test_a_fresh_process_with_other_hashes_plays_the_same():
     run = simswarm.run(write(Finding(plan_of(11, "swarm"))))
     assert difference(run) == ""
     other = simswarm.run(write(Finding(plan_of(12, "swarm"))))
-    other.result["trace_digest"] = played_elsewhere(run.lock())["trace_digest"]
+    other.result["trace_digest"] = run_in_new_process(run.lock())["trace_digest"]
     assert difference(other).startswith("the traces are equal")
 
 

@@ -18,12 +18,12 @@ from simswarm.base.values import Value, labels, replace
 from simswarm.dockercli import values
 from simswarm.dockercli.api_json import network_json
 from simswarm.dockercli.command import Command, CommandContext, Group, Scripted, Syntax, scripted
-from simswarm.dockercli.dates import moment_of
-from simswarm.dockercli.errors import FROM_DAEMON, NotNamed, Refusal
+from simswarm.dockercli.dates import parse_timestamp
+from simswarm.dockercli.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.dockercli.filters import NETWORKS, Test, select
 from simswarm.dockercli.flags import FORCE, BadValue, Flag, FlagSet, Parsed, UsageError
-from simswarm.dockercli.formatters.table import LABELS, Columns, Look, listed
-from simswarm.dockercli.formatters.units import SHORT_ID, instant_of, natural
+from simswarm.dockercli.formatters.table import LABELS, Columns, ListFormat, format_list
+from simswarm.dockercli.formatters.units import SHORT_ID, natural_sort_key, parse_rfc3339
 from simswarm.dockercli.local_networks import (
     LOCAL_DRIVERS,
     NULL_DRIVER,
@@ -32,16 +32,17 @@ from simswarm.dockercli.local_networks import (
     local_network_json,
     refuse_second_instance,
 )
-from simswarm.dockercli.new_networks import check_network, create_network, parse_subnet
-from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax
+from simswarm.dockercli.new_networks import check_network, create_network
+from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax
 from simswarm.dockercli.operations import networks, pick
-from simswarm.dockercli.script import Script, answer, ask, conversation, run_all
+from simswarm.dockercli.script import Script, ask, conversation, expect_result, run_all
 from simswarm.model.networks import (
     CONFIG_FROM_LABEL,
     AddressPlan,
     Driver,
     NetworkSpec,
     Subnet,
+    parse_subnet,
 )
 from simswarm.wire.control import (
     CallFailed,
@@ -61,7 +62,7 @@ class CreateNetworkCommand(Value, frozen=True):
     is_local: bool = False
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Create it, unless its name is taken."""
         check_network(self.spec)
         if self.spec.name in ("default", "none"):
@@ -73,7 +74,7 @@ class CreateNetworkCommand(Value, frozen=True):
         result = yield ListNetworks(names=(self.spec.name,))
         if isinstance(result, CallFailed) and "Worker nodes can't be used" in result.message:
             raise Refusal(FROM_DAEMON + ON_A_WORKER)
-        known = (*answer(result, NetworkList).networks, *local.values())
+        known = (*expect_result(result, NetworkList).networks, *local.values())
         return (yield from create_network(self.spec, known))
 
 
@@ -84,7 +85,7 @@ class RemoveNetworksCommand(Value, frozen=True):
     force: bool = False
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Remove networks of the node or of the swarm; go on after one that fails."""
         scripts = (self._remove(name, context.local_networks) for name in self.names)
         return run_all(*scripts, keep_going=True)
@@ -94,7 +95,7 @@ class RemoveNetworksCommand(Value, frozen=True):
             raise Refusal(f"{FROM_DAEMON}{name} is a pre-defined network and cannot be removed")
         try:
             network = pick("network", (*(yield from networks()), *local.values()), name)
-        except NotNamed as error:
+        except NameNotResolved as error:
             if self.force and not error.ambiguous:
                 return ""
             raise
@@ -110,7 +111,7 @@ def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
     shown = [network_json(one) for one in found if not one.spec.is_predefined]
     shown += map(local_network_json, context.local_networks.values())
     kept = select(shown, parsed.filters, NETWORKS)
-    return network_list(kept, parsed.look, whole_ids=parsed.is_set("no-trunc"))
+    return network_list(kept, parsed.list_format, whole_ids=parsed.is_set("no-trunc"))
 
 
 def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
@@ -121,12 +122,12 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         network = pick("network", known, name)
         return local_network_json(network) if network in local else network_json(network)
 
-    return inspected("network", parsed, find)
+    return format_inspect("network", parsed, find)
 
 
 def _change_container(parsed: Parsed, context: CommandContext) -> Script[str]:
     """Answer `connect` and `disconnect`. Simulated nodes have no containers but those of tasks."""
-    network, container = parsed.rest
+    network, container = parsed.args
     if any("=" not in option for text in parsed.all("driver-opt") for option in text.split(",")):
         raise Refusal("invalid key/value pair format in driver options")
     result = yield ListTasks()
@@ -171,13 +172,13 @@ def _prune_filters(parsed: Parsed, now: Instant) -> Mapping[str, Test]:
     if len(moments) > 1:
         raise Refusal(f"{FROM_DAEMON}more than one until filter specified")
     try:
-        until = moment_of(moments[0], now) if moments else now
+        until = parse_timestamp(moments[0], now) if moments else now
     except BadValue as error:
         raise Refusal(f"{FROM_DAEMON}{error}") from None
     known: Mapping[str, Test] = {
         "label": NETWORKS["label"],
         "label!": lambda item, value: not NETWORKS["label"](item, value),
-        "until": lambda item, value: instant_of(item["Created"]) <= until,
+        "until": lambda item, value: parse_rfc3339(item["Created"]) <= until,
     }
     select([], parsed.filters, known)
     return known
@@ -195,7 +196,9 @@ COLUMNS = Columns(
 )
 
 
-def network_list(networks: Sequence[Mapping[str, Any]], look: Look, *, whole_ids: bool) -> str:
+def network_list(
+    networks: Sequence[Mapping[str, Any]], list_format: ListFormat, *, whole_ids: bool
+) -> str:
     """Print networks in natural order of their names."""
     rows = [
         {
@@ -209,15 +212,15 @@ def network_list(networks: Sequence[Mapping[str, Any]], look: Look, *, whole_ids
             "CreatedAt": one["Created"],
             LABELS: one["Labels"],
         }
-        for one in sorted(networks, key=lambda one: natural(one["Name"]))
+        for one in sorted(networks, key=lambda one: natural_sort_key(one["Name"]))
     ]
-    return listed(COLUMNS, rows, look)
+    return format_list(COLUMNS, rows, list_format)
 
 
 _SWITCHES = ("attachable", "internal", "ingress", "ipv6")
 _CREATE = FlagSet(
-    Flag("driver", letter="d"),
-    Flag("opt", letter="o"),
+    Flag("driver", shorthand="d"),
+    Flag("opt", shorthand="o"),
     *map(Flag, ("subnet", "ip-range", "gateway", "aux-address", "scope")),
     *(Flag("ipam-driver"), Flag("ipam-opt"), Flag("label", check=values.label)),
     *(Flag(name, "switch") for name in _SWITCHES),
@@ -238,7 +241,7 @@ def _create(parsed: Parsed) -> Command:
     options = labels(dict(parsed.each("ipam-opt", values.key_value)))
     source = Driver(parsed.last("ipam-driver") or "default", options)
     spec = NetworkSpec(
-        parsed.rest[0],
+        parsed.args[0],
         Driver(driver, labels(dict(parsed.each("opt", values.key_value)))),
         labels(dict(parsed.each("label", values.label))),
         AddressPlan(source, subnets) if subnets or source != Driver("default") else None,
@@ -339,7 +342,7 @@ def _link(text: str) -> None:
 
 
 def _remove(parsed: Parsed) -> Command:
-    return RemoveNetworksCommand(parsed.rest, parsed.is_set("force"))
+    return RemoveNetworksCommand(parsed.args, parsed.is_set("force"))
 
 
 _CONNECT = FlagSet(

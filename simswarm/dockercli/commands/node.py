@@ -13,11 +13,11 @@ from simswarm.dockercli import operations, values
 from simswarm.dockercli.api_json import node_json
 from simswarm.dockercli.command import Command, CommandContext, Group, Syntax, scripted
 from simswarm.dockercli.commands.service import task_list_syntax, task_table
-from simswarm.dockercli.errors import NO_SUCH, NotNamed
+from simswarm.dockercli.errors import NO_SUCH, NameNotResolved
 from simswarm.dockercli.filters import NODES, select
-from simswarm.dockercli.flags import FORCE, PRETTY, Flag, FlagSet, Parsed, word
+from simswarm.dockercli.flags import FORCE, PRETTY, Flag, FlagSet, Parsed, one_of
 from simswarm.dockercli.formatters.nodes import described, node_list
-from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
+from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick
 from simswarm.dockercli.script import Conversation, Script, ask, finish
 from simswarm.dockercli.spec_changes import ListChange, NodeChange
@@ -32,7 +32,7 @@ class NodeUpdateCommand(Value, frozen=True):
     node: str
     change: NodeChange
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         return operations.change_nodes([self.node], self.change)
 
@@ -41,11 +41,11 @@ def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
     nodes = yield from ask(ListNodes(), NodeList)
     kept = select(_shown(nodes), parsed.filters, NODES)
     if parsed.is_set("quiet"):  # docker then skips the info request, even if a template needs it
-        return node_list(kept, "", parsed.look)
+        return node_list(kept, "", parsed.list_format)
     info = yield from ask(GetInfo(), Info)
     root_ca = (yield from ask(GetCluster(), ClusterResult)).cluster.root_ca
     root = "" if root_ca is None else root_ca.trust.decode()
-    return node_list(kept, info.node_id, parsed.look, root=root)
+    return node_list(kept, info.node_id, parsed.list_format, root=root)
 
 
 SELF = "self"
@@ -58,10 +58,10 @@ def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
     services = yield from operations.services()
     tasks = yield from operations.tasks()
     failed, wanted = [], []
-    for name in parsed.rest or (SELF,):
+    for name in parsed.args or (SELF,):
         try:
             wanted.append(_find(nodes, name, own).id)
-        except NotNamed as error:
+        except NameNotResolved as error:
             failed.append(error.error if error.ambiguous else f"{NO_SUCH}node: {name}")
     on_nodes = [one for one in tasks if one.node_id in wanted]
     shown = task_table(parsed, context, on_nodes, services, nodes) if on_nodes or not failed else ""
@@ -72,7 +72,7 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
     nodes = yield from ask(ListNodes(), NodeList)
     own = (yield from ask(GetInfo(), Info)).node_id
     shown = {one["ID"]: one for one in _shown(nodes)}
-    return inspected(
+    return format_inspect(
         "node", parsed, lambda name: shown[_find(nodes.nodes, name, own).id], described
     )
 
@@ -86,8 +86,8 @@ def _shown(listed: NodeList) -> list[Any]:
     return [node_json(one, managers.get(one.id, managers.get(one.name))) for one in listed.nodes]
 
 
-_ROLE = word({role.name.lower(): role for role in NodeRole}, 'invalid Role: "{}"', any_case=True)
-_AVAILABILITY = word(
+_ROLE = one_of({role.name.lower(): role for role in NodeRole}, 'invalid Role: "{}"', any_case=True)
+_AVAILABILITY = one_of(
     {state.name.lower(): state for state in Availability},
     'invalid Availability: "{}"',
     any_case=True,
@@ -98,12 +98,12 @@ def _update(parsed: Parsed) -> Command:
     availability = parsed.one("availability", _AVAILABILITY)
     role = parsed.one("role", _ROLE)
     labels = ListChange(parsed.each("label-add", values.key_value), parsed.all("label-rm"))
-    return NodeUpdateCommand(parsed.rest[0], NodeChange(labels, availability, role))
+    return NodeUpdateCommand(parsed.args[0], NodeChange(labels, availability, role))
 
 
 def _role_syntax(role: NodeRole) -> Syntax:
-    change = scripted(lambda parsed, context: operations.change_role(parsed.rest, role))
-    return Syntax(change, least=1, most=None)
+    change = scripted(lambda parsed, context: operations.change_role(parsed.args, role))
+    return Syntax(change, min_args=1, max_args=None)
 
 
 GROUP = Group(

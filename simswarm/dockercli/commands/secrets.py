@@ -18,9 +18,9 @@ from simswarm.dockercli.command import Command, CommandContext, Group, Syntax
 from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.filters import SECRETS_AND_CONFIGS, select
 from simswarm.dockercli.flags import PRETTY, Flag, FlagSet, Parsed, UsageError
-from simswarm.dockercli.formatters.table import LABELS, Columns, Look, listed
-from simswarm.dockercli.formatters.units import ago, natural, pretty_time, titled
-from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
+from simswarm.dockercli.formatters.table import LABELS, Columns, ListFormat, format_list
+from simswarm.dockercli.formatters.units import ago, natural_sort_key, pretty_time, titled
+from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick, secrets_and_configs
 from simswarm.dockercli.script import Script, ask, conversation
 from simswarm.model.secrets_configs import SecretOrConfigKind, SecretOrConfigSpec
@@ -41,7 +41,7 @@ class CreateSecretOrConfigCommand(Value, frozen=True):
     templating: str = ""
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Read the file and send what it holds."""
         try:
             data = context.read(self.file) if self.file else b""
@@ -66,11 +66,14 @@ COLUMNS: Mapping[SecretOrConfigKind, Columns] = {
 
 
 def secret_or_config_list(
-    kind: SecretOrConfigKind, secrets_and_configs: Sequence[Json], look: Look, now: Instant
+    kind: SecretOrConfigKind,
+    secrets_and_configs: Sequence[Json],
+    list_format: ListFormat,
+    now: Instant,
 ) -> str:
     """Print secrets or configs in natural order of their names."""
     rows = []
-    for one in sorted(secrets_and_configs, key=lambda one: natural(one["Spec"]["Name"])):
+    for one in sorted(secrets_and_configs, key=lambda one: natural_sort_key(one["Spec"]["Name"])):
         spec = one["Spec"]
         row = {
             "ID": one["ID"],
@@ -83,7 +86,7 @@ def secret_or_config_list(
         if kind == "secret":
             row["Driver"] = spec.get("Driver", {}).get("Name", "")
         rows.append(row)
-    return listed(COLUMNS[kind], rows, look)
+    return format_list(COLUMNS[kind], rows, list_format)
 
 
 def described_secret(secret: Json) -> str:
@@ -128,7 +131,7 @@ def group(kind: SecretOrConfigKind) -> Group:
     def create(parsed: Parsed) -> Command:
         driver = parsed.last("driver") or ""
         given = labels(dict(parsed.each("label", values.label)))
-        name, file = (*parsed.rest, "")[:2]  # a secret without a file is for the swarm to refuse
+        name, file = (*parsed.args, "")[:2]  # a secret without a file is for the swarm to refuse
         if driver and file:
             raise UsageError("When using secret driver secret data must be empty", file)
         templating = parsed.last("template-driver") or ""
@@ -137,17 +140,17 @@ def group(kind: SecretOrConfigKind) -> Group:
     def ls(parsed: Parsed, context: CommandContext) -> Script[str]:
         shown = [secret_or_config_json(one) for one in (yield from secrets_and_configs(kind))]
         kept = select(shown, parsed.filters, SECRETS_AND_CONFIGS)
-        return secret_or_config_list(kind, kept, parsed.look, context.now)
+        return secret_or_config_list(kind, kept, parsed.list_format, context.now)
 
     def inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         known = yield from secrets_and_configs(kind)
         describe = described_secret if kind == "secret" else described_config
-        return inspected(
+        return format_inspect(
             kind, parsed, lambda name: secret_or_config_json(pick(kind, known, name)), describe
         )
 
-    flags = [Flag("label", letter="l", check=values.label), Flag("template-driver")]
-    flags += [Flag("driver", letter="d")] if kind == "secret" else []
+    flags = [Flag("label", shorthand="l", check=values.label), Flag("template-driver")]
+    flags += [Flag("driver", shorthand="d")] if kind == "secret" else []
     commands = {
         "create": Syntax(create, FlagSet(*flags), 1 if kind == "secret" else 2, 2),
         "inspect": inspect_syntax(kind, inspect, PRETTY),

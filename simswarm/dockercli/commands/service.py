@@ -15,9 +15,9 @@ from simswarm.base.errors import NotFound
 from simswarm.base.values import Value, replace
 from simswarm.dockercli import operations, values
 from simswarm.dockercli.api_service_json import service_json, task_json
-from simswarm.dockercli.command import Command, CommandContext, Group, Play, Syntax
+from simswarm.dockercli.command import Command, CommandContext, Group, ScriptFunction, Syntax
 from simswarm.dockercli.commands.service_logs import LOGS
-from simswarm.dockercli.errors import FROM_DAEMON, NotNamed, Refusal
+from simswarm.dockercli.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.dockercli.filters import SERVICES, TASKS, select
 from simswarm.dockercli.flags import (
     DETACH,
@@ -33,7 +33,7 @@ from simswarm.dockercli.formatters.service_details import described
 from simswarm.dockercli.formatters.services import service_list
 from simswarm.dockercli.formatters.tasks import Names, task_list
 from simswarm.dockercli.new_services import NewService
-from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
+from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick
 from simswarm.dockercli.script import Conversation, Script, conversation, finish
 from simswarm.dockercli.service_flags import CREATE_FLAGS, UPDATE_FLAGS, service_change
@@ -55,7 +55,7 @@ class CreateCommand(Value, frozen=True):
         return self.service.spec
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Start the command's script."""
         read = self._read(context) if self.env_files else ()
         settings = self.service.settings.in_environment(context.variable)
@@ -79,7 +79,7 @@ class UpdateCommand(Value, frozen=True):
     change: ServiceChange = ServiceChange()
     rollback: bool = False
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         if self.rollback:
             return operations.rollback([self.service])
@@ -104,7 +104,7 @@ class ScaleCommand(Value, frozen=True):
 
     services: tuple[tuple[str, int | str], ...]
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         return operations.scale(self.services)
 
@@ -112,7 +112,7 @@ class ScaleCommand(Value, frozen=True):
 def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
     services = yield from operations.services()
     shown = services_with_numbers(services, (yield from operations.tasks()))
-    return service_list(select(shown, parsed.filters, SERVICES), parsed.look)
+    return service_list(select(shown, parsed.filters, SERVICES), parsed.list_format)
 
 
 def task_table(
@@ -141,14 +141,14 @@ def task_table(
         }
         for one in tasks
     ]
-    kept, whole = select(shown, filters, TASKS), parsed.is_set("no-trunc")
-    return task_list(kept, names, parsed.look, context.now, whole=whole)
+    kept, no_trunc = select(shown, filters, TASKS), parsed.is_set("no-trunc")
+    return task_list(kept, names, parsed.list_format, context.now, no_trunc=no_trunc)
 
 
 def _node_id(nodes: Sequence[Node], name: str) -> str:
     try:
         return pick("node", nodes, name).id
-    except NotNamed as error:
+    except NameNotResolved as error:
         raise Refusal(FROM_DAEMON + error.message) from None
 
 
@@ -162,10 +162,10 @@ def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
     tasks = yield from operations.tasks()
     nodes = yield from operations.nodes()
     missing, wanted = [], []
-    for name in parsed.rest:
+    for name in parsed.args:
         try:
             wanted.append(pick("service", services, name).id)
-        except NotNamed as error:
+        except NameNotResolved as error:
             if error.ambiguous:
                 raise Refusal(f"multiple services found with provided prefix: {name}") from None
             missing.append(f"no such service: {name}")
@@ -183,7 +183,9 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
     def find(name: str) -> Mapping[str, Any]:
         return service_json(pick("service", known, name), with_defaults=True)
 
-    return inspected("service", parsed, find, lambda one: described(one, networks, context.now))
+    return format_inspect(
+        "service", parsed, find, lambda one: described(one, networks, context.now)
+    )
 
 
 def services_with_numbers(services: Sequence[Service], tasks: Sequence[Task]) -> list[Any]:
@@ -195,7 +197,7 @@ def services_with_numbers(services: Sequence[Service], tasks: Sequence[Task]) ->
 
 
 def _create(parsed: Parsed) -> Command:
-    image, *args = parsed.rest
+    image, *args = parsed.args
     service = NewService(
         image,
         tuple(args),
@@ -214,12 +216,12 @@ def _update(parsed: Parsed) -> Command:
     rollback = parsed.is_set("rollback")
     if rollback and not set(parsed.given) <= {"rollback", DETACH.name, QUIET.name}:
         raise UsageError("other flags may not be combined with --rollback", "--rollback")
-    return UpdateCommand(parsed.rest[0], service_change(parsed, is_update=True), rollback)
+    return UpdateCommand(parsed.args[0], service_change(parsed, is_update=True), rollback)
 
 
 def _scale(parsed: Parsed) -> Command:
     services: list[tuple[str, int | str]] = []
-    for word in parsed.rest:
+    for word in parsed.args:
         name, equals, count = word.partition("=")
         if not equals:
             raise UsageError(f"Invalid scale specifier '{word}'.", word)
@@ -229,14 +231,14 @@ def _scale(parsed: Parsed) -> Command:
             services.append((name, f"invalid replicas value {count}: {error}"))
     wrong = [f"{name}: {count}" for name, count in services if isinstance(count, str)]
     if len(wrong) == len(services):
-        raise UsageError("\n".join(wrong), parsed.rest[0])
+        raise UsageError("\n".join(wrong), parsed.args[0])
     return ScaleCommand(tuple(services))
 
 
-def task_list_syntax(play: Play, least: int, most: int | None) -> Syntax:
+def task_list_syntax(script: ScriptFunction, min_args: int, max_args: int | None) -> Syntax:
     """Return the syntax of `ps`."""
     flags = Flag("no-trunc", "switch"), Flag("no-resolve", "switch")
-    return list_syntax(play, *flags, least=least, most=most)
+    return list_syntax(script, *flags, min_args=min_args, max_args=max_args)
 
 
 GROUP = Group(
@@ -246,7 +248,7 @@ GROUP = Group(
         "update": Syntax(_update, FlagSet(*UPDATE_FLAGS), 1, 1),
         "scale": Syntax(_scale, FlagSet(DETACH, QUIET), 1, None),
         "rollback": Syntax(
-            lambda parsed: UpdateCommand(parsed.rest[0], rollback=True),
+            lambda parsed: UpdateCommand(parsed.args[0], rollback=True),
             FlagSet(DETACH, QUIET),
             1,
             1,

@@ -23,8 +23,7 @@ from simswarm.dockercli.formatters.stack_config import stack_config
 from simswarm.dockercli.objects import list_syntax
 from simswarm.dockercli.script import Script, Warn, ask, conversation, finish, run_all
 from simswarm.dockercli.stacks import NAMESPACE_LABEL
-from simswarm.model.compose import Config, Purpose, Remark
-from simswarm.model.compose import Refusal as StackRefusal
+from simswarm.model.compose import Config, Purpose, Remark, StackRefusal
 from simswarm.model.objects import Network, SecretOrConfig, Service
 from simswarm.model.versions import version
 from simswarm.wire.control import Removed, Request
@@ -44,7 +43,7 @@ class DeployCommand(Value, frozen=True):
     """True if `--detach` is given, not assumed."""
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Read the files, then create or update what they declare."""
         config = yield from _read(self.files, context)
         if not self.is_detached and (version(config.client) or _DETACHES) >= _DETACHES:
@@ -67,7 +66,7 @@ class ConfigCommand(Value, frozen=True):
     purpose: Purpose
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Read the files and print the result; no node is asked."""
         return stack_config((yield from _read(self.files, context)))
 
@@ -96,24 +95,24 @@ def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
         stack = label(service.spec.labels, NAMESPACE_LABEL)
         if stack is not None:
             counts[stack] = counts.get(stack, 0) + 1
-    return stack_list(counts, parsed.look)
+    return stack_list(counts, parsed.list_format)
 
 
 def _services(parsed: Parsed, context: CommandContext) -> Script[str]:
-    services = _of_stack((yield from operations.services()), parsed.rest[0])
+    services = _of_stack((yield from operations.services()), parsed.args[0])
     shown = services_with_numbers(services, (yield from operations.tasks()))
     kept = select(shown, parsed.filters, SERVICES)
-    return service_list(kept, parsed.look) if kept else _NOTHING.format(parsed.rest[0])
+    return service_list(kept, parsed.list_format) if kept else _NOTHING.format(parsed.args[0])
 
 
 def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
     services = yield from operations.services()
     tasks = yield from operations.tasks()
     nodes = yield from operations.nodes()
-    mine = [one.id for one in _of_stack(services, parsed.rest[0])]
+    mine = [one.id for one in _of_stack(services, parsed.args[0])]
     tasks = [one for one in tasks if one.service_id in mine]
     if not tasks:
-        raise Refusal(f"nothing found in stack: {parsed.rest[0]}")
+        raise Refusal(f"nothing found in stack: {parsed.args[0]}")
     return task_table(parsed, context, tasks, services, nodes)
 
 
@@ -141,7 +140,7 @@ def _remove_stack(stack: str) -> Script[str]:
 
 
 def _remove(parsed: Parsed, context: CommandContext) -> Script[str]:
-    return run_all(*map(_remove_stack, parsed.rest), keep_going=True)
+    return run_all(*map(_remove_stack, parsed.args), keep_going=True)
 
 
 def _of_stack(items: Sequence[T], stack: str) -> list[T]:
@@ -169,7 +168,7 @@ def _deploy(parsed: Parsed) -> Command:
     if resolve not in get_args(ResolveImage):
         raise UsageError(f"Invalid option {resolve} for flag --resolve-image", resolve)
     return DeployCommand(
-        parsed.rest[0],
+        parsed.args[0],
         files,
         parsed.is_set("prune"),
         cast("ResolveImage", resolve),
@@ -187,7 +186,7 @@ def _checked(syntax: Syntax) -> Syntax:
         if orchestrator != "swarm":
             known = "please use either kubernetes, swarm or all"
             raise UsageError(f'specified orchestrator "{orchestrator}" is invalid, {known}')
-        for name in parsed.rest:
+        for name in parsed.args:
             if not name.strip("'\" \t\n"):
                 raise UsageError(f'invalid stack name: "{name}"', name)
         return syntax.make(parsed)
@@ -195,7 +194,7 @@ def _checked(syntax: Syntax) -> Syntax:
     return syntax._replace(make=make, flags=syntax.flags.with_flags(Flag("orchestrator")))
 
 
-_FILE = Flag("compose-file", letter="c")
+_FILE = Flag("compose-file", shorthand="c")
 _DEPLOY = FlagSet(
     _FILE,
     Flag("prune", "switch"),
@@ -210,7 +209,7 @@ GROUP = Group(
         "config": Syntax(_config, FlagSet(_FILE, Flag("skip-interpolation", "switch"))),
         "deploy": _checked(Syntax(_deploy, _DEPLOY, 1, 1)),
         "ls": _checked(list_syntax(_list, usual=(FORMAT,))),
-        "services": _checked(list_syntax(_services, least=1, most=1)),
+        "services": _checked(list_syntax(_services, min_args=1, max_args=1)),
         "ps": _checked(task_list_syntax(_tasks, 1, 1)),
         "rm": _checked(Syntax(scripted(_remove), FlagSet(DETACH), 1, None)),
     },

@@ -41,9 +41,9 @@ from simswarm.dockercli.flags import (
 from simswarm.dockercli.script import (
     Conversation,
     Script,
-    answer,
     ask,
     conversation,
+    expect_result,
     prefixed,
     run_all,
 )
@@ -98,7 +98,7 @@ def _update_cluster(cluster: Cluster, spec: ClusterSpec, *rotate: Rotate) -> Scr
 
 
 def _join_token(parsed: Parsed, context: CommandContext) -> Script[str]:
-    role, quiet = parsed.rest[0], parsed.is_set("quiet")
+    role, quiet = parsed.args[0], parsed.is_set("quiet")
     said = ""
     if parsed.is_set("rotate"):
         which = Rotate.MANAGER_TOKEN if role == "manager" else Rotate.WORKER_TOKEN
@@ -145,7 +145,7 @@ class UnlockCommand(Value, frozen=True):
     """`docker swarm unlock`: the key comes from stdin."""
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Send the key to the manager that is asked."""
         try:
             key = context.read("-").decode(errors="replace").strip()
@@ -157,7 +157,7 @@ class UnlockCommand(Value, frozen=True):
             raise Refusal("Error: This node is not part of a swarm")
         if message == "swarm is not locked" or message.startswith(operations.NOT_A_MANAGER):
             raise Refusal("Error: swarm is not locked")
-        answer(result, Unlocked)
+        expect_result(result, Unlocked)
         return ""
 
 
@@ -268,7 +268,7 @@ class JoinCommand(Value, frozen=True):
     manager: str
     availability: Availability = Availability.ACTIVE
 
-    def converse(self, context: CommandContext) -> Conversation:
+    def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         asked = self.token.startswith("@")
         token = context.token(self.token[1:]) if asked else self.token
@@ -305,7 +305,7 @@ def _pools(text: str) -> tuple[IPv4Network, ...]:
 
 def _lifetime(text: str) -> int:
     """Parse `--cert-expiry`; 0 means the default."""
-    return values.span(text) or ClusterSpec().certificate_lifetime
+    return values.duration(text) or ClusterSpec().certificate_lifetime
 
 
 _INIT = (
@@ -316,7 +316,7 @@ _INIT = (
 )
 _NUMBERS: Mapping[str, tuple[str, Callable[[str], int]]] = {
     "cert-expiry": ("certificate_lifetime", _lifetime),
-    "dispatcher-heartbeat": ("dispatcher_heartbeat", values.span),
+    "dispatcher-heartbeat": ("dispatcher_heartbeat", values.duration),
     "max-snapshots": ("old_snapshots", values.unsigned),
     "snapshot-interval": ("snapshot_interval", values.unsigned),
     "task-history-limit": ("task_history_limit", values.integer),
@@ -349,7 +349,7 @@ _SPEC = (
 
 
 def _checked_join_token(parsed: Parsed) -> Command:
-    role = parsed.rest[0]
+    role = parsed.args[0]
     if role not in ("worker", "manager"):
         raise UsageError(f"unknown role {role}", role)
     return Scripted(_join_token, parsed)
@@ -375,7 +375,7 @@ def _ca(parsed: Parsed) -> Command:
         raise UsageError(_WITHOUT_ROOT)
     if certificate and not signers and parsed.last("ca-key") is None:
         raise UsageError(_WITHOUT_SIGNER)
-    lifetime = parsed.one("cert-expiry", values.span) or 0
+    lifetime = parsed.one("cert-expiry", values.duration) or 0
     return Scripted(partial(_rotate_root, lifetime=lifetime, signers=signers), parsed)
 
 
@@ -428,7 +428,7 @@ def _checked_init(parsed: Parsed) -> Command:
 
 def _join(parsed: Parsed) -> Command:
     availability = parsed.one("availability", _availability) or Availability.ACTIVE
-    manager = parsed.rest[0].partition(":")[0]  # addresses are names here, without ports
+    manager = parsed.args[0].partition(":")[0]  # addresses are names here, without ports
     return JoinCommand(parsed.last("token") or "", manager, availability)
 
 
@@ -440,7 +440,7 @@ GROUP = Group(
             FlagSet(
                 *(Flag("rotate", "switch"), QUIET, DETACH),
                 *(Flag("ca-cert"), Flag("ca-key"), _EXTERNAL_CA),
-                Flag("cert-expiry", check=values.span),
+                Flag("cert-expiry", check=values.duration),
             ),
         ),
         "init": Syntax(_checked_init, FlagSet(*_SPEC, *_INIT, *_ADDRESSES)),

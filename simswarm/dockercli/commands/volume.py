@@ -18,9 +18,9 @@ from simswarm.dockercli import values
 from simswarm.dockercli.api_json import volume_json
 from simswarm.dockercli.command import Command, CommandContext, Group, Syntax, scripted
 from simswarm.dockercli.flags import FORCE, FORMAT, QUIET, Flag, FlagSet, Parsed, UsageError
-from simswarm.dockercli.formatters.table import Columns, Look, listed
-from simswarm.dockercli.formatters.units import natural
-from simswarm.dockercli.objects import inspect_syntax, inspected, list_syntax, remove_syntax
+from simswarm.dockercli.formatters.table import Columns, ListFormat, format_list
+from simswarm.dockercli.formatters.units import natural_sort_key
+from simswarm.dockercli.objects import format_inspect, inspect_syntax, list_syntax, remove_syntax
 from simswarm.dockercli.operations import pick, volumes
 from simswarm.dockercli.script import Script, ask, conversation
 from simswarm.model.networks import Driver
@@ -35,24 +35,24 @@ class CreateVolumeCommand(Value, frozen=True):
     spec: VolumeSpec
 
     @conversation
-    def converse(self, context: CommandContext) -> Script[str]:
+    def start(self, context: CommandContext) -> Script[str]:
         """Request the volume; docker doesn't wait until the plugin has created it."""
         return (yield from ask(CreateVolume(self.spec), VolumeResult)).volume.spec.name
 
 
 def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
     shown = [volume_json(one) for one in (yield from volumes())]
-    return volume_list(shown, parsed.look, cluster=parsed.is_set("cluster"))
+    return volume_list(shown, parsed.list_format, cluster=parsed.is_set("cluster"))
 
 
 def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
     known = yield from volumes()
-    return inspected("volume", parsed, lambda name: volume_json(pick("volume", known, name)))
+    return format_inspect("volume", parsed, lambda name: volume_json(pick("volume", known, name)))
 
 
 def _update(parsed: Parsed, context: CommandContext) -> Script[str]:
     """Read the volume and write its spec, even without a change, as docker does."""
-    volume = pick("volume", (yield from volumes()), parsed.rest[0])
+    volume = pick("volume", (yield from volumes()), parsed.args[0])
     wanted = _AVAILABILITY.get(parsed.last("availability") or "", volume.spec.availability)
     spec = replace(volume.spec, availability=wanted)
     yield from ask(UpdateVolume(volume.id, volume.meta.version, spec), VolumeResult)
@@ -71,7 +71,7 @@ COLUMNS = Columns(
 CLUSTER_COLUMNS = Columns("Name Group Driver Availability Status", "", _HEADINGS, "Name")
 
 
-def volume_list(volumes: Sequence[Json], look: Look, *, cluster: bool) -> str:
+def volume_list(volumes: Sequence[Json], list_format: ListFormat, *, cluster: bool) -> str:
     """Print volumes in natural order of their names. `cluster`: show the columns for cluster
     volumes, which no template can change."""
     rows = [
@@ -87,12 +87,12 @@ def volume_list(volumes: Sequence[Json], look: Look, *, cluster: bool) -> str:
             "Availability": one["ClusterVolume"]["Spec"]["Availability"],
             "Status": _status(one["ClusterVolume"]),
         }
-        for one in sorted(volumes, key=lambda one: natural(one["Name"]))
+        for one in sorted(volumes, key=lambda one: natural_sort_key(one["Name"]))
     ]
     return (
-        listed(CLUSTER_COLUMNS, rows, Look("", look.quiet))
+        format_list(CLUSTER_COLUMNS, rows, ListFormat("", list_format.quiet))
         if cluster
-        else listed(COLUMNS, rows, look)
+        else format_list(COLUMNS, rows, list_format)
     )
 
 
@@ -106,8 +106,8 @@ def _status(volume: Json) -> str:
 _CLUSTER = ("group", "scope", "sharing", "availability", "type", "limit-bytes", "required-bytes")
 """Flags that make a volume a cluster volume. `--secret` alone doesn't, as in docker."""
 _CREATE = FlagSet(
-    Flag("driver", letter="d"),
-    Flag("opt", letter="o"),
+    Flag("driver", shorthand="d"),
+    Flag("opt", shorthand="o"),
     *map(Flag, ("name", "label", "secret", *_CLUSTER)),
     *(Flag(f"topology-{kind}", supported=False) for kind in ("required", "preferred")),
 )
@@ -128,12 +128,12 @@ def _create(parsed: Parsed) -> Command:
             "mount for a cluster volume"
         )
     name = parsed.last("name") or ""
-    if parsed.rest and name:
+    if parsed.args and name:
         raise UsageError(
             "conflicting options: cannot specify a volume-name through both --name and as a "
             "positional arg"
         )
-    return CreateVolumeCommand(_spec((*parsed.rest, name)[0], parsed))
+    return CreateVolumeCommand(_spec((*parsed.args, name)[0], parsed))
 
 
 def _spec(name: str, parsed: Parsed) -> VolumeSpec:
@@ -167,7 +167,7 @@ GROUP = Group(
         "ls": list_syntax(
             _list,
             Flag("cluster", "switch"),
-            usual=(Flag("filter", letter="f", supported=False), FORMAT, QUIET),
+            usual=(Flag("filter", shorthand="f", supported=False), FORMAT, QUIET),
         ),
         "rm": remove_syntax("volume", FORCE),
         "update": Syntax(scripted(_update), FlagSet(Flag("availability")), 1, 1),

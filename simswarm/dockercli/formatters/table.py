@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from simswarm.base.gotemplate import Struct, compiled, render, to_json
+from simswarm.base.gotemplate import Struct, parse_template, render, to_json
 
 MIN_WIDTH = 10
 GAP = 3
@@ -17,7 +17,7 @@ LABELS = "_Labels"
 """The key of a row's labels as a mapping; templates read one with `{{.Label "a"}}`."""
 
 
-class Look(NamedTuple):
+class ListFormat(NamedTuple):
     """The `--format` and `--quiet` options of a list command."""
 
     format: str = ""
@@ -44,30 +44,32 @@ class Columns(NamedTuple):
         return self.headings.get(field, words)
 
 
-def listed(columns: Columns, rows: Sequence[Mapping[str, Any]], look: Look) -> str:
-    """Write a list as docker does.
+def format_list(
+    columns: Columns, rows: Sequence[Mapping[str, Any]], list_format: ListFormat
+) -> str:
+    """Format a list as docker does.
 
     Raises:
         BadTemplate: the template is wrong.
     """
-    form = look.format
-    if look.quiet and form in ("", "table"):
+    form = list_format.format
+    if list_format.quiet and form in ("", "table"):
         return "\n".join(str(row[columns.id]) for row in rows)
     if form in ("", "table"):
         fields = columns.shown.split()
         cells = [[columns.heading(field) for field in fields]]
         cells += [[str(row[field]) for field in fields] for row in rows]
-        return tabulated(cells)
+        return align_columns(cells)
     if form == "json":
         return "\n".join(map(to_json, map(_visible, rows)))
     template = form.removeprefix("table ").replace("\\t", "\t").replace("\\n", "\n")
-    compiled(template)
+    parse_template(template)  # report its errors even if there are no rows
     ordered = [_for_templates(row, columns) for row in rows]
     lines = [render(template, row) for row in ordered]
     if form.startswith("table "):
         fields = f"{columns.shown} {columns.more}".split()
         lines.insert(0, render(template, {field: columns.heading(field) for field in fields}))
-    return tabulated([line.split("\t") for line in lines])
+    return align_columns([line.split("\t") for line in lines])
 
 
 def _visible(row: Mapping[str, Any]) -> dict[str, Any]:
@@ -80,7 +82,7 @@ def _for_templates(row: Mapping[str, Any], columns: Columns) -> Struct:
     return Struct(columns.type, _visible(row), **methods)
 
 
-def tabulated(lines: Sequence[Sequence[str]]) -> str:
+def align_columns(lines: Sequence[Sequence[str]]) -> str:
     """Align cells: a column is as wide as its widest cell plus `GAP`, and at least `MIN_WIDTH`."""
     widths: dict[int, int] = {}
     for line in lines:

@@ -11,15 +11,15 @@ from ipaddress import IPv4Network, ip_address
 from simswarm.base.time import MILLISECOND, Duration
 from simswarm.base.values import replace
 from simswarm.dockercli import Conversation, Done, NodeChange, operations
-from simswarm.dockercli.api_json import SWARM_PORT, Json, cluster_spec_json, filled, trust_json
+from simswarm.dockercli.api_json import SWARM_PORT, Json, cluster_spec_json, omit_empty, trust_json
 from simswarm.dockercli.errors import Refusal, rpc_error
-from simswarm.dockercli.new_networks import parse_subnet
 from simswarm.engineapi.bodies import decode
 from simswarm.engineapi.endpoints.nodes import availability_of
 from simswarm.engineapi.errors import ApiError, api_error, not_simulated
 from simswarm.engineapi.request import NEVER, ApiRequest, Routes
 from simswarm.manager.controlapi.cluster import validate_cluster
 from simswarm.model.defaults import ADDRESS_POOL
+from simswarm.model.networks import parse_subnet
 from simswarm.model.objects import Cluster, TLSInfo
 from simswarm.model.specs import Availability, ClusterSpec, ExternalCA
 from simswarm.node import refusals
@@ -82,7 +82,7 @@ async def swarm_info(request: ApiRequest) -> Json:
         found = await request.ask(control.ListNodes(), control.NodeList)
     except Refusal as refusal:
         return info | {"Error": api_error(refusal.error).message, "Cluster": _UNKNOWN_CLUSTER}
-    return info | filled(
+    return info | omit_empty(
         Nodes=len(found.nodes),
         Managers=len(found.managers),
         Cluster=_json(request, cluster),
@@ -104,7 +104,7 @@ def _json(request: ApiRequest, cluster: Cluster) -> Json:
     spec["Raft"]["HeartbeatTick"] = extras.get("HeartbeatTick", raft.heartbeat_ticks)
     spec["CAConfig"]["ForceRotate"] = cluster.spec.force_rotation
     pool = cluster.spec.address_pool
-    return request.head(cluster) | {
+    return request.metadata(cluster) | {
         "Spec": decode(spec, "Spec"),
         "TLSInfo": trust_json(TLSInfo(root.certificate, key_id_of(root.certificate))),
         "RootRotationInProgress": root.rotation is not None,
@@ -255,7 +255,7 @@ async def _init(request: ApiRequest) -> str:
     spec = _first_spec(request, body)
     node_id = (await request.ask(control.InitSwarm(spec), control.Info)).node_id
     request.daemon.address, request.daemon.port = address
-    extras = filled(**_extras(body["Spec"]), DataPathPort=body.get("DataPathPort"))
+    extras = omit_empty(**_extras(body["Spec"]), DataPathPort=body.get("DataPathPort"))
     extras["DefaultAddrPool"] = body.get("DefaultAddrPool", [spec.address_pool]) or None
     request.engines.state.extras[(await _cluster(request)).id] = extras
     await request.session.spend(WATCH_DELAY)  # dockerd answers when it watches its manager

@@ -162,12 +162,12 @@ class Swarm:
             return scenario.model_copy(update={"expect": (), "until": CALM + REST})
         return scenario
 
-    def catch(self, seed: int) -> Counterexample:
+    def counterexample(self, seed: int) -> Counterexample:
         """Return the failing scenario of a seed, without shrinking it."""
         scenario, outcome = self._failed(seed)
         return caught(seed, scenario, outcome, len(scenario.events))
 
-    def make_small(self, seed: int, on_text: OnText | None = None) -> Counterexample:
+    def shrink(self, seed: int, on_text: OnText | None = None) -> Counterexample:
         """Leave out and simplify until nothing more can go."""
         return smallest(*self._failed(seed), on_text)
 
@@ -210,9 +210,9 @@ def smallest(
 ) -> Counterexample:
     """Return the smallest scenario that fails in the same way as this one."""
 
-    def on_best(best: Scenario, _: RunOutcome, played: int) -> None:
+    def on_best(best: Scenario, _: RunOutcome, runs: int) -> None:
         if on_text is not None:
-            on_text(written(best), played)
+            on_text(written(best), runs)
 
     assert outcome.failure is not None, "only a failing run can be shrunk"
     shrinker = scenario_shrinker(scenario, outcome, on_best=on_best)
@@ -220,7 +220,7 @@ def smallest(
     necessary = shrinker.necessary()
     failure = shrinker.result.like(outcome.failure)
     made = caught(small.seed, small, shrinker.result, len(scenario.events), failure)
-    return dataclasses.replace(made, necessary=necessary, played=shrinker.played)
+    return dataclasses.replace(made, necessary=necessary, runs=shrinker.runs)
 
 
 def caught(

@@ -17,12 +17,12 @@ from typing import Any, NamedTuple
 from pydantic import ValidationError
 
 from simswarm.base.errors import InvalidSpec, SimswarmError
-from simswarm.dockercli.errors import Refusal as CommandRefusal
+from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.local_networks import LOCAL_DRIVERS, NOT_FOR_SERVICES
 from simswarm.dockercli.new_networks import check_network
 from simswarm.dockercli.stack_services import UnknownWord, service_specs
 from simswarm.dockercli.stacks import network_spec, used_networks, with_default_network
-from simswarm.dockercli.values import MOST_REPLICAS
+from simswarm.dockercli.values import MAX_REPLICAS
 from simswarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.manager.controlapi.networks import validate_network
 from simswarm.manager.controlapi.secrets_configs import validate_secret_or_config
@@ -31,7 +31,7 @@ from simswarm.manager.controlapi.validation import (
     NANO_CPUS_MIN,
     validate_service_spec,
 )
-from simswarm.model.compose import Config, Purpose, Refusal
+from simswarm.model.compose import Config, Purpose, StackRefusal
 from simswarm.model.constraints import parse
 from simswarm.model.secrets_configs import KINDS, SecretOrConfigSpec
 from simswarm.model.specs import Replicated, ServiceSpec
@@ -143,7 +143,7 @@ def _read_as(version: str, sources: Sequence[Source], files: Files, purpose: Pur
         if files.default_network:
             config = with_default_network(config)
         services = service_specs(config)
-    except Refusal as refusal:
+    except StackRefusal as refusal:
         report.refuse(refusal, config)
     report.check_files(config)
     report.check_networks(config)
@@ -162,7 +162,7 @@ def _compose_files(sources: Sequence[Source]) -> tuple[list[ComposeFile], Locked
     try:
         locked = LockedFiles.model_validate(first[LOCKED])
     except ValidationError:
-        raise Refusal(f"'{LOCKED}' is not as in a locked scenario", (LOCKED,)) from None
+        raise StackRefusal(f"'{LOCKED}' is not as in a locked scenario", (LOCKED,)) from None
     files[0] = files[0]._replace(content={key: one for key, one in first.items() if key != LOCKED})
     return [*files, *(ComposeFile(files[0].name, one) for one in locked.more)], locked
 
@@ -209,15 +209,15 @@ class _Report:
             hint = hint_for(words, path)
         self.problems.append(source.document.problem(code, words, where, hint, key=key))
 
-    def refuse(self, refusal: Refusal, config: Config) -> None:
+    def refuse(self, refusal: StackRefusal, config: Config) -> None:
         """Report what docker refuses, and the further errors in the file."""
         code = "E161" if isinstance(refusal, UnknownWord) else "E160"
         for one in (refusal, *refusal.others):
             hint = one.hint
             if (undefined := _UNDEFINED.search(one.message)) is not None:
                 section = f"{undefined[1]}s"
-                near = did_you_mean(undefined[2], dict(getattr(config, section)))
-                hint = near or f"declare it under '{section}' of the stack"
+                suggestion = did_you_mean(undefined[2], dict(getattr(config, section)))
+                hint = suggestion or f"declare it under '{section}' of the stack"
             self._add(code, one.message, one.path, hint, file=refusal.file, key=one.is_key)
 
     def warn(self, config: Config, contents: Sequence[Mapping[str, Any]]) -> None:
@@ -240,7 +240,7 @@ class _Report:
         for index, file in enumerate(files):
             try:
                 missing = empty_variables(file.data(client(version)), variables)
-            except Refusal:
+            except StackRefusal:
                 continue  # loading the file reports it
             for name, path in missing.items():
                 hint = f"--env {name}=…, 'env' in the scenario, or a default: ${{{name}:-…}}"
@@ -272,7 +272,7 @@ class _Report:
             try:
                 check_network(spec)
                 validate_network(spec)
-            except (CommandRefusal, SimswarmError) as error:
+            except (Refusal, SimswarmError) as error:
                 self._add("E160", str(error), ("networks", key), key=True)
                 continue
             if network.driver in LOCAL_DRIVERS:
@@ -281,8 +281,8 @@ class _Report:
 
     def check_service(self, spec: ServiceSpec) -> None:
         """Report a service that the swarm refuses, or a simulation."""
-        if isinstance(spec.mode, Replicated) and spec.mode.replicas > MOST_REPLICAS:
-            message = f"more than {MOST_REPLICAS:,} replicas of a service are not supported"
+        if isinstance(spec.mode, Replicated) and spec.mode.replicas > MAX_REPLICAS:
+            message = f"more than {MAX_REPLICAS:,} replicas of a service are not supported"
             self._add("E105", message, ("services", spec.name, "deploy", "replicas"))
         try:
             validate_service_spec(spec)

@@ -53,7 +53,7 @@ class Names(NamedTuple):
     services: tuple[str, ...]
     zones: tuple[str, ...]
 
-    def listed(self, kind: str) -> str:
+    def hint_for(self, kind: str) -> str:
         """Return a hint that says which names of a kind there are."""
         known = {"node": self.nodes, "service": self.services, "zone": self.zones}[kind]
         if not known:
@@ -102,7 +102,7 @@ def _sample(names: Names) -> dict[str, Any]:
     }
 
 
-def wrong_references(reading: Reading) -> list[Problem]:
+def reference_problems(reading: Reading) -> list[Problem]:
     """Return an error for every invalid reference in a scenario."""
     checker = _Checker(reading)
     checker.events()
@@ -283,7 +283,7 @@ class _Checker:
         if len(variable.parts) == 2 and variable.dashed and whole in known:
             hint = f"a name with dashes is written {variable.parts[0]}['{whole}']"
         else:
-            hint = did_you_mean(name, known) or self._names.listed(kind)
+            hint = did_you_mean(name, known) or self._names.hint_for(kind)
         return 1, f"there is no {kind} '{name}'", hint
 
     # ── sweeps ───────────────────────────────────────────────────────────────────────────────

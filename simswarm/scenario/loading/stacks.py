@@ -219,7 +219,7 @@ def _are_paths(value: Any) -> bool:
     return is_list and all(isinstance(one, str) for one in value)
 
 
-def command_of(line: str, stdin: str | bytes, scenario: Scenario) -> Docker:
+def parse_docker_action(line: str, stdin: str | bytes, scenario: Scenario) -> Docker:
     """Return a command line that a person or a test types, as an action.
 
     Files are relative to the current folder. Stacks are read with the scenario's client and
@@ -239,7 +239,7 @@ def command_of(line: str, stdin: str | bytes, scenario: Scenario) -> Docker:
         return Docker(command=line, payload=held)
     if isinstance(command, UnlockCommand):
         # the key itself is used, and only its fingerprint kept
-        held = hold("secret", data, Files(None, in_clear=True))
+        held = hold("secret", data, Files(None, keep_secrets=True))
         return Docker(command=line, payload=held)
     # in quotes: a line may look like a mapping
     document = Document(json.dumps(line, ensure_ascii=False), "command")

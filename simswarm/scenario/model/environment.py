@@ -18,7 +18,7 @@ from typing import Annotated
 
 from simswarm.base.values import Value
 from simswarm.model.secrets_configs import fingerprint
-from simswarm.scenario.grammar.forms import Read, describe, text_of, wrong
+from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, text_of
 
 _SECRET = re.compile(
     r"PASSW(OR)?D|PASSPHRASE|SECRET|TOKEN|CREDENTIAL|(PASS|PWD|KEYS?|SALT)[0-9]*($|[^A-Z])"
@@ -57,13 +57,13 @@ def is_secret(name: str, value: str) -> bool:
     return value != "" and (named or _PRIVATE.search(value) is not None)
 
 
-def read_variable(name: str, value: object, *, in_clear: bool = False) -> Variable:
+def read_variable(name: str, value: object, *, keep_secrets: bool = False) -> Variable:
     """Read the value of a variable in a scenario or in a file of variables.
 
     Args:
         name: The variable's name, which tells if it is a secret.
         value: A text, number or boolean; `{sha256: …}` in locked scenarios.
-        in_clear: Keep the values of secrets, for a live run.
+        keep_secrets: Keep the values of secrets, for a live run.
     """
     match value:
         case Variable():
@@ -77,11 +77,11 @@ def read_variable(name: str, value: object, *, in_clear: bool = False) -> Variab
         case _:
             hint = '"" is an empty value' if value is None else ""
             message = f"the value of a variable is a text, not {describe(value)}"
-            raise wrong("E103", message, hint)
+            raise invalid("E103", message, hint)
     if not is_secret(name, text):
         return Variable(text)
     shown = fingerprint(text.encode())
-    return Variable(text if in_clear else shown, shown)
+    return Variable(text if keep_secrets else shown, shown)
 
 
 class BadLine(ValueError):
@@ -118,6 +118,8 @@ def _write(value: Variable) -> object:
 
 VariableField = Annotated[
     Variable,
-    Read(partial(read_variable, ""), _write, {"type": ["string", "number", "boolean", "object"]}),
+    CustomSyntax(
+        partial(read_variable, ""), _write, {"type": ["string", "number", "boolean", "object"]}
+    ),
 ]
 """A field that holds the value of a variable."""

@@ -1,4 +1,4 @@
-"""Records the file and line of a scenario's parts, which are no part of its meaning."""
+"""Records the file and line of a scenario's parts."""
 
 from __future__ import annotations
 
@@ -6,20 +6,19 @@ from dataclasses import dataclass, field
 
 from pydantic import PrivateAttr
 
-from simswarm.scenario.grammar.forms import Frozen
+from simswarm.scenario.grammar.forms import FrozenModel
 
 
 @dataclass(frozen=True)
 class Origin:
-    """File and line of a part, and remarks on it. Equal to every other origin: no part of the
-    meaning."""
+    """File, line and warnings of a part. It is ignored when scenarios are compared."""
 
     file: str = field(default="", compare=False)
     line: int = field(default=0, compare=False)
     warnings: tuple[str, ...] = field(default=(), compare=False)
 
 
-class Located(Frozen):
+class Located(FrozenModel):
     """Base of parts that know the line of the file at which they begin."""
 
     _origin: Origin = PrivateAttr(default_factory=Origin)

@@ -58,7 +58,7 @@ class Problem(NamedTuple):
         """`error` or `warning`."""
         return "error" if self.is_error else "warning"
 
-    def fields(self) -> dict[str, str | int]:
+    def to_json(self) -> dict[str, str | int]:
         """Return the problem as JSON, without the excerpt."""
         names = ("code", "severity", "message", "hint", "file", "line", "column", "length")
         return {name: getattr(self, name) for name in names}
@@ -94,12 +94,12 @@ class ScenarioErrors(ScenarioError):
         super().__init__(printable("\n".join(problem.text() for problem in self.problems)))
 
 
-def in_order(problems: Iterable[Problem]) -> list[Problem]:
+def sorted_problems(problems: Iterable[Problem]) -> list[Problem]:
     """Problems by file and place, each once."""
     return sorted(dict.fromkeys(problems), key=lambda one: (one.file, one.line, one.column))
 
 
-def warned_once(problems: Sequence[Problem]) -> list[Problem]:
+def without_repeated_warnings(problems: Sequence[Problem]) -> list[Problem]:
     """Merge equal warnings about a key, image or variable of a file; each stands at its first
     place."""
     places = Counter((problem.file, problem.code, problem.message) for problem in problems)
@@ -115,5 +115,5 @@ def warned_once(problems: Sequence[Problem]) -> list[Problem]:
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
     """Return a hint with the most similar known word, or an empty string."""
-    near = difflib.get_close_matches(name, list(known), n=1, cutoff=0.6)
-    return f"did you mean '{near[0]}'?" if near else ""
+    matches = difflib.get_close_matches(name, list(known), n=1, cutoff=0.6)
+    return f"did you mean '{matches[0]}'?" if matches else ""
