@@ -48,7 +48,8 @@ def on_append(raft: Raft, message: AppendEntries) -> None:
             return
         log.merge(message.entries)
     proved = previous + len(message.entries)
-    log.commit_to(min(message.commit, proved))
+    if message.commit > log.committed:
+        log.commit_to(min(message.commit, proved))
     _acknowledge(raft, message.source, proved)
 
 

@@ -24,6 +24,8 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Sequence
 
+from msgspec import Struct
+
 from simswarm.base.errors import StorageCorrupt
 from simswarm.raft.messages import Entry, EntryKind, Index, Snapshot, Term
 
@@ -225,7 +227,7 @@ class Log:
         taken = tuple(self._entries[self.submitted_index - self.compacted_index :])
         last = taken[-1]
         self.submitted_index = last.index
-        self._writes.append(_WriteUnderWay(last.term, last.index))
+        self._writes.append(_WriteUnderWay(last.term, last.index, last.index))
         return taken
 
     def compact(self, index: Index) -> None:
@@ -251,7 +253,7 @@ class Log:
 
     def submit_snapshot(self, snapshot: Snapshot) -> None:
         """Note that a snapshot is being written; its write proves everything up to its index."""
-        self._writes.append(_WriteUnderWay(snapshot.term, snapshot.index))
+        self._writes.append(_WriteUnderWay(snapshot.term, snapshot.index, snapshot.index))
 
     def on_persisted(self, term: Term, index: Index) -> None:
         """Note that the write that ended with this entry, and all writes before it, are durable."""
@@ -277,13 +279,12 @@ class Log:
         _check_order(self._entries, self.compacted_index, self.compacted_term)
 
 
-class _WriteUnderWay:
+class _WriteUnderWay(Struct, gc=False):
     """A write: its last entry, and the highest index that its completion still proves durable."""
 
-    def __init__(self, term: Term, index: Index) -> None:
-        self.term = term
-        self.index = index
-        self.proves = index
+    term: Term
+    index: Index
+    proves: Index
 
 
 def after_snapshot(entries: Sequence[Entry], snapshot: Snapshot) -> Sequence[Entry]:

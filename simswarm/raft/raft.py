@@ -45,6 +45,17 @@ NO_VOTE: RaftID = 0
 class Raft:
     """One member. Only functions of this package change it."""
 
+    # Without slots, Python is slow to read from objects with over 30 attributes (5 % of a commit).
+    __slots__ = (
+        "_entropy", "append_due", "config", "election_elapsed", "election_timeout", "fatal_error",
+        "heartbeat_elapsed", "holds_reads", "id", "ignored", "is_voter", "leader", "leader_elapsed",
+        "log", "membership", "messages", "outgoing_voting", "peers", "pending_change",
+        "pending_snapshot", "progress", "quorum_checked", "rare_output_due", "reads", "reads_busy",
+        "role", "sent_timeout_now", "snapshot", "steps_down_at", "term", "term_unwritten", "ticks",
+        "transfer_ends", "transferee", "unapplied_bytes", "uses_leases", "vote", "voter_peers",
+        "votes", "voting", "watches_entries",
+    )  # fmt: skip
+
     def __init__(
         self, config: RaftConfig, entropy: Entropy, log: Log, hard_state: HardState | None
     ) -> None:

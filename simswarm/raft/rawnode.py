@@ -242,17 +242,19 @@ class RawNode:
 
     def persisted(self, term: Term, index: Index) -> None:
         """Report that the write that ended with this entry, and all before it, are durable."""
-        self.raft.log.on_persisted(term, index)
-        if self.raft.role is _LEADER:
-            leader.on_persisted(self.raft)
+        raft = self.raft
+        raft.log.on_persisted(term, index)
+        if raft.role is _LEADER:
+            leader.on_persisted(raft)
 
     def has_ready(self) -> bool:
         """True if there is work for the owner."""
-        raft, log, stored = self.raft, self.raft.log, self._stored
+        raft = self.raft
+        if raft.messages or raft.append_due:
+            return True
+        log, stored = raft.log, self._stored
         return (
-            bool(raft.messages)
-            or raft.append_due
-            or log.applied != log.committed
+            log.applied != log.committed
             or log.submitted_index != log.last_index
             or raft.term != stored.term
             or raft.vote != stored.vote
@@ -277,7 +279,13 @@ class RawNode:
         entries = log.take_unwritten() if log.submitted_index != log.last_index else ()
         messages, raft.messages = tuple(raft.messages), []
         hard_state = self._take_hard_state(entries)
-        soft = self._take_soft_state()
+        soft = None  # checked here, because it seldom changes and calls are slow
+        if (
+            raft.role is not self._soft_role
+            or raft.leader != self._soft_leader
+            or raft.term != self._soft_term
+        ):
+            soft = self._take_soft_state()
         if raft.rare_output_due or (raft.holds_reads and committed):
             raft.rare_output_due = False
             states = reads.take_results(raft)
@@ -310,14 +318,8 @@ class RawNode:
         self._stored = HardState(raft.term, raft.vote, raft.log.committed)
         return self._stored
 
-    def _take_soft_state(self) -> SoftState | None:
+    def _take_soft_state(self) -> SoftState:
         raft = self.raft
-        if (
-            raft.role is self._soft_role
-            and raft.leader == self._soft_leader
-            and raft.term == self._soft_term
-        ):
-            return None
         self._soft_role, self._soft_leader, self._soft_term = raft.role, raft.leader, raft.term
         return SoftState(raft.role, raft.leader, raft.term)
 

@@ -29,7 +29,7 @@ from tests.raft.harness import FixedEntropy, Group, drain, log_of, member, say, 
 
 def slots(thing: object) -> dict[str, object]:
     """Everything an object holds; True and 1 told apart."""
-    names = vars(thing)
+    names = getattr(thing, "__slots__", None) or vars(thing)
     return {name: (type(value), value) for name in names for value in [getattr(thing, name)]}
 
 
