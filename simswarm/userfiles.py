@@ -6,7 +6,7 @@ than fits into memory. These are refused with an `OSError`.
 Invariants:
     I1. Only regular files are opened, and opening never waits.
     I2. Nothing longer than the caller allows is read, and nothing unpacks to more than
-        `MOST_UNPACKED` or `MOST_LINES`.
+        `MOST_UNPACKED` or `MOST_LINES` for each `PACKED_STEP` of its size.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import gzip
 import os
 import stat
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, BinaryIO
 
@@ -24,6 +25,8 @@ MOST_UNPACKED = 300_000_000
 """Bytes that a packed trace or recording may hold: two million records of a usual trace."""
 MOST_LINES = 1_500_000
 """Of the same; each takes a few hundred bytes of memory, however short it is."""
+PACKED_STEP = 10_000_000
+"""Both limits rise with every step of this many packed bytes, so that large runs can be read."""
 _READING = sum(
     getattr(os, name, 0)  # Windows has only the last
     for name in ("O_RDONLY", "O_NONBLOCK", "O_NOCTTY", "O_CLOEXEC", "O_BINARY")
@@ -76,10 +79,21 @@ def read_file(path: Path, most: int) -> bytes:
 
 def write_atomically(path: Path, content: bytes) -> None:
     """Write a file, and create its folder if needed. Readers never see a part of the file."""
+    with replacing(path) as file:
+        file.write(content)
+
+
+@contextmanager
+def replacing(path: Path) -> Iterator[BinaryIO]:
+    """Yield a new file, which takes the place of `path` if the block ends without an error."""
     path.parent.mkdir(parents=True, exist_ok=True)
     temporary = path.with_name(path.name + ".part")
-    temporary.write_bytes(content)
-    temporary.replace(path)
+    try:
+        with temporary.open("wb") as file:
+            yield file
+        temporary.replace(path)
+    finally:
+        temporary.unlink(missing_ok=True)
 
 
 def read_lines(stream: IO[bytes] | gzip.GzipFile) -> Iterator[bytes]:
@@ -99,23 +113,26 @@ def unpacked_lines(packed: IO[bytes]) -> Iterator[bytes]:
 
     Raises:
         OSError: as `read_lines`, or (EFBIG) it holds more than `MOST_UNPACKED` bytes or
-            `MOST_LINES` lines.
+            `MOST_LINES` lines for each `PACKED_STEP` of its size.
         EOFError, zlib.error: it is damaged.
     """
+    size = packed.seek(0, os.SEEK_END)
+    steps = size // PACKED_STEP + 1
+    max_bytes, max_lines = steps * MOST_UNPACKED, steps * MOST_LINES
     # gzip notes the size at the end: most files that are too large are refused before any work
-    packed.seek(max(packed.seek(0, os.SEEK_END) - 4, 0))
-    left = MOST_UNPACKED - int.from_bytes(packed.read(4), "little")
+    packed.seek(max(size - 4, 0))
+    left = max_bytes - int.from_bytes(packed.read(4), "little")
     packed.seek(0)
     with gzip.GzipFile(fileobj=packed) as whole:
         whole.peek(1)  # what isn't packed at all has no size
         if left >= 0:
-            left = MOST_UNPACKED
+            left = max_bytes
             for number, line in enumerate(read_lines(whole)):
-                if number == MOST_LINES:
-                    raise OSError(errno.EFBIG, f"too large: more than {MOST_LINES:,} lines")
+                if number == max_lines:
+                    raise OSError(errno.EFBIG, f"too large: more than {max_lines:,} lines")
                 left -= len(line)
                 if left < 0:
                     break
                 yield line
     if left < 0:
-        raise OSError(errno.EFBIG, f"too large: it unpacks to more than {MOST_UNPACKED:,} bytes")
+        raise OSError(errno.EFBIG, f"too large: it unpacks to more than {max_bytes:,} bytes")

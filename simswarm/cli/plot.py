@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -145,7 +146,7 @@ def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
 
     kept = open_bundle(str(bundle))
     with trusting(kept):
-        records = list(kept.records())
+        records: Iterable[dict[str, Any]] = kept
         end = float(kept.result["simulated_seconds"])
         seconds = None if at is None else span_of(at, "--at") / 1e9
         if seconds is not None and seconds > end:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable
 from itertools import accumulate
 
 from simswarm.base.errors import InvalidSpec
@@ -20,7 +20,7 @@ MARKS: dict[Status, tuple[str, str, str]] = {
 MOST_LABELS = 40
 
 
-def spread(records: Sequence[Record], end: float, at: float | None = None) -> Drawing:
+def spread(records: Iterable[Record], end: float, at: float | None = None) -> Drawing:
     """Plot how the first change from `at` on reached the nodes, in front of all other changes.
 
     Raises:
@@ -69,7 +69,7 @@ def _arrivals(knowledge: Knowledge, task: ListedTask, began: float) -> list[tupl
     return sorted(arrivals)
 
 
-def views(records: Sequence[Record], end: float, at: float | None = None) -> Drawing:
+def views(records: Iterable[Record], end: float, at: float | None = None) -> Drawing:
     """Plot which node lists which task at one time, by default at the end.
 
     Raises:
@@ -109,7 +109,7 @@ def views(records: Sequence[Record], end: float, at: float | None = None) -> Dra
     return Drawing(figure, ("network", "task", "node", "status"), rows)
 
 
-def stale_entries(records: Sequence[Record], end: float) -> Drawing:
+def stale_entries(records: Iterable[Record], end: float) -> Drawing:
     """Plot the number of stale and missing entries of all nodes, with faults shaded.
 
     Raises:
@@ -141,7 +141,7 @@ def stale_entries(records: Sequence[Record], end: float) -> Drawing:
     return Drawing(figure, ("status", "seconds", "entries"), rows)
 
 
-def _knowledge(records: Sequence[Record]) -> Knowledge:
+def _knowledge(records: Iterable[Record]) -> Knowledge:
     knowledge = Knowledge(records)
     if not knowledge.attached:
         raise InvalidSpec("this run has no gossip; run it again with cluster.gossip on")

@@ -35,6 +35,8 @@ ENDINGS = {
     "network.partition": "network.heal",
     "network.link": "network.heal",
 }
+_MARKED = frozenset((*ENDINGS, *ENDINGS.values(), "event", "call"))
+"""The kinds of records that `faults` and `event_marks` read."""
 ROLES = {"follower": COLOURS[5], "candidate": COLOURS[4], "leader": COLOURS[0]}
 VERSIONS = (COLOURS[0], COLOURS[2], COLOURS[3], COLOURS[4])
 HATCHES = ("", "///", "...")
@@ -56,7 +58,7 @@ class Span:
     node: str = ""
 
 
-def running_tasks(records: Sequence[Record], end: float) -> Drawing:
+def running_tasks(records: Iterable[Record], end: float) -> Drawing:
     """Plot the running containers of each service in a panel of its own, stacked by image."""
     services = _running_by_service(records)
     busiest = sorted(services, key=lambda service: -len(services[service]))[:MAX_PANELS]
@@ -112,7 +114,7 @@ def _draw_service(axes: Axes, service: str, steps: _Counts, end: float) -> None:
     )
 
 
-def roles(records: Sequence[Record], end: float) -> Drawing:
+def roles(records: Iterable[Record], end: float) -> Drawing:
     """Plot when each manager was follower, candidate or leader, with faults shaded."""
     spans = role_spans(records, end)
     nodes = sorted({span.node: None for span in spans}, reverse=True)
@@ -147,7 +149,7 @@ def roles(records: Sequence[Record], end: float) -> Drawing:
     return Drawing(figure, ("node", "start", "end", "role"), rows)
 
 
-def failed_requests(records: Sequence[Record], end: float) -> Drawing:
+def failed_requests(records: Iterable[Record], end: float) -> Drawing:
     """Plot the failed requests of each second by reason, with faults shaded."""
     figure, axes = new_figure("Failed requests")
     mark_events(figure, records, end)
@@ -213,9 +215,10 @@ def role_spans(records: Iterable[Record], end: float) -> list[Span]:
     ]
 
 
-def mark_events(figure: Figure, records: Sequence[Record], end: float) -> None:
+def mark_events(figure: Figure, records: Iterable[Record], end: float) -> None:
     """Give a figure the time axis of a run: shade faults, number events, and list them below."""
-    spans, marks = faults(records, end), event_marks(records)
+    marked = [record for record in records if record["kind"] in _MARKED]
+    spans, marks = faults(marked, end), event_marks(marked)
     for axes in figure.axes:
         axes.set_xlim(0, end or 1)
         for span in spans:
@@ -330,7 +333,7 @@ def known_spans(records: Iterable[Record], end: float) -> list[Knowledge]:
     return sorted(spans)
 
 
-def exposure(records: Sequence[Record], end: float) -> Drawing:
+def exposure(records: Iterable[Record], end: float) -> Drawing:
     """Plot secrets and nodes over time."""
     spans = known_spans(records, end)
     lanes = sorted({(span.name, span.node): None for span in spans}, reverse=True)

@@ -69,7 +69,7 @@ def swarm_page(
 
 def _first_difference(*runs: Recording) -> Instant | None:
     """Return the time of the first record that differs, whatever the levels of the traces."""
-    traces = [[record for record in run.records if record.kind not in FULL_ONLY] for run in runs]
+    traces = [(record for record in run.records if record.kind not in FULL_ONLY) for run in runs]
     for left, right in zip_longest(*traces):
         if left != right:
             return int(min(record.t for record in (left, right) if record is not None))

@@ -33,7 +33,8 @@ import msgspec
 from simswarm.base.errors import ScenarioError
 from simswarm.base.trace import TraceRecord, record_of
 from simswarm.runner.results.result import Json
-from simswarm.userfiles import open_file, unpacked_lines, write_atomically
+from simswarm.sim.trace_store import TraceStore
+from simswarm.userfiles import open_file, replacing, unpacked_lines
 
 SUFFIX = ".swrun"
 DEFAULT_FOLDER = Path(".simswarm/runs")
@@ -84,24 +85,27 @@ def write_bundle(
     meta: Json,
 ) -> None:
     """Write a bundle; an existing one is replaced atomically."""
-    packed = io.BytesIO()
-    with zipfile.ZipFile(packed, "w") as archive:
+    with replacing(path) as file, zipfile.ZipFile(file, "w") as archive:
         _put(archive, LOCK, lock.encode())
-        _put(archive, TRACE, b"".join(_compress(trace_lines(records))), packed_already=True)
+        with archive.open(_part(TRACE, zipfile.ZIP_STORED), "w") as trace:
+            trace.writelines(_compress(trace_lines(records)))
         for number, view in enumerate(views):
             _put(archive, f"views/{number:04d}.json", _json(view))
         index = [{"t": view["t"], "file": f"{at:04d}.json"} for at, view in enumerate(views)]
         _put(archive, "views/index.json", _json({"views": index}))
         _put(archive, RESULT, _json(result))
         _put(archive, META, _json({"format": FORMAT, **meta}))
-    write_atomically(path, packed.getvalue())
 
 
-def _put(archive: zipfile.ZipFile, name: str, data: bytes, *, packed_already: bool = False) -> None:
+def _put(archive: zipfile.ZipFile, name: str, data: bytes) -> None:
+    archive.writestr(_part(name, zipfile.ZIP_DEFLATED), data)
+
+
+def _part(name: str, compression: int) -> zipfile.ZipInfo:
     info = zipfile.ZipInfo(name, _EPOCH)
-    info.compress_type = zipfile.ZIP_STORED if packed_already else zipfile.ZIP_DEFLATED
+    info.compress_type = compression
     info.external_attr = 0o644 << 16
-    archive.writestr(info, data)
+    return info
 
 
 def _compress(lines: Iterable[bytes]) -> Iterator[bytes]:
@@ -116,7 +120,7 @@ def _json(value: Any) -> bytes:
 
 
 class Bundle:
-    """A bundle that was opened."""
+    """A bundle that was opened. Its trace stays packed, and is unpacked line by line."""
 
     def __init__(self, path: Path) -> None:
         """Open a bundle.
@@ -181,9 +185,13 @@ class Bundle:
         for _, record in self.pairs():
             yield record
 
-    def trace(self) -> list[TraceRecord]:
-        """Return the records of the trace as the run had them."""
-        records = []
+    def __iter__(self) -> Iterator[Json]:
+        """Yield the records, from the first one in every loop."""
+        return self.records()
+
+    def trace(self) -> Sequence[TraceRecord]:
+        """Return the records of the trace as the run had them, most of a long one in a file."""
+        records = TraceStore()
         for record in self.records():
             t, node, kind = round(record.pop("t") * 1e9), record.pop("node"), record.pop("kind")
             fields = tuple(
