@@ -15,6 +15,7 @@ import typer
 from typer.core import TyperGroup
 from typer.main import get_command
 
+from simswarm.base.printable import printable
 from simswarm.cli import (
     about,
     check,
@@ -39,7 +40,7 @@ from simswarm.cli import (
     view,
 )
 from simswarm.cli import run as run_command
-from simswarm.cli.state import FORMATS, Format, say, state
+from simswarm.cli.state import FORMATS, Format, state
 from simswarm.scenario.shipped import shipped_scenarios
 
 COMMANDS: dict[str, Callable[..., None] | typer.Typer] = {
@@ -140,6 +141,8 @@ def flags(
 _SWITCHES = ("-q", "--quiet", "-v", "--verbose", "--no-progress")
 _TAKES_VALUE = ("--with",)
 """Options whose value may look like a flag of ours."""
+_TAKES_PATH = ("--env-file", "--out", "--trace")
+"""Options of `run` whose value may look like its scenario."""
 
 
 def global_flags_first(words: Sequence[str]) -> list[str]:
@@ -174,10 +177,15 @@ def _format(words: Sequence[str]) -> Format:
 
 
 def _acknowledge(words: Sequence[str]) -> None:
-    """Answer a plain `run FILE` at once: the imports that it needs take about a second."""
-    match words:
-        case ["run", file, *_] if os.path.isfile(file) or file in shipped_scenarios():
-            say(f"reading {file}", style="dim")
+    """Answer `run FILE` at once: the imports that it needs take about a second."""
+    command = next((word for word in words if word in COMMANDS), None)
+    if command != "run" or not {"-q", "--quiet", "-h", "--help"}.isdisjoint(words):
+        return
+    for before, word in pairwise(words[words.index("run") :]):
+        if before not in _TAKES_PATH and (os.path.isfile(word) or word in shipped_scenarios()):
+            # not `say`: on a terminal it imports rich, which would double the wait
+            sys.stderr.write(printable(f"reading {word}") + "\n")
+            return
 
 
 def run(words: Sequence[str]) -> int:

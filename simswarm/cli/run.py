@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import signal
 import threading
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, Refused, RunCrashed, guarded
+from simswarm.cli.progress import activity, simulated_time
 from simswarm.cli.state import say, state
 from simswarm.cli.variables import (
     ENV,
@@ -25,7 +27,7 @@ from simswarm.cli.variables import (
 if TYPE_CHECKING:
     from simswarm.runner.determinism import Difference
     from simswarm.runner.results.run import Run
-    from simswarm.runner.runner import Progress
+    from simswarm.runner.runner import Progress, ScenarioRunner
     from simswarm.scenario.model import Scenario
 
 FILE = Annotated[str, typer.Argument(help="A scenario file, or the name of a shipped scenario.")]
@@ -90,15 +92,11 @@ def run(
     asked = repeating(file, set, env, env_file, options)
     try:
         done = perform(scenario, seed, end, predict=predict)
+        again = _compare_again(done) if verify else None
     except Stopped as stopped:
-        report(stopped.run, asked, out, meta)
+        report(stopped.run, asked, out, meta, trace=trace)
         raise
-    again = _compare_again(done) if verify else None
-    if trace is not None:
-        from simswarm.runner.results.bundle import write_trace
-
-        write_trace(trace, done.records)
-    report(done, asked, out, meta, predict=predict)
+    report(done, asked, out, meta, trace=trace, predict=predict)
     if again is not None:
         say(f"NOT DETERMINISTIC: step {again.step}")
         say(f"  here       {again.mine}")
@@ -111,7 +109,11 @@ def _compare_again(done: Run) -> Difference | None:
     """Run again in a second process, and return the first step that differs."""
     from simswarm.runner.determinism import check_again
 
-    again = check_again(done, done.lock())
+    try:
+        with activity("running it again in a second process"):
+            again = check_again(done, done.lock())
+    except KeyboardInterrupt:
+        raise Stopped(done) from None
     if again is None:
         say(f"  identical in a second process: {done.digest}")
     return again
@@ -161,7 +163,7 @@ class Interrupted(Exception):
 def interruptible(progress: Progress) -> Iterator[Progress]:
     """Let Ctrl-C stop a run between two slices, so that nothing is lost; a second one ends at once.
 
-    Yields the same progress, which raises `Interrupted` after Ctrl-C.
+    Yields the same progress, which raises `Interrupted` after Ctrl-C. So does the end of the block.
     """
     was_pressed = False
 
@@ -184,6 +186,8 @@ def interruptible(progress: Progress) -> Iterator[Progress]:
         yield check_and_report
     finally:
         signal.signal(signal.SIGINT, before)
+    if was_pressed:
+        raise Interrupted
 
 
 def perform(
@@ -197,27 +201,26 @@ def perform(
     """
     from simswarm.base.errors import ScenarioError, Unsupported
     from simswarm.cli import show
-    from simswarm.cli.progress import simulated_time
     from simswarm.hunt.api import bug_of
     from simswarm.runner.bootstrap import FormationFailed
     from simswarm.runner.runner import ScenarioRunner
 
     show.header(scenario, scenario.seed if seed is None else seed, predict=predict)
-    runner = ScenarioRunner(scenario, seed=seed, until=until, views=True)
-    is_formed = False
+    if state.owns_process:
+        gc.freeze()  # searching the imported objects for garbage would take 3 % of a short run
+    with activity("creating the machines"):
+        runner = ScenarioRunner(scenario, seed=seed, until=until, views=True)
+    is_formed, done = False, None
     try:
         with bug_of(scenario), simulated_time() as shown, interruptible(shown) as progress:
             runner.form(progress)
             is_formed = True
             runner.play(progress)
-            return runner.finish()
+            done = runner.finish()
     except Interrupted:
         if not is_formed:  # the run hasn't begun, so there is nothing to keep
             raise KeyboardInterrupt from None
-        runner.interrupt()
-        so_far = runner.finish()
-        so_far.result["interrupted"] = True
-        raise Stopped(so_far) from None
+        raise Stopped(done or _end_early(runner)) from None
     except (ScenarioError, Unsupported, FormationFailed):
         raise
     except Exception as error:
@@ -230,6 +233,32 @@ def perform(
         partial_run = Run(scenario, runner.seed, scenario.until, result | {"error": text}, records)
         path = partial_run.save(DEFAULT_FOLDER / name, error=text)
         raise RunCrashed(error, str(path)) from error
+    return done
+
+
+def _end_early(runner: ScenarioRunner) -> Run:
+    """End a run after Ctrl-C, and return the part that was simulated."""
+    say(f"stopping at {runner.end / 1e9:.1f} s: saving what was simulated")
+    with activity("stopping"):
+        runner.interrupt()
+        so_far = runner.finish()
+    so_far.result["interrupted"] = True
+    return so_far
+
+
+def _save(done: Run, out: Path | None, trace: Path | None, meta: dict[str, Any]) -> Path:
+    """Write the bundle and the trace; a first Ctrl-C takes effect only afterwards."""
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER, write_trace
+
+    try:
+        with activity("saving the run"), interruptible(lambda *_: None):
+            bundle = done.save(folder=out or DEFAULT_FOLDER, **meta)
+            if trace is not None:
+                write_trace(trace, done.records)
+    except Interrupted:
+        say(f"saved {bundle}")
+        raise KeyboardInterrupt from None
+    return bundle
 
 
 def report(
@@ -238,15 +267,15 @@ def report(
     out: Path | None,
     meta: dict[str, Any],
     *,
+    trace: Path | None = None,
     predict: bool = False,
 ) -> None:
     """Print a run and save its bundle. `asked`: the arguments that repeat it."""
     from simswarm.cli import show
     from simswarm.report.story import Story, turning_points
-    from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
     done.command = show.run_command(*asked, "--seed", done.seed)
-    bundle = done.save(folder=out or DEFAULT_FOLDER, **meta)
+    bundle = _save(done, out, trace, meta)
     lines = Story().tell(done.records)
     show.story(lines, turning_points(lines, done.records) if predict and not state.quiet else ())
     show.verdicts(done)

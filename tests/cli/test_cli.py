@@ -6,14 +6,19 @@ import io
 import json
 import re
 import shlex
+import signal
 import subprocess
 import sys
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
 
 from simswarm.cli.app import global_flags_first, run
+from simswarm.cli.state import state
+from simswarm.runner import determinism
 from simswarm.runner.results.bundle import Bundle
+from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 
@@ -204,8 +209,6 @@ def test_verify_runs_again_in_a_second_process(cli):
 
 
 def test_a_run_that_is_not_the_same_again_ends_in_5_and_names_the_step(cli, monkeypatch):
-    from simswarm.runner import determinism
-
     honest = determinism.elsewhere
 
     def lying(request):
@@ -486,3 +489,54 @@ def test_a_large_run_reports_within_a_second_and_stays_the_same():
     runner.play(lambda *times: reports.append(times))
     assert sum(0 < now < 10**9 for now, _ in reports) > 10
     assert runner.finish().digest == ScenarioRunner(scenario).run().digest
+
+
+def test_the_first_line_comes_wherever_the_file_is_named(cli, here, monkeypatch):
+    monkeypatch.setattr(state, "owns_process", True)
+    (here / "a.env").touch()
+    words = ("-v", "run", "--until", "never", "--env-file", "a.env", "tiny.yaml")
+    assert cli(*words)[2].startswith("reading tiny.yaml\n")
+    assert "reading" not in cli(*words, "-q")[2]
+
+
+def press_ctrl_c_before(monkeypatch, owner, name: str) -> None:
+    original = getattr(owner, name)
+
+    def pressed(*args, **named):
+        signal.raise_signal(signal.SIGINT)
+        return original(*args, **named)
+
+    monkeypatch.setattr(owner, name, pressed)
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "flags", "verdict"),
+    [
+        (ScenarioRunner, "advance", (), "undecided"),
+        (ScenarioRunner, "finish", (), "pass"),
+        (determinism, "check_again", ("--verify",), "pass"),
+        (Run, "save", (), "pass"),
+    ],
+)
+def test_ctrl_c_keeps_bundle_and_trace_in_every_phase(
+    cli, here, monkeypatch, owner, name, flags, verdict
+):
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    press_ctrl_c_before(monkeypatch, owner, name)
+    try:
+        code, _, err = cli("run", "tiny.yaml", "--trace", "t.ndjson", *flags)
+    finally:
+        signal.signal(signal.SIGINT, before)
+    bundle = newest(here)
+    assert (code, bundle.result["verdict"]) == (130, verdict)
+    assert bundle.path.name in err
+    assert (here / "t.ndjson").read_bytes().splitlines() == list(bundle.lines())
+
+
+def test_a_sweep_loads_no_library_that_it_does_not_use(here):
+    words = ["sweep", "tiny.yaml", "--seeds", "1..1", "-j", "1", "--out", "o"]
+    command = [sys.executable, "-X", "importtime", "-m", "simswarm", *words]
+    printed = subprocess.run(command, capture_output=True, text=True, check=True).stderr
+    for module in ("numpy._core", "matplotlib", "yaml.reader", "rich.console"):
+        assert f" {module}\n" not in printed
+    assert (here / "o/runs.parquet").exists() == (find_spec("pyarrow") is not None)

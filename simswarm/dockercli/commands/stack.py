@@ -19,7 +19,6 @@ from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.filters import SERVICES, select
 from simswarm.dockercli.flags import DETACH, FORMAT, QUIET, Flag, FlagSet, Parsed, UsageError
 from simswarm.dockercli.formatters.services import service_list, stack_list
-from simswarm.dockercli.formatters.stack_config import stack_config
 from simswarm.dockercli.objects import list_syntax
 from simswarm.dockercli.script import Script, Warn, ask, conversation, finish, run_all
 from simswarm.dockercli.stacks import NAMESPACE_LABEL
@@ -69,6 +68,8 @@ class ConfigCommand(Value, frozen=True):
     @conversation
     def converse(self, context: CommandContext) -> Script[str]:
         """Read the files and print the result; no node is asked."""
+        from simswarm.dockercli.formatters.stack_config import stack_config  # imports PyYAML
+
         return stack_config((yield from _read(self.files, context)))
 
 

@@ -36,9 +36,9 @@ from simswarm.scenario.compose.decode import (
 from simswarm.scenario.compose.merge import merge
 from simswarm.scenario.compose.ports import ignored_addresses
 from simswarm.scenario.compose.schema import validate
-from simswarm.scenario.compose.syntax import InvalidYaml
 from simswarm.scenario.compose.variables import interpolate
 from simswarm.scenario.compose.yaml import StackDocument, text_of
+from simswarm.scenario.text.errors import InvalidYaml
 
 DeclaredT = TypeVar(
     "DeclaredT", compose.NetworkConfig, compose.VolumeConfig, compose.FileObjectConfig

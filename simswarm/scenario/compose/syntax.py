@@ -16,19 +16,10 @@ import yaml
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from simswarm.scenario.compose.client import Client
-from simswarm.scenario.text.errors import Place, Problem, ScenarioErrors
-from simswarm.scenario.text.positions import DEEPEST, Document, syntax_hint
+from simswarm.scenario.text.errors import InvalidYaml, Place, Problem
+from simswarm.scenario.text.positions import DEEPEST, TAG, Document, syntax_hint
 
-TAG = "tag:yaml.org,2002:"
 _LOADER = getattr(yaml, "CBaseLoader", yaml.BaseLoader)  # PyYAML can be built without libyaml
-
-
-class InvalidYaml(ScenarioErrors):
-    """A stack file isn't YAML. `docker_message` is docker's error, whose line may be inexact."""
-
-    def __init__(self, problem: Problem, line: int = 0) -> None:
-        super().__init__([problem])
-        self.docker_message = f"yaml: {f'line {line}: ' if line else ''}{problem.message}"
 
 
 def first_document(text: str, document: Document, client: Client) -> Node | None:

@@ -27,8 +27,9 @@ from ruamel.yaml.nodes import MappingNode, Node, ScalarNode
 from simswarm.dockercli.flags import quoted
 from simswarm.model.compose import Path, Refusal
 from simswarm.scenario.compose.client import Client
-from simswarm.scenario.compose.syntax import TAG, InvalidYaml, first_document
+from simswarm.scenario.text.errors import InvalidYaml
 from simswarm.scenario.text.positions import (
+    TAG,
     Builder,
     Document,
     is_merge,
@@ -202,6 +203,9 @@ class StackDocument(Document):
         super().__init__(text, file, partial(_Builder, client, self._doubles))
 
     def _parse(self, text: str) -> Node | None:
+        # imports PyYAML, which takes 2 % of a short run that has no stack file
+        from simswarm.scenario.compose.syntax import first_document
+
         return first_document(text, self, self._client)
 
     def read_by(self, client: Client) -> StackDocument:

@@ -94,6 +94,14 @@ class ScenarioErrors(ScenarioError):
         super().__init__(printable("\n".join(problem.text() for problem in self.problems)))
 
 
+class InvalidYaml(ScenarioErrors):
+    """A stack file isn't YAML. `docker_message` is docker's error, whose line may be inexact."""
+
+    def __init__(self, problem: Problem, line: int = 0) -> None:
+        super().__init__([problem])
+        self.docker_message = f"yaml: {f'line {line}: ' if line else ''}{problem.message}"
+
+
 def in_order(problems: Iterable[Problem]) -> list[Problem]:
     """Problems by file and place, each once."""
     return sorted(dict.fromkeys(problems), key=lambda one: (one.file, one.line, one.column))

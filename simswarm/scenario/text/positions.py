@@ -30,6 +30,8 @@ MOST_VALUES = 200_000
 MOST_SIGNS = 120_000
 """Reading them takes about 12 s; a rich stack of 500 services has 35,000."""
 _SIGNS = (":", ",", "- ")
+TAG = "tag:yaml.org,2002:"
+"""The start of YAML's own tags."""
 DEEPEST = 60
 _STRING_TAG = "tag:yaml.org,2002:str"
 _MERGE = "<<"
