@@ -18,8 +18,9 @@ from typing import NamedTuple
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import MILLISECOND
+from simswarm.base.values import replace
 from simswarm.raft import RaftConfig, RawNode
-from simswarm.raft.messages import Entry, HardState, RaftMessage, RequestVoteReply
+from simswarm.raft.messages import Entry, HardState, RaftMessage, RequestVote, RequestVoteReply
 from simswarm.raft.ready import Role
 from simswarm.sim.kernel import SimEnvironment
 from tools.papers.experiment import Runs, at_least, beside, quantile, table
@@ -45,6 +46,11 @@ class Setup(NamedTuple):
     jitter: float = 0.0
     candidate: Range | None = None
     backoff: bool = False
+    as_ocaml_raft: bool = False
+    """Follow the simulator of Raft Refloated where it differs from the Raft paper: a candidate
+    refuses the request that makes it step down, and nobody votes for a server that isn't eligible.
+    A candidate backs off if half of the others reject it, and only until it steps down.
+    One more server is eligible than `eligible` says, because it counts them from 0."""
 
 
 class Election:
@@ -62,7 +68,7 @@ class Election:
         members, entropy = tuple(range(1, setup.servers + 1)), Entropy(seed)
         for id in members[: setup.servers - setup.failed]:
             config = RaftConfig(id, members, check_quorum=False)
-            log = [Entry(1, 1, b"")] if id <= setup.eligible else []
+            log = [Entry(1, 1, b"")] if id <= setup.eligible or setup.as_ocaml_raft else []
             self._nodes[id] = RawNode(config, entropy, hard_state=HardState(1, 0, 0), entries=log)
             self._reset_timer(id)
 
@@ -92,11 +98,18 @@ class Election:
     def _deliver(self, message: RaftMessage) -> None:
         id, node = message.target, self._nodes[message.target]
         was_candidate, term = node.raft.vote == id, node.raft.term
+        setup = self._setup
+        is_refused = was_candidate or message.source > setup.eligible + 1
+        if setup.as_ocaml_raft and isinstance(message, RequestVote) and is_refused:
+            message = replace(message, last_index=0, last_term=0)  # Every log is longer.
         node.step(message)
-        if self._setup.backoff and isinstance(message, RequestVoteReply) and not message.granted:
+        if setup.backoff and isinstance(message, RequestVoteReply) and not message.granted:
+            enough = setup.servers // 2 + (not setup.as_ocaml_raft)
             self._rejections[id, message.term] += 1
-            self._backoff[id] += self._rejections[id, message.term] == self._setup.servers // 2 + 1
+            self._backoff[id] += self._rejections[id, message.term] == enough
         self._has_leader = node.raft.role is Role.LEADER
+        if setup.as_ocaml_raft and node.raft.role is Role.FOLLOWER:
+            self._backoff[id] = 0
         if was_candidate and node.raft.term > term:
             self._reset_timer(id)
         self._send(id)
@@ -110,9 +123,8 @@ class Election:
                 self._reset_timer(id)
                 delay += self._setup.write
             # With few eligible servers a shorter log alone wouldn't keep the others from winning.
-            if message.target in self._nodes and (
-                type(message) is not RequestVoteReply or message.target <= self._setup.eligible
-            ):
+            may_win = message.target <= self._setup.eligible or self._setup.as_ocaml_raft
+            if message.target in self._nodes and (type(message) is not RequestVoteReply or may_win):
                 self._env.call_in(round(delay * MILLISECOND), self._deliver, message)
 
 
@@ -150,7 +162,7 @@ class Paper:
         add("--write", type=float, help="ms to store a vote")
         add("--jitter", type=float, help="timers go off up to this many ms late")
         add("--candidate", type=_range, help="another timeout for candidates, such as 23-46")
-        add("--backoff", action="store_true", help="double it when a majority rejects a candidate")
+        add("--backoff", action="store_true", help="double it when a candidate is rejected")
         add("--trials", type=at_least(1), default=1000, help="elections for each timeout")
         parser.set_defaults(**self.setup._asdict())
 
@@ -206,10 +218,12 @@ RAFT = Paper(
 )
 REFLOATED = Paper(
     "Raft Refloated: elections",
-    "The defaults are those of the authors' simulator (ocaml-raft). Another version of it has 5 "
-    "eligible servers and 7 ± 2 ms, which agrees less. Its variants "
+    "The defaults are those of the authors' simulator (ocaml-raft), and so are two rules that the "
+    "Raft paper doesn't have: a candidate refuses the request that makes it step down, and nobody "
+    "votes for a server that isn't eligible. It counts servers from 0, so that one more is "
+    "eligible than its parameter says; the same holds here. Its variants "
     "are `--candidate 23-46`, `--backoff`, both, and `--eligible`.",
-    Setup(servers=5, failed=0, eligible=3, delay=5.0, deviation=3.0, write=0.0),
+    Setup(servers=5, failed=0, eligible=3, delay=5.0, deviation=3.0, write=0.0, as_ocaml_raft=True),
     {
         (12, 24): (17, 28, 64, 36.1),
         (25, 50): (26, 34, 65, 40.0),
