@@ -61,7 +61,7 @@ figures: $(VENV)/.test
 	$(BIN)/python -m tools.figures
 	$(BIN)/python -m tools.fidelity
 	$(BIN)/python -m tools.timers
-	for paper in swim lifeguard demers raft refloated; do $(BIN)/python -m tools.papers $$paper --out results/papers || exit; done
+	for paper in swim lifeguard demers raft refloated networkdb; do $(BIN)/python -m tools.papers $$paper --out results/papers || exit; done
 
 # dist/ gets a wheel and an sdist. The wheel must run where nothing else of this folder is.
 release: $(VENV)/.demo

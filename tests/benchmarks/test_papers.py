@@ -1,5 +1,7 @@
 """The experiments of the papers run at small sizes, resume, and can disagree."""
 
+from statistics import fmean
+
 import pytest
 
 from benchmarks.gossip import group_cost, swarm_cost
@@ -16,6 +18,7 @@ from tools.papers.__main__ import main
         "demers --sites 50 --trials 3",
         "lifeguard --members 8 -C 1 -D 6000 -I 64 --seconds 10 --threshold 9000",
         "lifeguard --members 8 -C 2 --alpha 2 4 --configs lifeguard --only threshold",
+        "networkdb --nodes 10 --trials 1 --samples 5",
         "raft --timeouts 150-300 --trials 5",
         "refloated --timeouts 150-155 --candidate 23-46 --backoff --trials 5",
     ],
@@ -57,6 +60,12 @@ def test_lifeguard_waits_for_three_confirmations_whatever_alpha_is():
 
 def test_equal_election_timeouts_drift_apart():
     assert elections.downtime(elections.RAFT.setup, (150, 150), 0) > 1000
+
+
+def test_elections_with_a_narrow_range_take_as_long_as_in_raft_refloated():
+    paper, timeout = elections.REFLOATED, (150, 155)
+    times = [elections.downtime(paper.setup, timeout, seed) for seed in range(300)]
+    assert fmean(times) == pytest.approx(paper.published[timeout][-1], rel=0.15)
 
 
 def test_the_benchmark_of_gossip_measures_groups_and_swarms():

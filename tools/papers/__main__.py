@@ -17,7 +17,7 @@ from pathlib import Path
 
 from simswarm.base.errors import SimswarmError
 from simswarm.campaign.journal import locked_folder
-from tools.papers import demers, elections, lifeguard, swim
+from tools.papers import demers, elections, lifeguard, networkdb, swim
 from tools.papers.experiment import Runs
 
 EXPERIMENTS = {
@@ -26,6 +26,7 @@ EXPERIMENTS = {
     "demers": (demers.add_options, demers.report),
     "raft": (elections.RAFT.add_options, elections.RAFT.report),
     "refloated": (elections.REFLOATED.add_options, elections.REFLOATED.report),
+    "networkdb": (networkdb.add_options, networkdb.report),
 }
 
 
