@@ -50,6 +50,7 @@ def _print(found: dict[str, Any]) -> None:
         pairs = list(zip(entry["verdicts"], entry["measured"], strict=True))
         rows.append((entry["name"], [f"{verdict} {_short(value)}" for verdict, value in pairs]))
     rows += [(f"{entry['name']} running", entry["running"]) for entry in found["services"]]
+    rows += [(f"{to} failed requests", pair) for to, pair in found["failed_requests"].items()]
     width = max(len(name) for name, _ in rows)
     for name, (a, b) in rows:
         mark, values = (" ", _short(a)) if a == b else ("*", f"{_short(a)} -> {_short(b)}")

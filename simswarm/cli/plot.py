@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from simswarm.base.errors import InvalidSpec
 from simswarm.cli.exits import Refused, guarded
 from simswarm.cli.state import put, put_result, say
 
@@ -152,9 +153,12 @@ def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
             raise Refused(f"--at {at}: the run ends at {end:g} s")
         if kind in OF_GOSSIP and all(record["kind"] != "overlay.network" for record in records):
             records = _with_gossip(kept, end)
-        if seconds is None:
-            return PLOTS[kind](records, end)
-        return {"spread": spread, "views": views}[kind](records, end, seconds)
+        try:
+            if seconds is None:
+                return PLOTS[kind](records, end)
+            return {"spread": spread, "views": views}[kind](records, end, seconds)
+        except InvalidSpec as error:  # The run has nothing to show.
+            raise Refused(f"{kept.path}: {error.message}") from error
 
 
 def _with_gossip(bundle: Bundle, end: float) -> list[dict[str, Any]]:

@@ -291,6 +291,23 @@ def test_diff_of_a_fork_names_the_event(cli):
     assert found["first_difference"]["t"] == 12.0
 
 
+def test_diff_shows_how_many_more_requests_fail_in_a_fork(cli, here):
+    (here / "shop.yaml").write_text("""
+simswarm: 1
+cluster: {managers: 1, workers: 0}
+stack: {services: {web: {image: "web:1", ports: ["80:80"]}}}
+traffic: [{to: web, rate: 2/s}]
+until: 8s
+""")
+    cli("run", "shop.yaml", "-q")
+    cli("run", "shop.yaml", "-q", "--fork-at", "5s", "--with", "crash: m1")
+    ((before, after),) = json.loads(cli("diff", "--last", "--format", "json")[1])[
+        "failed_requests"
+    ].values()
+    assert after == before + 6
+    assert f"* web failed requests  {before} -> {after}" in cli("diff", "--last")[1]
+
+
 def test_a_fork_without_an_event_is_the_same_run(cli, here):
     cli("run", "tiny.yaml", "-q")
     cli("run", "tiny.yaml", "-q", "--fork-at", "12s")

@@ -56,3 +56,4 @@ until: 8s
     assert run([*command, "--at", "6s"]) == 0
     assert sorted(row["status"] for row in read_csv(tmp_path / "views.csv")) == ["listed", "stale"]
     assert run([*command, "--at", "9s"]) == 2
+    assert run([*command, "--kind", "spread", "--at", "8s"]) == 2, "no change is left to show"

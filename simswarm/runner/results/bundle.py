@@ -253,6 +253,7 @@ def compare(a: Bundle, b: Bundle) -> Json:
         {entry["name"]: entry for entry in run.get("expectations", [])} for run in (one, other)
     ]
     services = [run.get("services", {}) for run in (one, other)]
+    failed = [_failed_requests(run) for run in (one, other)]
     return {
         "identical": one.get("digest") == other.get("digest"),
         "digests": [one.get("digest"), other.get("digest")],
@@ -262,6 +263,7 @@ def compare(a: Bundle, b: Bundle) -> Json:
         "leader_changes": [_elections(one), _elections(other)],
         "expectations": _side_by_side(expectations, verdicts="verdict", measured="measured"),
         "services": _side_by_side(services, running="running", image="image"),
+        "failed_requests": {to: [run.get(to) for run in failed] for to in failed[0] | failed[1]},
     }
 
 
@@ -278,6 +280,14 @@ def first_difference(a: Bundle, b: Bundle) -> Json | None:
 def _elections(result: Json) -> int:
     changes = result.get("raft", {}).get("leader_changes", [])
     return sum(change["at"] > 0 for change in changes)
+
+
+def _failed_requests(result: Json) -> dict[str, int]:
+    """Return the number of failed requests for each `to` of the flows."""
+    failed: dict[str, int] = {}
+    for flow in result.get("traffic", []):
+        failed[flow["to"]] = failed.get(flow["to"], 0) + flow["failed"]
+    return failed
 
 
 def _side_by_side(runs: Sequence[Json], **fields: str) -> list[Json]:

@@ -11,6 +11,7 @@ from simswarm.scenario.grammar.targets import is_name, write_target
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Flow, actions
 from simswarm.scenario.model.topology import Topology
+from simswarm.scenario.model.traffic import OUTSIDE
 from simswarm.scenario.text.errors import Problem, did_you_mean
 from simswarm.scenario.text.positions import Path
 from simswarm.sim.network.topology import PhysicalNetwork
@@ -90,7 +91,7 @@ def _unconnected(network: PhysicalNetwork, nodes: Sequence[str]) -> Iterator[Mis
 def network_lints(reading: Reading, nodes: Sequence[str]) -> Iterator[Problem]:
     """Yield the warnings about a scenario's networks."""
     yield from _single_points_of_failure(reading, nodes)
-    yield from _unreachable(reading)
+    yield from _unreachable(reading, nodes)
 
 
 def _single_points_of_failure(reading: Reading, nodes: Sequence[str]) -> Iterator[Problem]:
@@ -112,26 +113,35 @@ def _single_points_of_failure(reading: Reading, nodes: Sequence[str]) -> Iterato
         yield reading.document.problem("W218", message, path, hint, key=True)
 
 
-def _unreachable(reading: Reading) -> Iterator[Problem]:
+def _unreachable(reading: Reading, nodes: Sequence[str]) -> Iterator[Problem]:
     scenario, problem = reading.scenario, reading.document.problem
     changes = (actions.Deploy, actions.Update, actions.Docker)
     may_change = any(isinstance(event.action, changes) for event in scenario.events)
+    services = {spec.name: spec for spec in scenario.services if spec.name != OUTSIDE}
     for index, flow in enumerate(scenario.traffic):
         path = ("traffic", index, "to")
         specs = list(filter(flow.selects, scenario.services))
         if not specs and flow.service is None and not may_change and not reading.is_incomplete:
             message = f"no service matches '{write_target(flow.to)}'"
             yield problem("W216", message, path, "a selector reads the labels under 'deploy'")
+        client = None if may_change or flow.source in nodes else services.get(flow.source)
         for spec in specs:
-            if found := _obstacle(flow, spec, may_change=may_change):
+            if found := _obstacle(flow, spec, client, may_change=may_change):
                 yield problem("W216", f"'{spec.name}' {found[0]}", path, found[1])
 
 
-def _obstacle(flow: Flow, spec: ServiceSpec, *, may_change: bool) -> tuple[str, str] | None:
-    """Return what a service lacks for a flow's requests, and a hint."""
+def _obstacle(
+    flow: Flow, spec: ServiceSpec, client: ServiceSpec | None, *, may_change: bool
+) -> tuple[str, str] | None:
+    """Return what a service lacks for a flow's requests, and a hint. `client` sends them."""
     ports = () if spec.endpoint is None else spec.endpoint.ports
     published = [port.published for port in ports if port.mode == flow.via]
     match flow.via:
+        case "vip" | "dnsrr" if client is not None and _networks(client).isdisjoint(
+            _networks(spec)
+        ):
+            hint = "give both a network in common, or use via: ingress"
+            return f"is on no network of '{client.name}'", hint
         case "ingress" if not published:
             hint = "use via: host" if ports else "publish a port, or use via: vip"
             return "publishes no port on every node", hint
@@ -140,3 +150,7 @@ def _obstacle(flow: Flow, spec: ServiceSpec, *, may_change: bool) -> tuple[str, 
     if published and all(published) and flow.port not in (None, *published) and not may_change:
         return f"doesn't publish port {flow.port}", f"did you mean {published[0]}?"
     return None
+
+
+def _networks(spec: ServiceSpec) -> set[str]:
+    return {network.target for network in spec.task.networks}
