@@ -104,7 +104,7 @@ class GossipMonitor:
         if node is None or node.agent is not networks.gossip:
             node = self._nodes[host.name] = _Followed(host.name, networks.gossip)
         try:
-            received = _received(given, effects)
+            received = _received(node.agent, given, effects)
             self._check_members(node, received, host)
             self._check_entries(node, received)
             self._check_sent(node, effects)
@@ -243,7 +243,7 @@ class GossipMonitor:
             if type(effect) is Send and effect.channel is Channel.GOSSIP
         ]
         for frame in dict.fromkeys(frames):  # One tick sends the same packet to several peers.
-            for event in _parts(frame):
+            for event in _parts(node.agent, frame):
                 if type(event) is TableEvent:
                     place = _place(event)
                     node.sent[place] += 1
@@ -252,17 +252,22 @@ class GossipMonitor:
                     self._require(RETRANSMITS, holds, text, node.name, place, limit)
 
 
-def _received(given: Input, effects: Sequence[Effect]) -> Sequence[object]:
+def _received(agent: GossipAgent, given: Input, effects: Sequence[Effect]) -> Sequence[object]:
     """Return the parts of the gossip message that a step has handled."""
     if type(given) is not Deliver or codec.tag_of(given.frame) not in _GOSSIP:
         return ()
     if effects and type(effects[0]) is Observe and effects[0].kind.startswith("net."):
         return ()  # refused or malformed
-    return _parts(given.frame)
+    return _parts(agent, given.frame)
 
 
-def _parts(frame: bytes) -> Sequence[object]:
+def _parts(agent: GossipAgent, frame: bytes) -> Sequence[object]:
+    """Return the parts of a message, if the agent can decrypt it."""
     match codec.decode(frame):
+        case Packet(key=key) | BulkSync(key=key) | StateExchange(key=key) if (
+            not agent.keys.can_read(key)
+        ):
+            return ()
         case Packet(parts=parts):
             return parts
         case BulkSync(entries=entries):

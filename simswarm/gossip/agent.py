@@ -23,8 +23,9 @@ from typing import TypeAlias
 
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import MINUTE, SECOND, Duration, Instant
-from simswarm.base.values import Value
+from simswarm.base.values import Value, replace
 from simswarm.gossip.broadcasts import BroadcastQueue
+from simswarm.gossip.keyring import NO_KEY, KeyRing, KeyTag
 from simswarm.gossip.memberlist import (
     Alive,
     Dead,
@@ -93,11 +94,13 @@ Part: TypeAlias = (
 
 
 class Packet(Value, frozen=True, tag=37):
-    """Messages that travel together."""
+    """Messages that travel together. Without any, it refuses a stream that couldn't be read."""
 
     source: str
     """The name of the member that sent it."""
     parts: tuple[Part, ...]
+    key: KeyTag = NO_KEY
+    """The key that is needed to read it."""
 
 
 class StateExchange(Value, frozen=True, tag=38):
@@ -109,6 +112,7 @@ class StateExchange(Value, frozen=True, tag=38):
     joins: bool = False
     """True if the sender joins the group, or joins it again."""
     is_reply: bool = False
+    key: KeyTag = NO_KEY
 
 
 GossipMessage: TypeAlias = Packet | StateExchange | BulkSync
@@ -133,7 +137,8 @@ class GossipAgent:
     ) -> None:
         """`tables` and `members` follow the changes that other nodes cause."""
         self.name, self._address = name, address
-        self._send, self._entropy, self._observer = send, entropy, members
+        self._transmit, self._entropy, self._observer = send, entropy, members
+        self.keys = KeyRing()
         self.db = NetworkDB(name, address, tables)
         self.members = MemberList(name, address, entropy.fork("members"), self, now, tuning)
         self._sequence = 0
@@ -288,6 +293,9 @@ class GossipAgent:
 
         Returns False if it only repeated table events, so that `next_deadline` is as before.
         """
+        if not self.keys.can_read(message.key):
+            self._on_unreadable(source, message)
+            return True
         has_news = True
         # Not `match`: for msgspec classes a mismatch costs ten times as much as a match.
         if isinstance(message, Packet):
@@ -300,6 +308,17 @@ class GossipAgent:
             return has_news
         self.members.expire(now)
         return True
+
+    def _on_unreadable(self, source: str, message: GossipMessage) -> None:
+        """Drop a message. An attempt to join fails at once, not after its timeout."""
+        if isinstance(message, StateExchange) and not message.is_reply:
+            self._send(source, Packet(self.name, ()), True)
+        else:
+            self.on_unreachable(source)
+
+    def _send(self, address: str, message: GossipMessage, is_stream: bool) -> None:
+        key = self.keys.primary
+        self._transmit(address, replace(message, key=key) if key else message, is_stream)
 
     def _on_bulk_sync(self, source: str, sync: BulkSync) -> None:
         reply = self.db.on_bulk_sync(sync)

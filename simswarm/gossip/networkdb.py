@@ -17,7 +17,8 @@ Invariants:
 
 Source: libnetwork networkdb (as in Docker 20.10.24): networkdb.go, delegate.go, event_delegate.go,
 nodemgmt.go, cluster.go.
-Not here: which members are alive (`memberlist`), and when to gossip and sync (`agent`).
+Not here: which members are alive (`memberlist`), when to gossip and sync (`agent`), and the keys
+(`keyring`).
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ from simswarm.base.time import HOUR, MINUTE, SECOND, Duration
 from simswarm.base.values import Value, replace
 from simswarm.gossip.broadcasts import BroadcastQueue
 from simswarm.gossip.clock import LamportClock, LamportTime
+from simswarm.gossip.keyring import NO_KEY, KeyTag
 
 SWEEP_PERIOD: Duration = 5 * SECOND
 TOMBSTONE_LIFE: Duration = 30 * MINUTE
@@ -101,6 +103,7 @@ class BulkSync(Value, frozen=True, tag=39):
     networks: tuple[str, ...]
     entries: tuple[TableEvent, ...]
     is_reply: bool = False
+    key: KeyTag = NO_KEY
 
 
 class NetworkState(Value, frozen=True):

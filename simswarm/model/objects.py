@@ -333,13 +333,17 @@ class RootCA(Value, frozen=True):
         return self.manager_token if role is NodeRole.MANAGER else self.worker_token
 
 
+GOSSIP_KEYS, IPSEC_KEYS = "networking:gossip", "networking:ipsec"
+"""The subsystems that have network keys."""
+
+
 class NetworkKey(Value, frozen=True):
     """A key that encrypts gossip or data between nodes."""
 
     subsystem: str
     key: bytes
     lamport: int
-    """Rises with every key; nodes encrypt with the newest."""
+    """Rises with every key; nodes encrypt with the second oldest."""
 
 
 class Cluster(Value, frozen=True, tag=4):

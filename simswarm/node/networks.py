@@ -10,7 +10,6 @@ tables: so a node that hasn't heard of a change yet sends requests to the wrong 
 
 Source: moby daemon/cluster/executor/container/controller.go, daemon/container_operations.go;
 libnetwork agent.go (addServiceInfoToCluster, handleEpTableEvent).
-Simplified: gossip isn't encrypted, so keys don't rotate.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ from simswarm.gossip.networkdb import Change, Key, NodeState
 from simswarm.gossip.overlay import OverlayPeers, Peer
 from simswarm.gossip.timing import Tuning
 from simswarm.model.networks import OVERLAY, Attachment
-from simswarm.model.objects import Node, Task
+from simswarm.model.objects import GOSSIP_KEYS, NetworkKey, Node, Task
 
 NETWORKS_OWNER = "networks"
 _NEXT = TimerKey(NETWORKS_OWNER, 0, "gossip")
@@ -94,6 +93,8 @@ class NodeNetworks:
         self._published: dict[str, tuple[Task, bool]] = {}
         """By task: the task as published, and whether it takes requests."""
         self._has_joined = False
+        self._unreadable: set[Address] = set()
+        """The nodes whose last message couldn't be decrypted."""
         self.schedule()
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
@@ -107,10 +108,25 @@ class NodeNetworks:
 
     def receive(self, source: Address, message: GossipMessage) -> None:
         """Handle a gossip message."""
+        keys = self.gossip.keys
+        if keys.can_read(message.key):
+            self._unreadable.discard(source)
+        elif keys.primary and message.key and source not in self._unreadable:
+            self._unreadable.add(source)
+            self._out.observe("gossip.unreadable", source=source, key=message.key)
         self.gossip.receive(source, message, self._out.now.mono)
+
+    def on_keys(self, keys: Iterable[NetworkKey]) -> None:
+        """Follow the keys that the managers announce."""
+        ring = self.gossip.keys
+        had_keys = bool(ring.installed)
+        if ring.follow(key.lamport for key in keys if key.subsystem == GOSSIP_KEYS) and had_keys:
+            self._out.observe("gossip.keys", primary=ring.primary, installed=tuple(ring.installed))
 
     def on_session(self, node: Node, managers: Collection[Address]) -> None:
         """Join the gossip group through the managers, and the networks that this node is on."""
+        if not self.gossip.keys.installed:
+            return  # The first leader is still creating them; another message follows.
         if not self._has_joined and managers:
             self._has_joined = True
             self.gossip.join(tuple(managers))

@@ -312,6 +312,7 @@ class SwarmLifecycle:
         self.enrolment.set_trust(message.trust)
         own, node = self.enrolment.credentials, message.node
         if self.networks is not None:
+            self.networks.on_keys(message.network_keys)
             self.networks.on_session(node, managers)
         if own is None:
             return

@@ -104,6 +104,7 @@ class Story:
             "invariant": self._on_invariant,
             "connection.broken": self._on_broken,
             "gossip.member": self._on_gossip,
+            "gossip.unreadable": self._on_unreadable,
             "traffic.state": self._on_traffic,
             "task.state": self._services.on_task,
             "task.removed": self._services.on_removed,
@@ -166,6 +167,11 @@ class Story:
             text = "" if dropped_by else f"gossip: {subject} is back in the group"
         if text:
             self._say_rarely(record.t, f"gossip {subject}", text, "")
+
+    def _on_unreadable(self, record: TraceRecord) -> None:
+        source = record.get("source")
+        text = f"gossip: {record.node} can't decrypt messages of {source}; one of them has old keys"
+        self._say_rarely(record.t, "gossip keys", text, "")
 
     def _on_simple(self, record: TraceRecord) -> None:
         text = SENTENCES[record.kind](record)

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 import simswarm
+from simswarm.base.time import SECOND
 from simswarm.node.networks import NodeNetworks
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
@@ -96,3 +97,40 @@ until: 4s
 expect: [{{at_end: nodes.m1.gossip_members == {members} && !nodes.w1.up}}]
 """)
     assert run.verdict == "pass"
+
+
+@pytest.fixture
+def rotating(monkeypatch) -> simswarm.Cluster:
+    """Return a swarm that rotates its keys every 40 s, and in which w2 can't reach the manager."""
+    monkeypatch.setattr("simswarm.manager.ca.rotation.KEY_ROTATION", 40 * SECOND)
+    swarm = simswarm.Cluster(managers=1, workers=2, seed=1, gossip=True)
+    swarm.docker("network create -d overlay front")
+    swarm.docker("service create --name web --mode global --network front nginx")
+    swarm.advance(until="converged")
+    swarm.act(partition={"groups": [["w2"]], "only": "raft"})
+    return swarm
+
+
+def test_a_node_that_missed_one_rotation_of_keys_stays_in_the_group(rotating):
+    rotating.advance("65s")
+    assert {record.node for record in rotating.trace.records("gossip.keys")} == {"m1", "w1"}
+    assert len(names(rotating, "w1", "tasks.web")) == 3
+    assert not list(rotating.trace.records("gossip.unreadable"))
+
+
+@pytest.mark.parametrize("remedy", ["rotation", "restart"])
+def test_a_node_that_missed_two_rotations_is_apart_even_with_a_manager(rotating, remedy):
+    rotating.advance("82s")
+    rotating.heal()
+    rotating.advance("25s")
+    assert "w2" in {record.node for record in rotating.trace.records("gossip.keys")}
+    assert [len(names(rotating, node, "tasks.web")) for node in ("w1", "w2")] == [2, 1]
+    unreadable = [
+        (one.node, one.get("source")) for one in rotating.trace.records("gossip.unreadable")
+    ]
+    assert sorted(unreadable) == [("m1", "w2"), ("w1", "w2"), ("w2", "m1"), ("w2", "w1")]
+    if remedy == "restart":
+        rotating.crash("w2")
+        rotating.restart("w2")
+    rotating.advance("10s" if remedy == "restart" else "50s")
+    assert [len(names(rotating, node, "tasks.web")) for node in ("w1", "w2")] == [3, 3]

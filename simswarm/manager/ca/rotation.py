@@ -38,7 +38,16 @@ from simswarm.base.values import Value, replace
 from simswarm.manager.ca.bootstrap import root_ca_of
 from simswarm.manager.ca.external_ca import ExternalCAClient, urls_for_root
 from simswarm.manager.work_queue import ControlLoop
-from simswarm.model.objects import Cluster, Issuance, NetworkKey, Node, RootCA, RootRotation
+from simswarm.model.objects import (
+    GOSSIP_KEYS,
+    IPSEC_KEYS,
+    Cluster,
+    Issuance,
+    NetworkKey,
+    Node,
+    RootCA,
+    RootRotation,
+)
 from simswarm.model.specs import ClusterSpec
 from simswarm.pki.certificates import (
     Authority,
@@ -339,7 +348,7 @@ def _has_moved(node: Node, rotation: RootRotation, wanted: bytes) -> bool:
 
 
 KEYS_OWNER = "keymanager"
-SUBSYSTEMS = ("networking:gossip", "networking:ipsec")
+SUBSYSTEMS = (GOSSIP_KEYS, IPSEC_KEYS)
 KEYS_EACH = 3
 KEY_BYTES = 16
 KEY_ROTATION: Duration = 12 * HOUR
@@ -371,9 +380,7 @@ def set_network_keys(fresh: Sequence[bytes], begin: int, first: bool, tx: Tx) ->
 class KeyManager(ControlLoop):
     """Creates and rotates the encryption keys of the overlay networks.
 
-        networking:gossip   older · previous · newest        every 12 h the oldest key is replaced
-        by a networking:ipsec    older · previous · newest        new one, with the next Lamport
-        time
+    Every 12 h the oldest key of each subsystem is replaced by one with the next Lamport time.
 
     Invariants:
         I1. Each subsystem has three keys, and no two keys have the same Lamport time.
