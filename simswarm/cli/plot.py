@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from simswarm.base.errors import InvalidSpec
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.state import put, put_result, say
 
@@ -158,9 +159,12 @@ def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
             raise InvalidUsage(f"--at {at}: the run ends at {end:g} s")
         if kind in GOSSIP_KINDS and all(record["kind"] != "overlay.network" for record in records):
             records = _with_gossip(kept, end)
-        if seconds is None:
-            return PLOTS[kind](records, end)
-        return {"spread": spread, "views": views}[kind](records, end, seconds)
+        try:
+            if seconds is None:
+                return PLOTS[kind](records, end)
+            return {"spread": spread, "views": views}[kind](records, end, seconds)
+        except InvalidSpec as error:  # The run has nothing to show.
+            raise InvalidUsage(f"{kept.path}: {error.message}") from error
 
 
 def _with_gossip(bundle: Bundle, end: float) -> list[dict[str, Any]]:
