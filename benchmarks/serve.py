@@ -11,12 +11,14 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import select
 import shutil
+import socket
 import statistics
 import sys
 import time
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 
 import psutil
@@ -34,6 +36,8 @@ LISTS = (
 WRITE_EVERY = 20
 GROWTH_LIMIT = 0.05
 ANSWER_LIMIT_SECONDS = 0.5
+IDLE_SECONDS = 5
+"""One period of the nodes' heartbeats."""
 
 
 def _client(server: Served, number: int, end: float) -> Counter[int]:
@@ -83,6 +87,38 @@ def load(connections: int, seconds: int) -> bool:
     return max(statuses) < 300 and last <= second * (1 + GROWTH_LIMIT)
 
 
+def _relay(client: socket.socket, server: Served) -> list[float]:
+    """Pass one connection on. Return the time from each request to the end of its answer."""
+    waits: list[float] = []
+    with client, closing(server.connect()) as connection:
+        upstream, start = connection.sock, 0.0
+        while True:
+            source = select.select([upstream, client], [], [])[0][0]
+            if not (data := source.recv(2**20)):
+                return waits
+            if source is client:
+                waits.append(0)
+                start = time.perf_counter()
+                upstream.sendall(data)
+            else:
+                waits[-1] = time.perf_counter() - start
+                client.sendall(data)
+
+
+def _answer_times(server: Served, client: str, command: str) -> list[float]:
+    """Run a command through a relay, and return the time that the server took for each request."""
+    path, connections = server.folder / "relay", list[Future[list[float]]]()
+    relay = socket.create_server(str(path), family=socket.AF_UNIX)
+    with relay, ThreadPoolExecutor() as pool:
+        running = pool.submit(server.shell, client, f"docker -H unix://{path} {command}")
+        while not running.done():
+            if select.select([relay], [], [], 0.1)[0]:
+                connections.append(pool.submit(_relay, relay.accept()[0], server))
+    path.unlink()
+    running.result().check_returncode()
+    return [wait for connection in connections for wait in connection.result()]
+
+
 def large(nodes: int, replicas: int, speed: str) -> bool:
     client, medians = shutil.which("docker") or sys.exit("this needs docker's client"), []
     with served("--set", f"cluster.workers={nodes - 3}", speed=speed) as server:
@@ -90,6 +126,10 @@ def large(nodes: int, replicas: int, speed: str) -> bool:
         server.create("small", replicas=50)
         server.converge()
         process = psutil.Process(server.pid)
+        before = _cpu_seconds(process)
+        time.sleep(IDLE_SECONDS)
+        idle = (_cpu_seconds(process) - before) / IDLE_SECONDS
+        print(f"CPU time of the server without requests: {idle:.2f} s per second")
         for command in LISTS:
             times, before, own = [], _cpu_seconds(process), sum(os.times()[2:4])
             for _ in range(3):
@@ -99,9 +139,12 @@ def large(nodes: int, replicas: int, speed: str) -> bool:
             cpu = (_cpu_seconds(process) - before) / len(times)
             of_client = (sum(os.times()[2:4]) - own) / len(times)
             medians.append(statistics.median(times))
+            waits = _answer_times(server, client, command)
             print(
                 f"docker {command}: {medians[-1]:.2f} s; "
-                f"CPU time of the server {cpu:.2f} s, of the client {of_client:.2f} s",
+                f"CPU time of the server {cpu:.2f} s, of the client {of_client:.2f} s\n"
+                f"  the server answers its {len(waits):,} requests in {sum(waits):.2f} s, "
+                f"the slowest in {max(waits):.2f} s",
                 flush=True,
             )
     return max(medians) < ANSWER_LIMIT_SECONDS

@@ -13,8 +13,10 @@ from __future__ import annotations
 import base64
 from collections.abc import Sequence
 from enum import IntEnum
+from functools import lru_cache
 from typing import Any
 
+from simswarm.base.time import Duration
 from simswarm.base.values import Labels
 from simswarm.dockercli.formatters.units import moment, pretty_time
 from simswarm.model.defaults import ELECTION_TICKS, HEARTBEAT_TICKS
@@ -44,13 +46,13 @@ SERIAL = "com.docker.network.ipam.serial"
 Json = dict[str, Any]
 
 
-def head(id: str, meta: Meta) -> Json:
-    """Return the fields with which every object begins."""
+def head(id: str, meta: Meta, shift: Duration = 0) -> Json:
+    """Return the fields with which every object begins. `shift` is added to its times."""
     return {
         "ID": id,
         "Version": {"Index": meta.version},
-        "CreatedAt": moment(meta.created_at),
-        "UpdatedAt": moment(meta.updated_at),
+        "CreatedAt": moment(max(0, meta.created_at + shift)),
+        "UpdatedAt": moment(max(0, meta.updated_at + shift)),
     }
 
 
@@ -121,10 +123,10 @@ def with_port(address: str) -> str:
     return address if ":" in address else f"{address}:{SWARM_PORT}"
 
 
-def node_json(node: Node, manager: ManagerStatus | None = None) -> Json:
+def node_json(node: Node, manager: ManagerStatus | None = None, shift: Duration = 0) -> Json:
     """Convert a node. `manager`: its state as a Raft member, if it is one."""
     spec = node.spec
-    shown = head(node.id, node.meta)
+    shown = head(node.id, node.meta, shift)
     shown["Spec"] = {
         **filled(Name=spec.name if node.name != spec.name else ""),
         "Labels": mapping(spec.labels),
@@ -145,7 +147,9 @@ def node_json(node: Node, manager: ManagerStatus | None = None) -> Json:
     return shown
 
 
+@lru_cache(maxsize=4096)
 def _description(description: NodeDescription) -> Json:
+    """Convert a node's description. The result is shared, so callers must not change it."""
     resources = description.resources
     return {
         **filled(Hostname=description.hostname),

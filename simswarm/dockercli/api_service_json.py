@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from simswarm.base.engine import HealthCheck, OpenStdin, Windows
+from simswarm.base.time import Duration
 from simswarm.dockercli.api_json import Json, dashed, filled, generic_json, head, mapping, word
 from simswarm.dockercli.formatters.units import moment
 from simswarm.dockercli.spec_changes import default_settings
@@ -322,16 +323,16 @@ def _update_status(status: UpdateStatus) -> Json:
     }
 
 
-def task_json(task: Task) -> Json:
-    """Convert a task."""
-    shown = head(task.id, task.meta)
+def task_json(task: Task, spec: Json | None = None, shift: Duration = 0) -> Json:
+    """Convert a task. `spec`: its spec, if that is converted already; `shift`: as for `head`."""
+    shown = head(task.id, task.meta, shift)
     status = task.status
     shown["Labels"] = {}
-    shown["Spec"] = task_spec_json(task.spec)
+    shown["Spec"] = spec or task_spec_json(task.spec)
     shown["ServiceID"] = task.service_id
     shown |= filled(Slot=task.slot, NodeID=task.node_id)
     shown["Status"] = {
-        "Timestamp": moment(status.timestamp),
+        "Timestamp": moment(max(0, status.timestamp + shift)),
         "State": STATE_NAMES[status.state],
         **filled(Message=status.message, Err=status.error),
     }

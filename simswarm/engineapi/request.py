@@ -165,8 +165,7 @@ class ApiRequest:
 
     def head(self, item: objects.StoredObject) -> Json:
         """Return an object's id, version and times for the client."""
-        times = (max(0, at + self.shift) for at in (item.meta.created_at, item.meta.updated_at))
-        return head(item.id, objects.Meta(item.meta.version, *times))
+        return head(item.id, item.meta, self.shift)
 
     # ── the swarm ────────────────────────────────────────────────────────────────────────────
 

@@ -39,7 +39,7 @@ def availability_of(body: Json) -> Availability:
 
 def _json(request: ApiRequest, node: Node, managers: Sequence[ManagerStatus]) -> Json:
     manager = next((status for status in managers if status.node_id == node.id), None)
-    shown = node_json(node, manager) | request.head(node)
+    shown = node_json(node, manager, request.shift)
     if node.status.address:
         shown["Status"]["Addr"] = request.engines.address(node.status.address)
     if manager is not None:

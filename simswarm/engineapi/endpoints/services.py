@@ -196,22 +196,28 @@ def _tasks_json(request: ApiRequest, tasks: Sequence[Task]) -> list[Json]:
         for id in used
         if store is not None and (network := store.get(Network, id)) is not None
     }
-    return [_task_json(request, task, networks) for task in tasks]
+    versions = {(task.service_id, task.spec_version): task for task in tasks}
+    specs = {version: _sent_spec(request, task) for version, task in versions.items()}
+    return [
+        _task_json(request, task, specs[task.service_id, task.spec_version], networks)
+        for task in tasks
+    ]
 
 
-def _task_json(request: ApiRequest, task: Task, networks: Json) -> Json:
-    shown = task_json(task) | request.head(task)
-    shown["Status"]["Timestamp"] = request.timestamp(task.status.timestamp)
+def _sent_spec(request: ApiRequest, task: Task) -> Json | None:
+    """Return a task's spec as a client has sent it; None if it comes from the scenario."""
+    sent = request.engines.state.specs.get((task.service_id, task.spec_version))
+    return sent and {key: item for key, item in sent["TaskTemplate"].items() if key != "Runtime"}
+
+
+def _task_json(request: ApiRequest, task: Task, spec: Json | None, networks: Json) -> Json:
+    shown = task_json(task, spec, request.shift)
     if task.status.state < TaskState.STARTING:
         shown["Status"].pop("ContainerStatus", None)
-    if sent := request.engines.state.specs.get((task.service_id, task.spec_version)):
-        shown["Spec"] = {
-            key: item for key, item in sent["TaskTemplate"].items() if key != "Runtime"
-        }
     for attachment in shown.get("NetworksAttachments", ()):
         attachment["Network"] = networks.get(attachment["Network"]["ID"], attachment["Network"])
-    ports = [port_json(port) for port in host_ports(task) for _ in ("IPv4", "IPv6")]
-    shown["Status"]["PortStatus"] = filled(Ports=ports)
+    if ports := [port_json(port) for port in host_ports(task) for _ in ("IPv4", "IPv6")]:
+        shown["Status"]["PortStatus"] = {"Ports": ports}
     return shown
 
 
@@ -240,12 +246,14 @@ async def _list_tasks(request: ApiRequest) -> object:
             if task.service_id in current
             and not is_dirty(current[task.service_id], task, store.get(Node, task.node_id))
         ]
+    rest = tuple(pair for pair in filters if pair[0] in _TASK_FILTERS)
+    if not rest:
+        return _tasks_json(request, tasks)
     rows = [
         {"ID": task.id, "Name": task.name, "ServiceLabels": dict(task.service_labels)}
         | {"DesiredState": STATE_NAMES[task.desired_state], "Task": task}
         for task in tasks
     ]
-    rest = tuple(pair for pair in filters if pair[0] in _TASK_FILTERS)
     return _tasks_json(request, [row["Task"] for row in select(rows, rest, _TASK_FILTERS)])
 
 
