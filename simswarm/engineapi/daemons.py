@@ -6,16 +6,18 @@ None of it influences the simulation, so none of it is in a recording.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from hashlib import sha256
 from ipaddress import IPv4Address
+from typing import NamedTuple
 
 from simswarm.base.effects import Effect, Input
 from simswarm.base.time import SECOND, Instant
 from simswarm.base.trace import TraceRecord
 from simswarm.dockercli.api_json import SWARM_PORT, Json
 from simswarm.engineapi.session import Session
+from simswarm.model.networks import OVERLAY
 from simswarm.model.secrets_configs import fingerprint, stand_in
 from simswarm.node.events import HISTORY_LIMIT
 from simswarm.node.node import Node
@@ -44,6 +46,14 @@ def event_json(kind: str, action: str, id: str, attributes: Json, scope: str, at
     }
 
 
+class NetworkSummary(NamedTuple):
+    """A network as its events describe it."""
+
+    id: str
+    name: str
+    driver: str
+
+
 @dataclass(eq=False)
 class LocalContainer:
     """A container of a task, or one that a client has created."""
@@ -57,6 +67,8 @@ class LocalContainer:
     auto_remove: bool = False
     settings: Json = field(default_factory=dict)
     """Its `HostConfig`, as a client has sent it."""
+    connected: list[NetworkSummary] = field(default_factory=list)
+    """Its networks while it runs."""
 
 
 @dataclass(eq=False)
@@ -67,6 +79,10 @@ class Daemon:
     port: int = SWARM_PORT
     node_id: str = ""
     """The last id that the node had. Its peers still know it while the node is down."""
+    booted_at: Instant = 0
+    """By the session's clock."""
+    is_ready: bool = False
+    """True once the node's agent has had a session since it started."""
     containers: dict[str, LocalContainer] = field(default_factory=dict)
     """By id."""
     networks: dict[str, Json] = field(default_factory=dict)
@@ -93,6 +109,28 @@ class Daemon:
         self.serial += 1
         event = event_json("container", action, container.id, attributes, "local", at)
         self.events.append((self.serial, event))
+
+    def report_network(
+        self, action: str, network: NetworkSummary, at: Instant, **more: str
+    ) -> None:
+        """Add an event of a network on this node."""
+        attributes = {**more, "name": network.name, "type": network.driver}
+        self.serial += 1
+        event = event_json("network", action, network.id, attributes, "local", at)
+        self.events.append((self.serial, event))
+
+    def connect(self, container: LocalContainer, network: NetworkSummary, at: Instant) -> None:
+        """Report that a running container has joined a network."""
+        container.connected.append(network)
+        self.report_network("connect", network, at, container=container.state.id)
+
+    def disconnect(
+        self, container: LocalContainer, networks: Iterable[NetworkSummary], at: Instant
+    ) -> None:
+        """Report that a container has left some of its networks."""
+        for network in networks:
+            container.connected.remove(network)
+            self.report_network("disconnect", network, at, container=container.state.id)
 
 
 @dataclass(eq=False)
@@ -161,7 +199,8 @@ class Engines:
         """Give a new node its daemon, and match a known one's containers with the engine's."""
         daemons = self.state.daemons
         daemon = daemons.setdefault(host.name, Daemon(str(FIRST_ADDRESS + len(daemons))))
-        self._remember_id(host)
+        daemon.booted_at = self.session.world.now - self.session.world.origin
+        self._follow(host)
         for id, container in list(daemon.containers.items()):
             if id in host.engine.containers:
                 container.state = host.engine.containers[id]
@@ -177,25 +216,51 @@ class Engines:
         if action == "create":
             newest = next(reversed(host.engine.containers.values()))
             daemon.containers[newest.id] = LocalContainer(newest, now)
-        states = (container.state for container in reversed(daemon.containers.values()))
-        state = next((state for state in states if state.config.task == task), None)
-        if state is None:
+        known = reversed(daemon.containers.values())
+        container = next((item for item in known if item.state.config.task == task), None)
+        if container is None:
             return  # a client has removed it
+        state = container.state
+        for network in _networks_of(host, state) if action == "start" else ():
+            daemon.connect(container, network, host.wall(now))
         if action == "die" and state.sigterm_at is not None:
             daemon.report("kill", state, host.wall(state.sigterm_at), signal="15")
         more = {"signal": "9"} if action == "kill" else {}
         daemon.report("destroy" if action == "remove" else action, state, host.wall(now), **more)
+        if action == "die":
+            daemon.disconnect(container, list(container.connected), host.wall(now))
         if action == "remove":
             del daemon.containers[state.id]
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Keep the node's id, which changes when it joins."""
-        self._remember_id(host)
+        """Follow the node as it joins and leaves."""
+        self._follow(host)
 
-    def _remember_id(self, host: Host) -> None:
-        if isinstance(host.node, Node) and (id := host.node.node_id):
-            self.state.daemons[host.name].node_id = id
+    def _follow(self, host: Host) -> None:
+        if isinstance(node := host.node, Node):
+            daemon, agent = self.state.daemons[host.name], node.agent
+            daemon.node_id = node.node_id or daemon.node_id
+            daemon.is_ready = agent is not None and (daemon.is_ready or agent.is_registered)
 
     def on_crash(self, host: Host) -> None:
         """Forget a node's events, as dockerd does."""
-        self.state.daemons[host.name].events.clear()
+        daemon = self.state.daemons[host.name]
+        daemon.events.clear()
+        daemon.is_ready = False
+
+
+def _networks_of(host: Host, container: Container) -> list[NetworkSummary]:
+    """Return the networks of a task's container. One without any is in the default bridge."""
+    agent = host.node.agent if isinstance(host.node, Node) else None
+    return [
+        _predefined(host, item.name)
+        if item.name in ("bridge", "host")
+        else NetworkSummary(item.network_id, item.name, OVERLAY)
+        for task in (() if agent is None else agent.tasks)
+        if task.id == container.config.task
+        for item in task.networks
+    ] or [_predefined(host, "bridge")]
+
+
+def _predefined(host: Host, name: str) -> NetworkSummary:
+    return NetworkSummary(long_id(host.name, name), name, name)

@@ -37,7 +37,8 @@ def simulated_image(image: FileImage) -> ImageBehaviour:
     exit = None
     if image.exit is not None and not isinstance(image.exit.after, str):
         exit = Exit(image.exit.after, image.exit.code)
-    return ImageBehaviour(pull, create, start, healthy, stop, exit, image.listen)
+    program = (image.entrypoint or (), image.command or ())
+    return ImageBehaviour(pull, create, start, healthy, stop, exit, image.listen, *program)
 
 
 def network_profile(cluster: Cluster) -> Profile:

@@ -6,9 +6,14 @@ cluster:
   formed: false
   nodes: {m1: {cpus: 2}, w1: {cpus: 2}, w2: {cpus: 2}}
 images:
-  "sleeper:1": {pull: 20ms}
-  "sleeper:2": {pull: 20ms}
-  "localhost:5000/web:1": {pull: 20ms}
-  "localhost:5000/web:2": {pull: 20ms}
+  "sleeper:1": &sleeper
+    pull: 20ms
+    command:
+      - /bin/sh
+      - -c
+      - trap "exit 0" TERM INT; echo started $HOSTNAME; echo warming up >&2; sleep 1000000 & wait
+  "sleeper:2": *sleeper
+  "localhost:5000/web:1": *sleeper
+  "localhost:5000/web:2": *sleeper
   "localhost:5000/nosuch:1": {pull: missing}
   "nosuchimage:9": {pull: missing}

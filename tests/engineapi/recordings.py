@@ -31,7 +31,7 @@ OF_THE_MACHINE = re.compile(
     r"/version\.(?!ApiVersion|Os|Arch)|/(images|system/df|volumes)|/top\."
     r"|/info\.(ID|Containers|Images|DriverStatus|NFd|NGoroutines|NEventsListener|KernelVersion"
     r"|OperatingSystem|OSVersion|ServerVersion|\w+Commit)"
-    r"|\.(EngineVersion|GraphDriver|MaskedPaths|ReadonlyPaths|Config\.Env)|containers/json.Command"
+    r"|\.(EngineVersion|GraphDriver|Config\.Env)"
     r"|\.(Status\.Addr|Peers)|/bridge\.Containers"  # the three engines shared one kernel
 )
 OF_CHANCE = re.compile(
@@ -40,6 +40,7 @@ OF_CHANCE = re.compile(
     r"|containers/json\.(Created|Status)$|/stats\.\w+\.(?!online_cpus|limit)"
 )
 """At these places, fields and types must be equal, but not values."""
+POLL_LIMIT = 40
 HEADERS = ("Api-Version", "Ostype", "Docker-Experimental", "Content-Type", "Cache-Control")
 
 
@@ -55,7 +56,7 @@ def masked(text):
     text = re.sub(
         r"\b(?!app|ign)[a-z]+_(?!gwbridge|started|paused|completed)[a-z]+\b", "<name>", text
     )
-    text = re.sub(r" \w is ambiguous", " <letter> is ambiguous", text)
+    text = re.sub(r"\b\w(?= is ambiguous)|(?<=provided prefix: )\w\b", "<letter>", text)
     return TIME.sub("<time>", RANDOM.sub(lambda found: f"<{len(found[0])}>", text))
 
 
@@ -146,16 +147,30 @@ class Player:
         clock = 0
         for exchange in exchanges:
             is_poll = exchange["method"] == "GET" and last["GET", exchange["path"]] is not exchange
-            if "/wait" in exchange["path"]:
-                continue  # it stays open during the next request
+            if re.search("/(attach|wait)", exchange["path"]):
+                continue  # it stays open during the next request; test_answers.py has the like
             if is_poll or (exchange["path"] == "/_ping" and self.record["cli"]):
                 continue
             if exchange.get("cut_by_client") and not exchange.get("response_body"):
+                continue
+            if self.record["id"] in gaps.AWAITED and exchange["method"] == "GET":
+                self._poll(exchange)
                 continue
             if (at := exchange.get("last_t", exchange["t"])) > clock + 1:
                 self.server.advance(f"{at - clock:.3f}s")
                 clock = at
             self._exchange(exchange)
+
+    def _poll(self, exchange):
+        """Repeat a read until it gets the recorded answer. Each one lets time pass."""
+        earlier = self.differences.get(id := self.record["id"], [])
+        for _ in range(POLL_LIMIT):
+            self.differences.pop(id, None)
+            self._exchange(exchange)
+            if id not in self.differences:
+                break
+        if found := earlier + self.differences.get(id, []):
+            self.differences[id] = found
 
     def _path(self, exchange):
         path = self.translated(unquote(exchange["path"]))
@@ -181,8 +196,9 @@ class Player:
                 r"A+\.\.\.\[(\d+) characters in all, cut\]", lambda cut: "A" * int(cut[1]), text
             )
             body = self.translated(text).encode()
+        stdin = b"".join(map(_bytes, exchange.get("sent") or ()))
         answer = self.server.send(
-            exchange["method"], self._path(exchange), body, self.record["node"]
+            exchange["method"], self._path(exchange), body, self.record["node"], stdin=stdin
         )
         place = masked(exchange["path"].partition("?")[0].removeprefix("/v1.41"))
         status, own = exchange["status"], answer.body
@@ -228,6 +244,8 @@ class Player:
             self._differs(place, recorded, own)
 
     def _compare_lists(self, place, recorded, own):
+        if place == "/networks/prune.NetworksDeleted":  # their order depends on random ids
+            recorded, own = sorted(recorded), sorted(own)
         if place == "/tasks":
             recorded, own = gaps.lasting_tasks(recorded), gaps.lasting_tasks(own)
         groups = {}

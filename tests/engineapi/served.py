@@ -36,10 +36,13 @@ class Served(NamedTuple):
         connection.sock.connect(f"{self.folder}/{node}.sock")
         return connection
 
-    def send(self, method, path, body=None, node="docker", headers=()):
+    def send(self, method, path, body=None, node="docker", headers=(), stdin=b""):
         content = body if body is None or isinstance(body, bytes) else json.dumps(body)
         with closing(self.connect(node)) as connection:
             connection.request(method, path, content, dict(headers))
+            if stdin:
+                connection.sock.sendall(stdin)
+                connection.sock.shutdown(socket.SHUT_WR)
             with connection.getresponse() as response:
                 data = response.read()
         if response.getheader("content-type") == "application/json" and data.count(b"\n") == 1:

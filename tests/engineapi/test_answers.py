@@ -1,6 +1,7 @@
 """Requests that the recordings lack. The expected answers are those of a real engine 20.10.24."""
 
 import json
+import time
 from urllib.parse import quote
 
 import pytest
@@ -176,3 +177,95 @@ def test_a_client_that_waits_for_a_removal_sees_no_stopped_task(server):
     polls = [server.get("/tasks" + filters(label="gone")) for _ in range(10)]
     assert {task["Status"]["State"] for tasks in polls for task in tasks} == {"running"}
     assert polls[-1] == []
+
+
+def run(server, name, image, *args, **host_config):
+    """Create a container, and return the answer to its start."""
+    body = {"Image": image, "Cmd": args, "HostConfig": host_config}
+    server.post(f"/containers/create?name={name}", body)
+    return server.send("POST", f"/containers/{name}/start")
+
+
+def test_a_container_that_cannot_attach_to_its_network_ends_with_128(server):
+    server.post("/networks/create", {"Name": "closed", "Driver": "overlay"})
+    assert run(server, "outsider", "app", NetworkMode="closed").status == 500
+    assert server.post("/containers/outsider/wait")["StatusCode"] == 128
+
+
+def test_a_local_network_reports_its_events(server):
+    server.post("/networks/create", {"Name": "brief"})
+    run(server, "guest", "app", NetworkMode="brief")
+    server.ok("DELETE", "/containers/guest?force=1")
+    server.ok("DELETE", "/networks/brief")
+    lines = server.get(f"/events{filters(network='brief')}&until={time.time() + 1:.0f}")
+    actions = [json.loads(line)["Action"] for line in lines.splitlines()]
+    assert actions == ["create", "connect", "disconnect", "destroy"]
+
+
+@pytest.fixture(scope="module")
+def small(tmp_path_factory):
+    """A swarm of its own, whose images declare their programs."""
+    file = tmp_path_factory.mktemp("small") / "scenario.yaml"
+    images = "{job: {command: [sleep, 5]}, tool: {entrypoint: [echo], command: [hello]}}"
+    file.write_text(f"simswarm: 1\ncluster: {{managers: 1, workers: 1}}\nimages: {images}\n")
+    with served(file) as running:
+        yield running
+
+
+@pytest.mark.parametrize(
+    ("name", "container", "state", "code", "output"),
+    [
+        ("default", {"Image": "tool"}, "complete", 0, b"hello\n"),
+        ("option", {"Image": "tool", "Args": ["--x"]}, "complete", 0, b"--x\n"),
+        ("own", {"Image": "tool", "Command": ["echo"]}, "complete", 0, b"\n"),
+        ("timed", {"Image": "job"}, "complete", 0, b""),
+        ("no-program", {"Image": "job", "Args": ["--x"]}, "failed", 127, b""),
+        ("unknown", {"Image": "other", "Args": ["--x"]}, "running", 0, None),
+    ],
+)
+def test_a_container_runs_the_program_of_its_image(small, name, container, state, code, output):
+    small.post("/services/create", spec(name, container, {"RestartPolicy": {"Condition": "none"}}))
+    small.advance("10s")
+    (status,) = (task["Status"] for task in small.get("/tasks" + filters(service=name)))
+    assert (status["State"], status["ContainerStatus"]["ExitCode"]) == (state, code)
+    if output:
+        assert small.get(f"/services/{name}/logs?stdout=1")[8:] == output
+
+
+def test_a_worker_takes_part_in_an_overlay_while_its_container_runs(small):
+    small.post("/networks/create", {"Name": "open", "Driver": "overlay", "Attachable": True})
+    body = {"Image": "app", "HostConfig": {"NetworkMode": "open"}}
+    small.post("/containers/create?name=guest", body, "w1")
+    small.post("/containers/guest/start", node="w1")
+    shown = small.get("/networks/open", "w1")
+    members = {item["Name"]: item["IPv4Address"] for item in shown["Containers"].values()}
+    assert (members.keys(), len({*members.values()})) == ({"guest", "open-endpoint"}, 2)
+    assert [peer["IP"] for peer in shown["Peers"]] == ["10.20.0.12"]
+    small.ok("DELETE", "/containers/guest?force=1", node="w1")
+    assert small.send("GET", "/networks/open", node="w1").status == 404
+    small.ok("DELETE", "/networks/open")
+
+
+def test_the_gateway_bridge_is_pruned_only_without_an_ingress_network(small):
+    small.advance("2s")
+    assert small.send("DELETE", "/networks/docker_gwbridge").status == 403
+    assert small.post("/networks/prune") == {"NetworksDeleted": None}
+    small.ok("DELETE", "/networks/ingress")
+    assert small.post("/networks/prune") == {"NetworksDeleted": ["docker_gwbridge"]}
+    assert small.send("GET", "/networks/docker_gwbridge").status == 404
+
+
+def test_a_restarted_node_is_pending_until_it_has_had_a_session(small):
+    def state():
+        return small.get("/info", "w1")["Swarm"]["LocalNodeState"]
+
+    small.inject(crash="m1")
+    small.advance("1m")
+    assert state() == "active"
+    small.inject(crash="w1")
+    small.inject(restart="w1")
+    small.advance("10s")
+    assert state() == "pending"
+    small.inject(restart="m1")
+    small.advance("1m")
+    assert state() == "active"

@@ -1,6 +1,7 @@
 """The server answers as a real engine did."""
 
 import json
+import re
 import time
 
 import pytest
@@ -31,7 +32,7 @@ def test_recorded_requests_get_the_recorded_answers(tmp_path):
 def test_the_real_client_prints_what_it_printed_with_a_real_engine(client):
     player = play(client)
     assert unexplained(player) == []
-    assert player.counts["client commands"] == 65
+    assert player.counts["client commands"] == 66
 
 
 @pytest.mark.parametrize(
@@ -71,20 +72,36 @@ def test_the_simulation_gets_every_setting_that_answers_show():
 
 
 def test_the_recorded_operations_cause_the_recorded_events(server, client):
-    first = next(record for record in records() if record["id"] == "events-001")
-    for line in first["note"].partition(": ")[2].split(" ; "):
+    streams = {record["id"]: record for record in records() if record["id"] in gaps.STREAMS}
+    for line in streams["events-001"]["note"].partition(": ")[2].split(" ; "):
         if line.startswith("sleep"):
             server.advance("20s")
         else:
             assert server.shell(client, line).returncode == 0
 
+    def both(id):
+        exchange = streams[id]["exchanges"][-1]
+        query = re.sub("&?(since|until)=[^&]*", "", exchange["path"].partition("?")[2])
+        own = server.get(f"/events?until={time.time() + 1:.0f}&{query}")
+        events = [json.loads(line) for line in own.splitlines()]
+        first = next(n for n, event in enumerate(events) if event["Type"] == "service")
+        return exchange["response_body"]["$json_stream"], events[first:]
+
     def kinds(events):
         return {
             (event["Type"], event["Action"], *sorted(event), *sorted(event["Actor"]["Attributes"]))
             for event in events
-            if (event["Type"], event["scope"]) != ("network", "local")
             if event["Actor"]["Attributes"].get("com.docker.swarm.service.name", "ev") == "ev"
         }
 
-    own = kinds(map(json.loads, server.get(f"/events?until={time.time() + 1:.0f}").splitlines()))
-    assert kinds(first["exchanges"][-1]["response_body"]["$json_stream"]) - own == set()
+    def story(events):
+        """Leave out the end of the update: the real service was removed before it."""
+        told = [(event["Type"], event["Action"], event["Actor"]["Attributes"]) for event in events]
+        return [item for item in told if item[2].get("updatestate.new") != "completed"]
+
+    for id in streams:
+        recorded, own = both(id)
+        assert kinds(recorded) <= kinds(own), id
+        assert {event["Type"] for event in recorded} == {event["Type"] for event in own}, id
+    recorded, own = both("events-002")
+    assert story(own) == story(recorded)

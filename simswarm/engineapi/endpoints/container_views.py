@@ -32,7 +32,12 @@ _HOST_CONFIG = {
     **_each("CpuRealtimeRuntime KernelMemory KernelMemoryTCP MemoryReservation MemorySwap", 0),
     **_each("CpuPercent IOMaximumIOps IOMaximumBandwidth", 0),
     **_each("Privileged PublishAllPorts OomKillDisable", False),
-    **_each("MaskedPaths ReadonlyPaths", []),
+    "MaskedPaths": [
+        *(f"/proc/{name}" for name in ("asound", "acpi", "kcore", "keys", "latency_stats")),
+        *(f"/proc/{name}" for name in ("timer_list", "timer_stats", "sched_debug", "scsi")),
+        "/sys/firmware",
+    ],
+    "ReadonlyPaths": [f"/proc/{name}" for name in ("bus", "fs", "irq", "sys", "sysrq-trigger")],
     "PortBindings": {},
     "RestartPolicy": {"Name": "", "MaximumRetryCount": 0},
     "CgroupnsMode": "host",

@@ -27,7 +27,7 @@ from simswarm.engineapi.endpoints.container_views import (
     usage_json,
 )
 from simswarm.engineapi.endpoints.images import image_id, images_json, is_in_registry
-from simswarm.engineapi.endpoints.network_views import connect, find_network
+from simswarm.engineapi.endpoints.network_views import connect, find_network, summary_of
 from simswarm.engineapi.endpoints.networks import check_attachable
 from simswarm.engineapi.errors import ApiError, not_simulated
 from simswarm.engineapi.request import (
@@ -40,9 +40,11 @@ from simswarm.engineapi.request import (
 from simswarm.engineapi.streams import POLL_SECONDS, Stream, json_line
 from simswarm.model.image_names import is_image_name
 from simswarm.scenario.model import Event
-from simswarm.sim.machine.containers import KILLED, Container
+from simswarm.sim.machine.containers import CANNOT_START, KILLED, Container
 from simswarm.sim.machine.shell import Shell, UnknownCommand
 
+ENGINE_FAILED = 128
+"""The exit code of a container that the engine couldn't set up."""
 _EXIT_BY_SIGNAL = {"": KILLED, "9": KILLED, "KILL": KILLED, "15": 0, "TERM": 0}
 _IGNORED_SIGNALS = ("1", "HUP", "10", "USR1", "12", "USR2", "18", "CONT", "28", "WINCH")
 """A container's first process ignores them, or reloads its settings."""
@@ -155,7 +157,7 @@ async def _create(request: ApiRequest) -> Response:
     if not is_image_name(image) or not (is_present or is_in_registry(request, image)):
         raise ApiError(404, f"No such image: {image}")
     mode = host_config.get("NetworkMode", "default")
-    network = await find_network(request, "bridge" if mode == "default" else mode)
+    network = await find_network(request, "bridge" if mode == "default" else mode, to_attach=True)
     if any(other.state.config.name == name for other in daemon.containers.values()):
         raise ApiError(409, f'Conflict. The container name "/{name}" is already in use.')
     config = ContainerConfig(
@@ -172,7 +174,8 @@ async def _create(request: ApiRequest) -> Response:
         options=ContainerOptions(tty=body["Tty"]),
     )
     world = request.session.world
-    state = Container(id, config, world.images.of(image))
+    behaviour = world.images.of(image)
+    state = Container(id, behaviour.complete(config), behaviour)
     container = LocalContainer(state, world.now, {}, mode, host_config["AutoRemove"])
     container.settings = host_config
     connect(request, container, network, body["NetworkingConfig"]["EndpointsConfig"].get(mode, {}))
@@ -183,20 +186,27 @@ async def _create(request: ApiRequest) -> Response:
 
 async def _start(request: ApiRequest) -> Response:
     container = find_container(request, request.ref)
-    try:
-        for endpoint in list(container.endpoints.values()):
-            check_attachable(await find_network(request, endpoint["NetworkID"]))
-    except ApiError:
-        if container.auto_remove:
-            _destroy(request, container)
-        raise
+    ids = [endpoint["NetworkID"] for endpoint in container.endpoints.values()]
+    networks = [await find_network(request, id, to_attach=True) for id in ids]
     old = container.state
     if old.running:
         return Response(status_code=304)
     if old.config.task:
         raise not_simulated("starting the container of a task by hand")
     container.state = Container(old.id, old.config, old.behaviour)
+    try:
+        for network in networks:
+            check_attachable(network)
+        if old.start_error:
+            raise ApiError(400, old.start_error)
+    except ApiError as error:
+        container.state.fail_to_start(CANNOT_START if error.status == 400 else ENGINE_FAILED)
+        if container.auto_remove:
+            _destroy(request, container)
+        raise
     container.state.start(request.session.world.now)
+    for network in networks:
+        request.daemon.connect(container, summary_of(network), request.wall)
     request.daemon.report("start", container.state, request.wall)
     run_in_background(_run(request, container))
     return Response(status_code=204)
@@ -232,6 +242,7 @@ async def _exit(request: ApiRequest, container: LocalContainer, code: int) -> No
         return
     state.end(code, request.session.world.now)
     request.daemon.report("die", state, request.wall)
+    request.daemon.disconnect(container, list(container.connected), request.wall)
     if container.auto_remove:
         _destroy(request, container)
 

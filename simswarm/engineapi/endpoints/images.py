@@ -93,12 +93,14 @@ async def _inspect(request: ApiRequest) -> Json:
     prefix = f"sha256:{ref.removeprefix('sha256:')}"
     for image in images_json(request):
         if _tag(ref) in image["RepoTags"] or (len(ref) >= 12 and image["Id"].startswith(prefix)):
+            known = request.session.world.images.of(image["RepoTags"][0])
+            program = {"Entrypoint": known.entrypoint or None, "Cmd": known.command or None}
             return {
                 **{key: image[key] for key in ("Id", "RepoTags", "RepoDigests")},
                 **dict.fromkeys(("Parent", "Comment", "Container", "DockerVersion", "Author"), ""),
                 "Created": request.timestamp(request.host.wall(0)),
                 "ContainerConfig": IMAGE_CONFIG,
-                "Config": IMAGE_CONFIG,
+                "Config": IMAGE_CONFIG | program,
                 "Architecture": "amd64",
                 "Os": "linux",
                 "Size": 0,

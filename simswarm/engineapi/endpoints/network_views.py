@@ -8,14 +8,15 @@ from __future__ import annotations
 from contextlib import suppress
 from ipaddress import ip_interface, ip_network
 
+from simswarm.base.time import SECOND, Duration
 from simswarm.base.values import replace
 from simswarm.dockercli.api_json import Json, filled, network_json
 from simswarm.dockercli.errors import Refusal
 from simswarm.engineapi.bodies import decode
-from simswarm.engineapi.daemons import LocalContainer, long_id
+from simswarm.engineapi.daemons import LocalContainer, NetworkSummary, long_id
 from simswarm.engineapi.errors import ApiError
 from simswarm.engineapi.request import ApiRequest
-from simswarm.model.networks import AddressPlan, Attachment, Driver
+from simswarm.model.networks import OVERLAY, AddressPlan, Attachment, Driver
 from simswarm.model.objects import Network, Node, Task, TaskState
 from simswarm.model.specs import Port
 from simswarm.store import Store
@@ -24,6 +25,8 @@ from simswarm.wire.control import ListNetworks, NetworkList
 PREDEFINED = ("bridge", "host", "none")
 GATEWAY_BRIDGE = "docker_gwbridge"
 FIRST_EPHEMERAL_PORT = 32768
+SETUP_TIME: Duration = SECOND
+"""The time that a node is taken to need for its endpoints of a new network."""
 _BRIDGE = "com.docker.network.bridge."
 _BUILT_IN: dict[str, Json] = {
     "bridge": {
@@ -68,37 +71,51 @@ def add_local_network(request: ApiRequest, id: str, body: Json) -> None:
     }
 
 
+def summary_of(network: Json) -> NetworkSummary:
+    """Return the fields of a network that its events have."""
+    return NetworkSummary(network["Id"], network["Name"], network["Driver"])
+
+
 def local_networks(request: ApiRequest) -> list[Json]:
     """List the networks of this node alone."""
     for name, body in _BUILT_IN.items():
         id = long_id(request.name, name)
-        if id not in request.daemon.networks and (name in PREDEFINED or request.node.agent):
+        if id not in request.daemon.networks and (name in PREDEFINED or _load_balancers(request)):
             add_local_network(request, id, decode(body | {"Name": name}, "NetworkCreateRequest"))
     networks = request.daemon.networks.values()
     return [network | {"Created": request.timestamp(network["Created"])} for network in networks]
 
 
-async def visible_networks(request: ApiRequest) -> list[Json]:
-    """List local networks and the swarm's; a worker knows only those that it takes part in."""
-    store = request.store
-    found = [store.get(Network, id) for id in _load_balancers(request)] if store else []
+async def visible_networks(request: ApiRequest, *, to_attach: bool = False) -> list[Json]:
+    """List local networks and the swarm's.
+
+    A worker knows only those that it takes part in, but it can ask `to_attach` a container to any.
+    """
+    store, containers = request.store, request.daemon.containers.values()
+    used = {*_load_balancers(request), *(item.id for one in containers for item in one.connected)}
+    found = [
+        item for item in (store.find(Network) if store else ()) if to_attach or item.id in used
+    ]
     if request.node.manager is not None:
         with suppress(Refusal):
             found = list((await request.ask(ListNetworks(), NetworkList)).networks)
     return local_networks(request) + [
         network_json(network) | {"Created": request.timestamp(network.meta.created_at)}
         for network in found
-        if network is not None and not network.spec.is_predefined
+        if not network.spec.is_predefined
     ]
 
 
-async def find_network(request: ApiRequest, ref: str, scope: str = "") -> Json:
+async def find_network(
+    request: ApiRequest, ref: str, scope: str = "", *, to_attach: bool = False
+) -> Json:
     """Look a network up by id, name or prefix.
 
     Raises:
         ApiError: there is none, or several.
     """
-    known = [item for item in await visible_networks(request) if scope in ("", item["Scope"])]
+    visible = await visible_networks(request, to_attach=to_attach)
+    known = [item for item in visible if scope in ("", item["Scope"])]
     if scope == "swarm" and ref in PREDEFINED and request.node.manager is not None:
         predefined = await request.ask(ListNetworks((ref,)), NetworkList)
         known += map(network_json, predefined.networks)
@@ -203,14 +220,16 @@ def endpoint_json(network_id: str, owner: str, address: str) -> Json:
 def connect(request: ApiRequest, container: LocalContainer, network: Json, settings: Json) -> None:
     """Give a container an endpoint.
 
-    The swarm's allocator doesn't know of it, so addresses of overlays are taken from the top.
+    The swarm's allocator doesn't know of it, so addresses of overlays are taken from the top. The
+    last one is left for the node's load balancer.
     """
     others = request.daemon.containers.values()
     taken = {other.endpoints.get(network["Name"], {}).get("IPAddress") for other in others}
     address = gateway = ""
     for config in network["IPAM"]["Config"] or ():
         subnet, is_local = ip_network(config["Subnet"], strict=False), network["Scope"] == "local"
-        numbers = range(2, subnet.num_addresses - 1)[:: 1 if is_local else -1]
+        last = subnet.num_addresses - 2
+        numbers = range(2, last + 1) if is_local else range(last - 1, 1, -1)
         free = next(
             (subnet[number] for number in numbers if str(subnet[number]) not in taken), None
         )
@@ -234,6 +253,16 @@ def _load_balancers(request: ApiRequest) -> dict[str, str]:
     node = None if store is None else store.get(Node, request.node.node_id)
     attachments = () if node is None else node.attachments
     return {item.network_id: next(iter(item.addresses), "") for item in attachments}
+
+
+def is_gateway_in_use(request: ApiRequest) -> bool:
+    """True if the ingress network or a container's overlay has an endpoint in `docker_gwbridge`."""
+    store, containers = request.store, request.daemon.containers.values()
+    networks = [store.get(Network, id) for id in _load_balancers(request)] if store else []
+    return any(item.driver == OVERLAY for one in containers for item in one.connected) or any(
+        network and network.spec.ingress and network.meta.created_at + SETUP_TIME < request.wall
+        for network in networks
+    )
 
 
 def members_of(request: ApiRequest, network: Json) -> Json:
@@ -265,6 +294,9 @@ def detailed(request: ApiRequest, network: Json, *, verbose: bool) -> Json:
     if name == GATEWAY_BRIDGE and _load_balancers(request):
         gateway = endpoint_json(id, request.name, "172.18.0.2/16")
         members["ingress-sbox"] = _member("gateway_ingress-sbox", gateway)
+    if own is None and members and network["Driver"] == OVERLAY:  # only for `docker run`
+        subnet = ip_network(network["IPAM"]["Config"][0]["Subnet"], strict=False)
+        own = f"{subnet.broadcast_address - 1}/{subnet.prefixlen}"
     if own is None or store is None:
         return network | filled(Containers=members)
     balancer = _member(f"{name}-endpoint", endpoint_json(id, request.name, own))
@@ -272,7 +304,9 @@ def detailed(request: ApiRequest, network: Json, *, verbose: bool) -> Json:
     peers = [
         {"Name": long_id(node.id)[:12], "IP": request.engines.address(node.name)}
         for node in store.find(Node)
-        if node.description and any(item.network_id == id for item in node.attachments)
+        if node.description
+        if node.id == request.node.node_id
+        or any(item.network_id == id for item in node.attachments)
     ]
     shown = network | {"Containers": members, "Labels": network["Labels"] or {}, "Peers": peers}
     services = _services(request, store, id) if verbose else {}

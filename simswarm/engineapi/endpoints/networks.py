@@ -118,6 +118,8 @@ async def _create(request: ApiRequest) -> Response:
     if body["ConfigOnly"] or (driver != OVERLAY and body["Scope"] != "swarm"):
         id = request.daemon.new_id()
         views.add_local_network(request, id, _with_subnet(body, known))
+        created = views.summary_of(request.daemon.networks[id])
+        request.daemon.report_network("create", created, request.wall)
     elif request.node.manager is not None:
         id = (await request.ask(CreateNetwork(spec), NetworkResult)).network.id
     elif request.node.agent is not None:
@@ -154,14 +156,16 @@ async def _delete(request: ApiRequest, network: Json) -> None:
     name, id = network["Name"], network["Id"]
     if name in views.PREDEFINED:
         raise ApiError(403, f"{name} is a pre-defined network and cannot be removed")
-    if any(
-        name in item.endpoints and item.state.running for item in request.daemon.containers.values()
+    containers = request.daemon.containers.values()
+    if any(name in item.endpoints and item.state.running for item in containers) or (
+        name == views.GATEWAY_BRIDGE and views.is_gateway_in_use(request)
     ):
         reason = f"network {name} id {id} has active endpoints"
         raise ApiError(403, f"error while removing network: {reason}")
     if network["Scope"] == "swarm":
         await request.ask(RemoveNetwork(id), Removed)
-    request.daemon.networks.pop(id, None)
+    elif request.daemon.networks.pop(id, None) is not None:
+        request.daemon.report_network("destroy", views.summary_of(network), request.wall)
 
 
 async def _remove(request: ApiRequest) -> Response:
@@ -179,8 +183,7 @@ def _instant(text: str) -> Instant:
 async def _prune(request: ApiRequest) -> Json:
     filters, deleted = request.filters(_PRUNE_FILTERS), []
     for network in select(await views.visible_networks(request), filters, _PRUNE_FILTERS):
-        is_needed = network["Name"] == views.GATEWAY_BRIDGE and request.node.agent is not None
-        if not (network["Ingress"] or network["ConfigOnly"] or is_needed):
+        if not (network["Ingress"] or network["ConfigOnly"]):
             with suppress(ApiError, Refusal):  # it is in use
                 await _delete(request, dict(network))
                 deleted.append(network["Name"])
@@ -190,12 +193,14 @@ async def _prune(request: ApiRequest) -> Json:
 async def _connect(request: ApiRequest) -> None:
     body = request.body("NetworkConnect")
     container = find_container(request, body["Container"])
-    network = await views.find_network(request, request.ref)
+    network = await views.find_network(request, request.ref, to_attach=True)
     if network["Name"] in views.endpoints_of(request, container):
         endpoint = f"endpoint with name {container.state.config.name}"
         raise ApiError(403, f"{endpoint} already exists in network {network['Name']}")
     check_attachable(network)
     views.connect(request, container, network, body["EndpointConfig"])
+    if container.state.running:
+        request.daemon.connect(container, views.summary_of(network), request.wall)
 
 
 def check_attachable(network: Json) -> None:
@@ -213,6 +218,8 @@ async def _disconnect(request: ApiRequest) -> None:
         raise ApiError(500, f"container {container.state.id} is not connected to network {name}")
     if container.endpoints.pop(name, None) is None:
         raise not_simulated("disconnecting a task from a network of its service")
+    left = [network for network in container.connected if network.name == name]
+    request.daemon.disconnect(container, left, request.wall)
 
 
 ROUTES: Routes = {

@@ -58,6 +58,9 @@ _UNKNOWN_CLUSTER = {
 
 async def swarm_info(request: ApiRequest) -> Json:
     """Return the field `Swarm` of `/info`."""
+    end = request.daemon.booted_at + JOIN_TIMEOUT  # a starting dockerd waits before it answers
+    while request.node.agent and not request.daemon.is_ready and request.session.now < end:
+        await request.session.spend(WATCH_DELAY)
     node, engines = request.node, request.engines
     idle = node.lifecycle.idle
     is_active = idle is None and node.agent is not None
@@ -65,12 +68,11 @@ async def swarm_info(request: ApiRequest) -> Json:
         {"NodeID": engines.state.daemons[name].node_id, "Addr": engines.manager_address(name)}
         for name in node.lifecycle.config.managers
     ]
+    state = "active" if request.daemon.is_ready else "pending"
     info: Json = {
         "NodeID": node.node_id,
         "NodeAddr": request.daemon.address if is_active or idle in _STATES else "",
-        "LocalNodeState": "active"
-        if is_active
-        else _STATES.get(idle or Idle.UNREADABLE, "inactive"),
+        "LocalNodeState": state if is_active else _STATES.get(idle or Idle.UNREADABLE, "inactive"),
         "ControlAvailable": node.manager is not None,
         "Error": refusals.LOCKED_TEXT if idle is Idle.LOCKED else "",
         "RemoteManagers": managers if is_active else None,

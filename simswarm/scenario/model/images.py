@@ -13,7 +13,7 @@ from pydantic import Field
 from simswarm.base.time import MILLISECOND, SECOND
 from simswarm.scenario.grammar.durations import Distribution, Fixed, Spread, SpreadOr
 from simswarm.scenario.grammar.forms import Frozen, Short
-from simswarm.scenario.grammar.quantities import Integer
+from simswarm.scenario.grammar.quantities import AnyText, Integer
 
 Pull = Annotated[Distribution | Literal["missing"], SpreadOr("missing", "there is no such image")]
 Create = Annotated[
@@ -66,6 +66,9 @@ class ImageBehaviour(Frozen):
     stop: Spread = Fixed(0)
     """From SIGTERM to the end; longer than the grace period means SIGKILL and exit code 137."""
     exit: Exit | None = None
+    entrypoint: tuple[AnyText, ...] | None = None
+    command: tuple[AnyText, ...] | None = None
+    """The image's `ENTRYPOINT` and `CMD`. A container follows them with `cluster.commands`."""
 
     def changed(self, change: ImageChange) -> ImageBehaviour:
         """Return the behaviour after an `image` event."""

@@ -38,6 +38,10 @@ CANNOT_START = 127
 KILLED = 137
 LOST = 255
 """Exit codes: command not found; SIGKILL; the engine itself went down."""
+EXEC_ERROR = (
+    "failed to create shim task: OCI runtime create failed: runc create failed: "
+    "unable to start container process: exec: {}: unknown"
+)
 
 
 class EngineSink(Protocol):
@@ -103,6 +107,17 @@ class Container:
         if health is not None and health.test:
             return not health.is_off
         return self.behaviour.healthy != ImageBehaviour().healthy
+
+    @property
+    def start_error(self) -> str:
+        """The runtime's error if an option stands in place of the program, otherwise empty.
+
+        If the image's program isn't known, an entrypoint may take the option.
+        """
+        words = self.config.command + self.config.args
+        if (self.config.command or self.behaviour.command) and words and words[0].startswith("-"):
+            return EXEC_ERROR.format(f'"{words[0]}": executable file not found in $PATH')
+        return ""
 
     def start(self, now: Instant) -> None:
         assert not self.ran, "a container runs once"

@@ -55,6 +55,7 @@ from simswarm.sim.distributions import Distribution, Draws, sampler
 from simswarm.sim.kernel import SimEnvironment
 from simswarm.sim.machine.containers import (
     CANNOT_START,
+    EXEC_ERROR,
     KILLED,
     LOST,
     Container,
@@ -82,10 +83,7 @@ _CANNOT_CREATE_TEXT = (
     'invalid mount config for type "bind": bind source path does not exist: /missing'
 )
 _UNHEALTHY_TEXT = "unhealthy container"
-_CANNOT_START_TEXT = (
-    "failed to create shim task: OCI runtime create failed: runc create failed: "
-    "unable to start container process: exec: no such file or directory: unknown"
-)
+_CANNOT_START_TEXT = EXEC_ERROR.format("no such file or directory")
 
 
 Script = Generator[Duration, None, Outcome | None]
@@ -282,6 +280,7 @@ class Engine:
             return Failed(_CANNOT_CREATE_TEXT)
         self._created_count += 1
         id = blake2b(f"{config.name}/{self._created_count}".encode(), digest_size=32).hexdigest()
+        config = behaviour.complete(config)
         self.containers[id] = self._by_name[config.name] = Container(id, config, behaviour)
         self._sink.engine_acted("create", config, None)
         return Done(container=id)
@@ -319,6 +318,9 @@ class Engine:
             if isinstance(start, CannotStart):
                 container.fail_to_start(CANNOT_START)
                 return Failed(_CANNOT_START_TEXT, exit_code=CANNOT_START)
+            if self._images.runs_commands and container.start_error:
+                container.fail_to_start(CANNOT_START)
+                return Failed(container.start_error, exit_code=CANNOT_START)
             self._on_started(container)
         elif not container.running:
             return _exited(container)

@@ -10,8 +10,9 @@ Not here: the engine (`engine.py`).
 
 from __future__ import annotations
 
+from simswarm.base.engine import ContainerConfig
 from simswarm.base.time import MILLISECOND, SECOND, Duration
-from simswarm.base.values import Value
+from simswarm.base.values import Value, replace
 from simswarm.sim.distributions import Distribution, Fixed
 
 CREATE_TIME: Duration = 50 * MILLISECOND
@@ -58,6 +59,15 @@ class ImageBehaviour(Value, frozen=True):
     exit: Exit | None = None
     listen: Distribution = Fixed(0)
     """Time from the start until it answers requests."""
+    entrypoint: tuple[str, ...] = ()
+    command: tuple[str, ...] = ()
+    """Its `ENTRYPOINT` and `CMD`; both are empty if they aren't known."""
+
+    def complete(self, config: ContainerConfig) -> ContainerConfig:
+        """Add the image's program to a container. Its own entrypoint also discards `CMD`."""
+        if config.command or not (self.entrypoint or self.command):
+            return config
+        return replace(config, command=self.entrypoint, args=config.args or self.command)
 
 
 class Images:
