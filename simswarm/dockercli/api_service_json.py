@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from simswarm.base.engine import HealthCheck, OpenStdin, Windows
+from simswarm.base.time import Duration
 from simswarm.dockercli.api_json import (
     Json,
     dashed,
@@ -334,16 +335,16 @@ def _update_status(status: UpdateStatus) -> Json:
     }
 
 
-def task_json(task: Task) -> Json:
-    """Convert a task."""
-    shown = metadata_json(task.id, task.meta)
+def task_json(task: Task, spec: Json | None = None, shift: Duration = 0) -> Json:
+    """Convert a task. `spec`: its converted spec, if known. `shift` is added to its times."""
+    shown = metadata_json(task.id, task.meta, shift)
     status = task.status
     shown["Labels"] = {}
-    shown["Spec"] = task_spec_json(task.spec)
+    shown["Spec"] = spec or task_spec_json(task.spec)
     shown["ServiceID"] = task.service_id
     shown |= omit_empty(Slot=task.slot, NodeID=task.node_id)
     shown["Status"] = {
-        "Timestamp": moment(status.timestamp),
+        "Timestamp": moment(max(0, status.timestamp + shift)),
         "State": STATE_NAMES[status.state],
         **omit_empty(Message=status.message, Err=status.error),
     }

@@ -165,8 +165,7 @@ class ApiRequest:
 
     def metadata(self, item: objects.StoredObject) -> Json:
         """Return an object's id, version and times for the client."""
-        times = (max(0, at + self.shift) for at in (item.meta.created_at, item.meta.updated_at))
-        return metadata_json(item.id, objects.Meta(item.meta.version, *times))
+        return metadata_json(item.id, item.meta, self.shift)
 
     # ── the swarm ────────────────────────────────────────────────────────────────────────────
 
