@@ -13,8 +13,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Protocol
 
-from tests.conformance.virtual_ips import WALL, VirtualClock, VirtualLoop
-
 from simswarm.base.effects import Field, Identity
 from simswarm.base.entropy import Entropy
 from simswarm.base.records import frame_file
@@ -37,6 +35,7 @@ from simswarm.sim.network.faults import LinkFault
 from simswarm.sim.network.profiles import perfect
 from simswarm.sim.world import World
 from simswarm.wire import codec
+from tests.conformance.virtual import WALL, VirtualClock, VirtualLoop
 from tests.founding import prepare_swarm
 
 SEED = 7

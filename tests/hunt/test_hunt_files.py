@@ -70,8 +70,8 @@ def test_a_file_plays_like_the_plan_it_was_written_from(profile):
     for seed in (1, 2, 3):
         plan = plan_of(seed, profile)
         run = simswarm.run(write(Finding(plan)))
-        runs = play(plan)
-        assert (run.digest, run.outcome.verdict) == (runs.digest, runs.verdict)
+        played = play(plan)
+        assert (run.digest, run.outcome.verdict) == (played.digest, played.verdict)
 
 
 def test_a_file_is_a_scenario_of_the_public_format():
