@@ -7,7 +7,6 @@ import logging
 import re
 from collections.abc import Awaitable, Mapping
 from contextlib import suppress
-from functools import lru_cache
 from ipaddress import ip_address
 from typing import Any, NamedTuple
 
@@ -170,7 +169,6 @@ async def _refuse(request: ApiRequest) -> None:
     raise not_simulated(request.text)
 
 
-@lru_cache(maxsize=64)
 def _numbers(version: str) -> tuple[int, ...]:
     return tuple(map(int, version.split(".")))
 
@@ -215,17 +213,11 @@ def is_loopback(host: str) -> bool:
 
 def _check_sender(http: Request, target: Target) -> None:
     """Refuse requests that a web page may have caused, directly or by DNS rebinding."""
-    headers = dict(reversed(http.scope["headers"]))
-    host = headers.get(b"host", b"localhost").decode("latin-1")
-    if not _names_server(host, *http.scope["server"], target.host_names):
-        raise ApiError(403, f"the Host header '{host}' does not name this server")
-    if b"origin" in headers or headers.get(b"sec-fetch-site", b"none") != b"none":
-        raise ApiError(403, "requests from web pages (with an Origin header) are refused")
-
-
-@lru_cache(maxsize=64)
-def _names_server(host: str, address: str, port: int | None, names: tuple[str, ...]) -> bool:
+    host, (address, port) = http.headers.get("host", "localhost"), http.scope["server"]
     name = re.sub(r":[0-9]+$", "", host).strip("[]").lower()
     # For a Unix socket, clients make a name up or send the socket's path.
     is_made_up = port is None and ("." not in name or name.startswith(("/", "%2f")))
-    return is_made_up or is_loopback(name) or name in (address, *names)
+    if not (is_made_up or is_loopback(name) or name in (address, *target.host_names)):
+        raise ApiError(403, f"the Host header '{host}' does not name this server")
+    if "origin" in http.headers or http.headers.get("sec-fetch-site", "none") != "none":
+        raise ApiError(403, "requests from web pages (with an Origin header) are refused")
