@@ -18,6 +18,7 @@ from simswarm.base.effects import (
     PeerLost,
     Reply,
     Send,
+    SetTimer,
     Shutdown,
     TimerFired,
     TimerKey,
@@ -36,6 +37,8 @@ from simswarm.model.objects import NodeDescription
 from simswarm.model.specs import ContainerSpec, NodeRole, NodeSpec, ServiceSpec, TaskSpec
 from simswarm.node import Node
 from simswarm.node.credentials import Credentials, create_swarm, encode_credentials
+from simswarm.node.enrolment import ENROLMENT_OWNER
+from simswarm.node.membership_client import MEMBERSHIP_OWNER
 from simswarm.node.refusals import NO_SWARM_TEXT, NOT_A_MANAGER_TEXT
 from simswarm.pki.certificates import Authority, Subject, issue, new_request
 from simswarm.pki.keys import new_private_key
@@ -60,6 +63,7 @@ from simswarm.wire.dispatcher import (
     SessionRefused,
 )
 from simswarm.wire.forward import ForwardCall, FromLeader, NotLeading, ToLeader
+from simswarm.wire.raft_join import JoinRaft, JoinRaftRefused
 from tests.agent.bench import a_task
 from tests.node.swarm import WALL, Swarm
 
@@ -260,6 +264,24 @@ def test_agent_gives_up_a_demoted_manager_at_once():
         assert node.agent.session.phase is Phase.OPENING
     deliver(node, "m1", refusal, replace(M1, role="worker"))
     assert node.agent.session.phase is Phase.WAITING
+
+
+def test_renewal_gives_up_a_demoted_manager_at_once():
+    node, _ = boot(IN)
+    request = give(node, TimerFired(TimerKey(ENROLMENT_OWNER, 0, "renew")))
+    assert [type(message) for message in sent(request)] == [IssueCertificate]
+    refusal = CertificateRefused("unavailable", NOT_A_MANAGER_TEXT)
+    deliver(node, "m1", refusal, replace(M1, role="worker"))
+    assert node.lifecycle.enrolment.why == "connection lost"
+
+
+def test_raft_join_gives_up_a_demoted_manager_at_once():
+    node, _ = boot(IN)
+    node.lifecycle.membership.join("n1")
+    assert [type(message) for message in sent(give(node, CallCancelled(1)))] == [JoinRaft]
+    refusal = JoinRaftRefused("unavailable", NOT_A_MANAGER_TEXT)
+    effects = deliver(node, "m1", refusal, replace(M1, role="worker"))
+    assert MEMBERSHIP_OWNER in [effect.key.owner for effect in effects if type(effect) is SetTimer]
 
 
 def test_worker_cannot_end_an_open_session_in_the_name_of_its_manager(formed):
