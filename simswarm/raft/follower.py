@@ -42,14 +42,15 @@ def on_append(raft: Raft, message: AppendEntries) -> None:
     if log.term_at(previous) != message.previous_term:
         _refuse(raft, message)
         return
+    proved = previous
     if message.entries:
         if not _is_well_formed(message):
             raft.ignored += 1
             return
         log.merge(message.entries)
-    proved = previous + len(message.entries)
+        proved += len(message.entries)
     if message.commit > log.committed:
-        log.commit_to(min(message.commit, proved))
+        log.commit_to(message.commit if message.commit < proved else proved)
     _acknowledge(raft, message.source, proved)
 
 
@@ -102,13 +103,15 @@ def on_vote_request(raft: Raft, message: RequestVote) -> None:
     if granted:
         raft.vote = message.source
         raft.election_elapsed = 0
+    raft.state_changed = True
     raft.send_durable(RequestVoteReply(raft.term, raft.id, message.source, granted))
 
 
 def hear_leader(raft: Raft, leader: RaftID) -> None:
     """Follow this leader and restart the election timer."""
     raft.election_elapsed = raft.leader_elapsed = 0
-    raft.leader = leader
+    if raft.leader != leader:
+        raft.leader, raft.state_changed = leader, True
 
 
 def _acknowledge(raft: Raft, leader: RaftID, index: Index) -> None:

@@ -20,6 +20,8 @@ Not here: linearizable reads (`reads`), the effects of a membership change (`rec
 
 from __future__ import annotations
 
+from operator import attrgetter
+
 from simswarm.raft import quorum, reads
 from simswarm.raft.messages import (
     NO_LEADER,
@@ -38,6 +40,7 @@ from simswarm.raft.progress import PROBE, REPLICATE, SNAPSHOT, Progress
 from simswarm.raft.raft import Raft
 
 NO_OP = b""
+_match_of = attrgetter("match")
 
 
 def start_leadership(raft: Raft) -> None:
@@ -99,11 +102,11 @@ def replicate(raft: Raft, *, tell_commit: bool) -> None:
     With `tell_commit`, followers for which there are no entries get the commit index alone. Without
     it the appends stay due, because entries may be about to follow.
     """
-    committed = raft.log.committed
+    committed, last = raft.log.committed, raft.log.last_index
     raft.append_due = not tell_commit
     for peer in raft.peers:
         progress = raft.progress[peer]
-        while progress.next <= raft.log.last_index and _send_append(raft, peer, progress):
+        while progress.next <= last and _send_append(raft, peer, progress):
             pass
         if tell_commit and progress.can_learn_commit(committed):
             _send_append(raft, peer, progress)
@@ -161,11 +164,9 @@ def on_persisted(raft: Raft) -> None:
 
 def maybe_commit(raft: Raft) -> None:
     """Raise the commit index to the highest index that a majority holds, if it is of this term."""
-    index = quorum.committed_index([progress.match for progress in raft.voting])
+    index = quorum.committed_index(map(_match_of, raft.voting))
     if raft.outgoing_voting:
-        index = min(
-            index, quorum.committed_index([progress.match for progress in raft.outgoing_voting])
-        )
+        index = min(index, quorum.committed_index(map(_match_of, raft.outgoing_voting)))
     if index > raft.log.committed and raft.log.term_at(index) == raft.term:
         raft.log.commit_to(index)
         raft.append_due = True
@@ -237,7 +238,7 @@ def _send_append(raft: Raft, peer: RaftID, progress: Progress) -> bool:
     if previous_term is None:
         return _send_snapshot(raft, peer, progress)
     entries: tuple[Entry, ...] = ()
-    if progress.state is PROBE or not progress.is_full():
+    if previous < log.last_index and (progress.state is PROBE or not progress.is_full()):
         entries = log.batch(progress.next, raft.config.max_message_bytes)
     raft.send(
         AppendEntries(raft.term, raft.id, peer, previous, previous_term, log.committed, entries)

@@ -36,6 +36,11 @@ _CONFIG = EntryKind.CONFIG
 class Log:
     """The entries after `compacted_index`, up to `last_index`."""
 
+    __slots__ = (
+        "_entries", "_writes", "applied", "committed", "compacted_index", "compacted_term",
+        "last_index", "persisted", "submitted_index",
+    )  # fmt: skip
+
     def __init__(
         self,
         entries: Sequence[Entry] = (),
@@ -171,6 +176,10 @@ class Log:
         Only a real conflict (same index, different term) removes entries: an old or duplicated
         message must not (PAPER figure 2, AppendEntries 3 and 4).
         """
+        if entries and entries[0].index > self.last_index:  # the usual case: all are new
+            self._entries += entries
+            self.last_index += len(entries)
+            return
         own, compacted = self._entries, self.compacted_index
         for position, entry in enumerate(entries):
             index = entry.index
@@ -209,13 +218,9 @@ class Log:
 
         With a limit, return only as many as fit, but at least one if there is one.
         """
-        if self.applied == self.committed:
-            return ()
-        compacted = self.compacted_index
+        compacted, stop = self.compacted_index, self.committed
         if max_bytes:
-            stop = min(self.applied + len(self.batch(self.applied + 1, max_bytes)), self.committed)
-        else:
-            stop = self.committed
+            stop = min(self.applied + len(self.batch(self.applied + 1, max_bytes)), stop)
         taken = tuple(self._entries[self.applied - compacted : stop - compacted])
         self.applied = stop
         return taken
@@ -225,9 +230,8 @@ class Log:
         if self.submitted_index == self.last_index:
             return ()
         taken = tuple(self._entries[self.submitted_index - self.compacted_index :])
-        last = taken[-1]
-        self.submitted_index = last.index
-        self._writes.append(_WriteUnderWay(last.term, last.index, last.index))
+        self.submitted_index = last = self.last_index
+        self._writes.append(_WriteUnderWay(taken[-1].term, last, last))
         return taken
 
     def compact(self, index: Index) -> None:

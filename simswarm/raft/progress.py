@@ -53,6 +53,11 @@ SNAPSHOT = ProgressState.SNAPSHOT
 class Progress:
     """A leader's knowledge of one member. For the leader itself only `match` is used."""
 
+    __slots__ = (
+        "caught_up", "heard", "inflight", "match", "next", "paused", "read_round", "round_began",
+        "round_end", "sent_commit", "snapshot", "snapshot_sent", "state", "window",
+    )  # fmt: skip
+
     def __init__(self, next: Index, window: int) -> None:
         self.match: Index = 0
         """Highest index known to be durable on the member."""
@@ -116,7 +121,7 @@ class Progress:
         if entries:
             self.next += entries
             self.inflight.append(self.next - 1)
-        self.paused = self.is_full()
+        self.paused = len(self.inflight) >= self.window
 
     def on_acknowledged(self, index: Index) -> bool:
         """Note that the follower holds everything up to `index`; False if that was known."""

@@ -35,7 +35,7 @@ def majority(voters: int) -> int:
 def committed_index(matches: Iterable[Index]) -> Index:
     """Return the largest index that a majority holds; `matches` has one index per voter."""
     ordered = sorted(matches)
-    return ordered[len(ordered) - majority(len(ordered))]
+    return ordered[-majority(len(ordered))]
 
 
 def vote_result(granted: int, refused: int, voters: int) -> VoteResult:

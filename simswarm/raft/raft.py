@@ -51,9 +51,9 @@ class Raft:
         "heartbeat_elapsed", "holds_reads", "id", "ignored", "is_voter", "leader", "leader_elapsed",
         "log", "membership", "messages", "outgoing_voting", "peers", "pending_change",
         "pending_snapshot", "progress", "quorum_checked", "rare_output_due", "reads", "reads_busy",
-        "role", "sent_timeout_now", "snapshot", "steps_down_at", "term", "term_unwritten", "ticks",
-        "transfer_ends", "transferee", "unapplied_bytes", "uses_leases", "vote", "voter_peers",
-        "votes", "voting", "watches_entries",
+        "role", "sent_timeout_now", "snapshot", "state_changed", "steps_down_at", "term",
+        "term_unwritten", "ticks", "transfer_ends", "transferee", "unapplied_bytes", "uses_leases",
+        "vote", "voter_peers", "votes", "voting", "watches_entries",
     )  # fmt: skip
 
     def __init__(
@@ -76,6 +76,8 @@ class Raft:
         self._restore(hard_state)
         self.role = Role.FOLLOWER
         self.leader: RaftID
+        self.state_changed: bool
+        """Term, vote, role or leader may have changed since the last `Ready`."""
         self.votes: dict[RaftID, bool] = {}
         """Voters' answers in the current election, one each."""
         self.snapshot: Snapshot | None = None
@@ -250,6 +252,7 @@ class Raft:
             self.term = term
             self.vote = NO_VOTE
         self.leader = NO_LEADER
+        self.state_changed = True
         self.ticks = 0
         self.quorum_checked = 0
         self.transferee = NO_LEADER

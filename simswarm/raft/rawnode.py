@@ -51,6 +51,8 @@ _LEADER = Role.LEADER
 class RawNode:
     """A member of a Raft group, without any IO."""
 
+    __slots__ = ("_soft", "_stored", "raft")
+
     def __init__(
         self,
         config: RaftConfig,
@@ -86,9 +88,7 @@ class RawNode:
             self.raft.adopt(snapshot.membership)
         if config.dynamic:
             reconfigure.recover(self.raft)
-        self._soft_role = self.raft.role
-        self._soft_leader = self.raft.leader
-        self._soft_term = self.raft.term
+        self._soft = SoftState(self.raft.role, self.raft.leader, self.raft.term)
 
     def tick(self) -> None:
         """Advance the clock by one tick."""
@@ -232,7 +232,7 @@ class RawNode:
         raft = self.raft
         if raft.role is _LEADER or raft.leader == NO_LEADER or raft.uses_leases:
             return False
-        raft.leader = NO_LEADER
+        raft.leader, raft.state_changed = NO_LEADER, True
         return True
 
     def report_unreachable(self, peer: RaftID) -> None:
@@ -252,40 +252,44 @@ class RawNode:
         raft = self.raft
         if raft.messages or raft.append_due:
             return True
-        log, stored = raft.log, self._stored
+        log = raft.log
         return (
             log.applied != log.committed
             or log.submitted_index != log.last_index
-            or raft.term != stored.term
-            or raft.vote != stored.vote
-            or raft.role is not self._soft_role
-            or raft.leader != self._soft_leader
             or raft.rare_output_due
+            or (raft.state_changed and self._is_state_new())
+        )
+
+    def _is_state_new(self) -> bool:
+        raft, stored = self.raft, self._stored
+        return (
+            raft.term != stored.term
+            or raft.vote != stored.vote
+            or raft.role is not self._soft.role
+            or raft.leader != self._soft.leader
         )
 
     def ready(self) -> Ready:
         """Return all pending work as one batch."""
-        raft, log = self.raft, self.raft.log
+        raft = self.raft
+        log = raft.log
         snapshot = self._prepare_rare_output() if raft.rare_output_due else None
         committed: tuple[Entry, ...] = ()
         if log.applied != log.committed:
             committed = log.take_committed(raft.config.max_apply_bytes)
-        if committed and raft.watches_entries:
-            self._watch(committed)
+            if raft.watches_entries:
+                self._watch(committed)
         if raft.append_due:
             # Applying these entries may lead to a proposal at once, which can then carry the commit
             # index: hold it back until the next batch.
             leader.replicate(raft, tell_commit=not committed)
         entries = log.take_unwritten() if log.submitted_index != log.last_index else ()
-        messages, raft.messages = tuple(raft.messages), []
-        hard_state = self._take_hard_state(entries)
-        soft = None  # checked here, because it seldom changes and calls are slow
-        if (
-            raft.role is not self._soft_role
-            or raft.leader != self._soft_leader
-            or raft.term != self._soft_term
-        ):
-            soft = self._take_soft_state()
+        messages = tuple(raft.messages)
+        raft.messages.clear()
+        hard_state = soft = None
+        if entries or raft.state_changed:
+            hard_state = self._take_hard_state(entries)
+            soft = self._take_soft_state() if raft.state_changed else None
         if raft.rare_output_due or (raft.holds_reads and committed):
             raft.rare_output_due = False
             states = reads.take_results(raft)
@@ -318,12 +322,14 @@ class RawNode:
         self._stored = HardState(raft.term, raft.vote, raft.log.committed)
         return self._stored
 
-    def _take_soft_state(self) -> SoftState:
+    def _take_soft_state(self) -> SoftState | None:
         raft = self.raft
-        self._soft_role, self._soft_leader, self._soft_term = raft.role, raft.leader, raft.term
-        return SoftState(raft.role, raft.leader, raft.term)
+        raft.state_changed = False
+        before, self._soft = self._soft, SoftState(raft.role, raft.leader, raft.term)
+        return None if self._soft == before else self._soft
 
     def check_invariants(self) -> None:
         """Assert everything that must hold between two calls."""
         self.raft.check_invariants()
+        assert self.raft.state_changed or not self._is_state_new()
         assert self.raft.term >= self._stored.term

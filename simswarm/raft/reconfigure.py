@@ -80,7 +80,7 @@ def apply(raft: Raft, committed: Sequence[Entry]) -> None:
             if after is not None:
                 _put_in_force(raft, after)
     leave_joint(raft)
-    if raft.role is Role.LEADER and not raft.is_voter and raft.log.applied >= raft.steps_down_at:
+    if not raft.is_voter and raft.role is Role.LEADER and raft.log.applied >= raft.steps_down_at:
         leader.replicate(raft, tell_commit=True)
         raft.become_follower(raft.term, NO_LEADER)
 

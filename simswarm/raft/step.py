@@ -93,20 +93,19 @@ def step(raft: Raft, message: RaftMessage) -> None:
     ):
         raft.ignored += 1
         return
-    term = message.term
-    if term != raft.term:
-        if term < raft.term:
+    if message.term != raft.term:
+        if message.term < raft.term:
             _on_smaller_term(raft, message)
             return
         if not _adopt_term(raft, message):
             return
     rule = RULES[raft.role].get(type(message))
-    if rule is None and isinstance(message, FROM_LEADER) and raft.role is not Role.LEADER:
-        # A candidate follows the leader that has won this term.
-        raft.become_follower(term, message.source)
-        rule = RULES[Role.FOLLOWER][type(message)]
     if rule is not None:
         rule(raft, message)
+    elif isinstance(message, FROM_LEADER) and raft.role is not Role.LEADER:
+        # A candidate follows the leader that has won this term.
+        raft.become_follower(raft.term, message.source)
+        RULES[Role.FOLLOWER][type(message)](raft, message)
 
 
 def _may_be_new(raft: Raft, message: RaftMessage) -> bool:

@@ -71,6 +71,7 @@ def test_a_new_member_knows_nothing_and_has_nothing_to_do():
             "reads_busy": False,
             "role": Role.FOLLOWER,
             "snapshot": None,
+            "state_changed": True,
             "term": 0,
             "ticks": 0,
             "transfer_ends": 0,
@@ -154,9 +155,10 @@ def test_each_kind_of_work_is_work_by_itself():
     node = member(terms=(1,))
     drain(node)
     assert node.has_ready() is False
-    node.raft.vote = 2
+    node.raft.vote, node.raft.state_changed = 2, True
     assert node.has_ready() is True
     node.raft.vote = NO_VOTE
+    assert node.has_ready() is False
     node.raft.log.append(Entry(1, 2, b""))
     assert node.has_ready() is True
 
