@@ -30,6 +30,7 @@ from simswarm.raft.messages import (
 )
 from simswarm.wire import codec
 
+(_ACKNOWLEDGEMENT,) = codec.tags(AppendEntriesReply)
 PROMISE_TAGS = codec.tags(RequestVote, RequestVoteReply, AppendEntriesReply)
 """Tags of messages that may contain a promise. A request for votes rests on the sender's own
 vote."""
@@ -60,7 +61,7 @@ class FollowedDisk:
                 self.hard, self.hard_token = record, token
             elif type(record) is EntryHead:
                 place = record.index - self.floor - 1
-                del self.entries[max(0, place) :]
+                del self.entries[place if place > 0 else 0 :]
                 if place >= 0:
                     self.entries.append(token)
             else:
@@ -79,7 +80,11 @@ class DurableBeforeAcknowledged(Invariant):
     def durable(self, manager: str) -> Index:
         """Return the last durable index of a manager; of one that is down, the last one known."""
         disk = self._disks.get(manager)
-        return 0 if disk is None else disk.floor + bisect_right(disk.entries, disk.durable)
+        if disk is None:
+            return 0
+        if disk.entries and disk.entries[-1] <= disk.durable:
+            return disk.floor + len(disk.entries)
+        return disk.floor + bisect_right(disk.entries, disk.durable)
 
     def durable_token(self, manager: str) -> Token:
         """Return the last durable write of a manager's log."""
@@ -108,25 +113,32 @@ class DurableBeforeAcknowledged(Invariant):
         if disk is None or written.token not in disk.pending:
             return
         disk.pending.remove(written.token)
-        if written.error is None:
-            disk.durable = max(disk.durable, written.token)
+        if written.error is None and written.token > disk.durable:
+            disk.durable = written.token
 
     def sent(self, manager: str, send: Send) -> None:
         """Check a message that a manager sends, maybe after a write."""
         disk = self._disks.get(manager)
-        if disk is None or codec.tag_of(send.frame) not in PROMISE_TAGS:
+        if disk is None:
             return
-        reached = disk.durable if disk.durable > send.after else send.after
-        message = codec.decode(send.frame)
-        if type(message) is AppendEntriesReply and not message.rejected:
-            self.checked += 1
-            index = message.index
-            place = index - disk.floor - 1
-            if place >= len(disk.entries):
-                self._early(manager, f"entry {index}, which it never wrote")
-            elif (disk.entries[place] if place >= 0 else disk.snapshot_token) > reached:
-                self._early(manager, f"entry {index} before it was durable")
-        elif type(message) is RequestVoteReply and message.granted:
+        if codec.tag_of(send.frame) != _ACKNOWLEDGEMENT:
+            self._check_ballot(manager, disk, send)
+            return
+        reply = codec.decode_append_reply(send.frame)
+        if reply.rejected:
+            return
+        self.checked += 1
+        place = reply.index - disk.floor - 1
+        if place >= len(disk.entries):
+            self._early(manager, f"entry {reply.index}, which it never wrote")
+            return
+        written_by = disk.entries[place] if place >= 0 else disk.snapshot_token
+        if written_by > disk.durable and written_by > send.after:
+            self._early(manager, f"entry {reply.index} before it was durable")
+
+    def _check_ballot(self, manager: str, disk: FollowedDisk, send: Send) -> None:
+        reached, message = max(disk.durable, send.after), codec.decode(send.frame)
+        if type(message) is RequestVoteReply and message.granted:
             self._vote(manager, disk, (message.term, message.target), reached)
         elif type(message) is RequestVote:
             self._vote(manager, disk, (message.term, message.source), reached)

@@ -23,18 +23,21 @@ from simswarm.check.balance import TasksAreSpreadEvenly
 from simswarm.check.committed import CommittedStream
 from simswarm.check.committed_history import CommittedHistory, HistoryInvariant
 from simswarm.check.deadlines import LeaderStalls
-from simswarm.check.durability import DurableBeforeAcknowledged
+from simswarm.check.durability import PROMISE_TAGS, DurableBeforeAcknowledged
 from simswarm.check.invariant import Announce, Invariant, notify, stop
 from simswarm.check.jobs import JobsStayWithinLimits
 from simswarm.check.raft_rules import FollowedMember, RaftRules
 from simswarm.check.raft_safety import FollowedLog, RaftSafety, record_heads
 from simswarm.check.tasks import OneLiveTaskPerSlot, StatesOnlyMoveForward
-from simswarm.check.trust import Trust
+from simswarm.check.trust import FROM_LEADER, MEMBERS_ONLY, SESSION, Trust
 from simswarm.check.volumes import VolumesOnlyWhereNeeded
 from simswarm.manager.allocator.allocator import Allocator
 from simswarm.manager.manager import Manager
+from simswarm.node import Node
+from simswarm.node.swarm_lifecycle import SwarmLifecycle
 from simswarm.raft import RaftID
 from simswarm.raft.messages import AppendEntriesReply
+from simswarm.raft.raft import Raft
 from simswarm.raft.ready import Role
 from simswarm.raftmember.wal import WriteAheadLog
 from simswarm.sim.driver import Host
@@ -43,6 +46,7 @@ from simswarm.wire.codec import tag_of, tags, term_of
 from simswarm.wire.dispatcher import Assignments
 
 _ASSIGNMENTS, _ACKNOWLEDGEMENT = tags(Assignments, AppendEntriesReply)
+_FOR_AGENTS = frozenset((_ASSIGNMENTS, SESSION))
 _LEADER = Role.LEADER
 """Looking a member up in its class is slow before Python 3.12."""
 
@@ -52,7 +56,9 @@ class _Member:
     """A running manager, with its Raft member and the records of its log."""
 
     name: str
+    lifecycle: SwarmLifecycle
     manager: Manager
+    raft: Raft
     log: FollowedLog
     followed: FollowedMember
     wal: WriteAheadLog
@@ -130,6 +136,8 @@ class Monitor:
         self.secrecy = nodes.SecretsOnlyWhereNeeded(history)
         self.trust = Trust(history)
         self.released = AddressesAreReleased(given)
+        self._followers: dict[frozenset[type], list[HistoryInvariant]] = {}
+        """The invariants that follow changes of these kinds of objects."""
         self.stream.on_each(self.on_applied)
         self._swarm = ""
         """The id of the swarm that `stream` follows."""
@@ -165,17 +173,19 @@ class Monitor:
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Follow a node that has booted from a disk with these contents."""
-        if not self._is_stopped:
-            self.trust.booted(host)
+        self.trust.booted(host)
         self._attach(host, effects)
 
     def _attach(self, host: Host, effects: list[Effect]) -> None:
         """Follow a manager that has just started."""
-        manager = self._managers[host.name] = getattr(host.node, "manager", None)
-        if not isinstance(manager, Manager) or not self._follows(host):
+        node = host.node
+        if not isinstance(node, Node):
+            return
+        manager = self._managers[host.name] = node.manager
+        if manager is None or not self._follows(host):
             return
         self.stream.attach(host.name, manager.store)
-        if self._is_stopped:
+        if self._is_stopped or self.durability.stopped:
             return
         replica = manager.replica
         raft = replica.consensus.raw.raft
@@ -186,12 +196,13 @@ class Monitor:
             log = self.raft.booted(name, records, heads)
             self.durability.booted(name, records, heads)
             followed = self.rules.booted(name, raft, self._durable_entries.get(name, 0))
-            self._members[host.name] = _Member(name, manager, log, followed, wal)
-            self._performed(name, effects, wal)
+            member = _Member(name, node.lifecycle, manager, raft, log, followed, wal)
+            self._members[host.name] = member
+            self._performed(host, member, effects, 0)
             self.raft.stepped(name, raft)
             self.rules.observe(followed)
         except Exception as error:
-            stop(self._consensus, error)
+            self._stop_consensus(error)
 
     def _follows(self, host: Host) -> bool:
         """Return True if a manager belongs to the Raft group that is followed."""
@@ -199,6 +210,7 @@ class Monitor:
         swarm = self._swarm if credentials is None else credentials.cluster_id
         if self._swarm not in ("", swarm):
             self._is_stopped = True
+            self._members.clear()
             for invariant in self.invariants:
                 invariant.stopped = invariant.stopped or f"{host.name} has created a second swarm"
                 invariant.muted = True
@@ -211,39 +223,53 @@ class Monitor:
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
         """Check a step of a node, before its effects are performed."""
-        if type(given) is Deliver and tag_of(given.frame) == _ASSIGNMENTS:
-            self._check_agent(host)
-        if not self._is_stopped:
-            self.trust.stepped(host, given, effects)
-        manager = getattr(host.node, "manager", None)
+        tag = 0
+        if type(given) is Deliver:
+            tag = tag_of(given.frame)
+            if tag in _FOR_AGENTS or not given.identity.node_id:
+                self._check_delivery(host, given, tag)
+        member = self._members.get(host.name)
+        if member is None or member.lifecycle.manager is not member.manager:
+            self._on_other_step(host, given, effects, tag)
+            return
+        if member is self._leader and member.wal.deferred is None:
+            self.leader_works(member.log)
+        raft = member.raft
+        try:
+            if type(given) is Written:
+                self._check_written(host, member, given, effects)
+                return
+            if effects:
+                self._performed(host, member, effects, tag)
+            # most steps are heartbeats and their answers, which change nothing that is checked
+            if (
+                member.leads is not (raft.role is _LEADER)
+                or raft.log.committed != member.log.commit
+                or (member.leads and effects)
+            ):
+                self._check_member(host, member)
+            if tag == _ACKNOWLEDGEMENT and member.leads and type(given) is Deliver:
+                self._check_acknowledgement(member, given)
+        except Exception as error:
+            self._stop_consensus(error)
+
+    def _on_other_step(self, host: Host, given: Input, effects: list[Effect], tag: int) -> None:
+        """Check a step of a worker, or of a manager that starts, stops or isn't followed."""
+        node = host.node
+        manager = node.lifecycle.manager if isinstance(node, Node) else None
+        if manager is None and type(given) is Written:
+            self.trust.written(host)
         if manager is not self._managers.get(host.name):
             # a manager that has just started has written and sent nothing before this step
             self._detach(host.name)
             self._attach(host, effects)
-            return
-        member = self._members.get(host.name)
-        if member is None or self.durability.stopped:
-            return
-        raft = member.followed.raft
-        if member is self._leader and not member.wal.is_deferring:
-            self.leader_works(member.log)
-        try:
-            if type(given) is Written:
-                self.rules.written(member.name, given)
-            if effects:
-                self._performed(member.name, effects, member.wal)
-            if member.leads is not (raft.role is _LEADER):
-                self._on_leadership_change(member, host.name)
-            # most steps are heartbeats at a follower and change nothing that is checked
-            if (
-                raft.role is _LEADER
-                or raft.log.committed != member.log.commit
-                or member.followed.led
-                or type(given) is Written
-            ):
-                self._check_member(member, given)
-        except Exception as error:
-            stop(self._consensus, error)
+        if effects and host.name not in self._members:
+            self._performed(host, None, effects, tag)
+
+    def _stop_consensus(self, error: Exception) -> None:
+        """Stop following all Raft members, because a checker has failed."""
+        stop(self._consensus, error)
+        self._members.clear()
 
     def _on_leadership_change(self, member: _Member, host: str) -> None:
         """Record that a manager has won or lost leadership."""
@@ -266,29 +292,38 @@ class Monitor:
         if self.stalls.leader_stepped() >= self._deadlines.next:
             self._deadlines.judge(log)
 
-    def _check_agent(self, host: Host) -> None:
+    def _check_delivery(self, host: Host, delivery: Deliver, tag: int) -> None:
         agent = getattr(host.node, "agent", None)
-        if agent is not None:
+        if tag == _ASSIGNMENTS and agent is not None:
             for one in (self.secrecy, self.forgetting):
                 notify(one, one.assigned, host.name, agent)
+        if tag == SESSION or not delivery.identity.node_id:
+            self.trust.received(host, delivery)
 
-    def _check_member(self, member: _Member, given: Input) -> None:
-        followed, raft = member.followed, member.followed.raft
-        if not member.wal.is_deferring:
-            # while it is set, a leader's snapshot is being written to the disk
-            if member.log.is_behind(raft):
-                self.raft.stepped(followed.name, raft)
-            self.rules.observe(followed)
-        if type(given) is Written and raft.role is _LEADER:
-            self._check_allocator(followed.name, member.manager)
-        if (
-            type(given) is Deliver
-            and raft.role is _LEADER
-            and tag_of(given.frame) == _ACKNOWLEDGEMENT
-        ):
-            source = self._members.get(given.source)
-            if source is not None:
-                self.rules.acknowledged(followed, source.name, term_of(given.frame))
+    def _check_written(
+        self, host: Host, member: _Member, written: Written, effects: list[Effect]
+    ) -> None:
+        self.rules.written(member.name, written)
+        if effects:
+            self._performed(host, member, effects, 0)
+        self._check_member(host, member)
+        if member.leads:
+            self._check_allocator(member.name, member.manager)
+
+    def _check_member(self, host: Host, member: _Member) -> None:
+        log, raft = member.log, member.raft
+        if member.leads is not (raft.role is _LEADER):
+            self._on_leadership_change(member, host.name)
+        if member.wal.deferred is not None:
+            return  # a leader's snapshot is being written to the disk
+        if raft.log.committed != log.commit or (member.leads and raft.term != log.led_term):
+            self.raft.follow(member.name, raft.log.committed, raft.term, leads=member.leads)
+        self.rules.observe(member.followed)
+
+    def _check_acknowledgement(self, leader: _Member, reply: Deliver) -> None:
+        source = self._members.get(reply.source)
+        if source is not None:
+            self.rules.acknowledged(leader.followed, source.name, term_of(reply.frame))
 
     def _check_allocator(self, name: str, manager: Manager) -> None:
         allocator = manager.loop(Allocator.owner)
@@ -305,6 +340,7 @@ class Monitor:
                 self.stream.follow(record.node, record.get("members", ()))
                 if self.stream.follows(record.node) is not counted:
                     self._managers.pop(record.node, None)  # examine it again
+                    self._detach(record.node)
             else:
                 self.stream.forget(record.node)
         elif record.kind == FORCED_NEW_CLUSTER:
@@ -330,7 +366,7 @@ class Monitor:
                 invariant.muted = True
             self.stream.force_new_cluster(host, index)
         except Exception as error:
-            stop(self._consensus, error)
+            self._stop_consensus(error)
         finally:
             for invariant in watching:
                 invariant.muted = self._is_stopped
@@ -362,16 +398,30 @@ class Monitor:
         if self._is_stopped:
             return
         self._history.on_committed(changes, index)
-        kinds = {type(change.object) for change in changes}
-        for invariant in (*self.tasks, self.secrecy):
-            if invariant.follows is None or not kinds.isdisjoint(invariant.follows):
-                notify(invariant, invariant.on_committed, changes, index)
+        kinds = frozenset([type(change.object) for change in changes])
+        if kinds not in self._followers:
+            self._followers[kinds] = [
+                invariant
+                for invariant in (*self.tasks, self.secrecy)
+                if invariant.follows is None or not kinds.isdisjoint(invariant.follows)
+            ]
+        for invariant in self._followers[kinds]:
+            notify(invariant, invariant.on_committed, changes, index)
 
-    def _performed(self, name: str, effects: list[Effect], wal: WriteAheadLog) -> None:
+    def _performed(
+        self, host: Host, member: _Member | None, effects: list[Effect], cause: int
+    ) -> None:
+        """Check the messages and writes of a step. `cause`: the tag of the message that the node
+        has received in it, or 0."""
         for effect in effects:
             if type(effect) is Send:
-                self.rules.sent(name, effect)
-            elif type(effect) is Write and (write := wal.plaintext(effect)):
+                tag = tag_of(effect.frame)
+                if tag in PROMISE_TAGS:
+                    if member is not None:
+                        self.rules.sent(member.name, effect)
+                elif tag in MEMBERS_ONLY and cause != FROM_LEADER:
+                    self.trust.sent(host, effect)
+            elif type(effect) is Write and member and (write := member.wal.plaintext(effect)):
                 heads = record_heads(write.records)
-                self.rules.wrote(name, write, heads)
+                self.rules.wrote(member.name, write, heads)
                 self.stalls.wrote(heads)

@@ -96,6 +96,7 @@ class RaftRules:
     ) -> None:
         """`ballots`: the record of votes, if the caller checks more about them."""
         self._rules = {name: Invariant(name, durability.clock) for name in RULES}
+        self._progress = self._rules["follower progress is correct"]
         self._safety = safety
         self._durability = durability
         self._members: dict[str, FollowedMember] = {}
@@ -169,17 +170,17 @@ class RaftRules:
         raft = member.raft
         log = raft.log
         led = member.led
-        if raft.role is _LEADER:
-            if member.led == raft.term and log.last_index < member.last:
+        if raft.role is not _LEADER:
+            member.led = 0
+        elif led != raft.term:
+            self._rules["leader append-only"].checked += 1
+            member.led, member.last = raft.term, log.last_index
+            member.matches.clear()
+        elif log.last_index != member.last:
+            if log.last_index < member.last:
                 what = f"{member.name} leads term {raft.term} and shortens its log"
                 self._broken("leader append-only", f"{what} from {member.last} to {log.last_index}")
-            if member.led != raft.term:
-                self._rules["leader append-only"].checked += 1
-                member.led = raft.term
-                member.matches.clear()
             member.last = log.last_index
-        else:
-            member.led = 0
         if log.committed != member.commit or log.applied != member.applied:
             self._moved(member, led or member.led)
         if raft.membership is not member.membership:
@@ -189,32 +190,31 @@ class RaftRules:
 
     def acknowledged(self, member: FollowedMember, source: str, reply_term: Term) -> None:
         """Check what a leader has just learned about a follower's log from a reply of this term."""
-        seen = member.raft.progress.get(self._ids.get(source, 0))
+        raft = member.raft
+        seen = raft.progress.get(self._ids.get(source, 0))
         if seen is None or source in self._lost_disk:
             return
-        self._rules["follower progress is correct"].checked += 1
-        before, member.matches[source] = member.matches.get(source, 0), seen.match
-        what = f"{member.name} takes {seen.match} entries for replicated on {source}"
-        if seen.match > before and reply_term != member.raft.term:
-            self._broken(
-                "follower progress is correct", f"{what}, which said so in term {reply_term}"
-            )
+        self._progress.checked += 1
+        if reply_term != raft.term and seen.match > member.matches.get(source, 0):
+            self._wrong_match(member, source, seen.match, f", which said so in term {reply_term}")
+        member.matches[source] = seen.match
         other = self._members.get(source)
-        if other is None or other.raft.term != member.raft.term:
+        if other is None or other.raft.term != raft.term:
             return
         durable = self._durability.durable(source)
         if seen.match > durable:
-            self._broken("follower progress is correct", f"{what}; its disk holds {durable}")
-        if seen.match >= seen.next or len(seen.inflight) > member.raft.config.max_inflight:
+            self._wrong_match(member, source, seen.match, f"; its disk holds {durable}")
+        if seen.match >= seen.next or len(seen.inflight) > raft.config.max_inflight:
             what = f"{member.name} has {len(seen.inflight)} appends under way to {source}"
-            self._broken(
-                "follower progress is correct", f"{what}, match {seen.match}, next {seen.next}"
-            )
+            self._progress.fail(f"{what}, match {seen.match}, next {seen.next}")
 
     # ── rules ────────────────────────────────────────────────────────────────────────────────
 
     def _broken(self, rule: str, message: str) -> None:
         self._rules[rule].fail(message)
+
+    def _wrong_match(self, member: FollowedMember, source: str, match: Index, why: str) -> None:
+        self._progress.fail(f"{member.name} takes {match} entries for replicated on {source}{why}")
 
     def _voted_twice(self, _: str, message: str) -> None:
         self._broken("one vote per term", message)

@@ -68,8 +68,7 @@ Heads = Sequence[EntryHead | HardState | LogBegins]
 
 def record_heads(records: Sequence[bytes]) -> Heads:
     """Decode the records of a log file, without the data of entries."""
-    decode = _heads.decode
-    return [decode(payload) for payload in records]
+    return list(map(_heads.decode, records))
 
 
 RECENT_ENTRIES = 64
@@ -105,13 +104,6 @@ class FollowedLog:
             place = index - self.floor - 1
             return self.chain[place] if place < len(self.chain) else None
         return self.base if index == self.floor else None
-
-    def is_behind(self, raft: Raft) -> bool:
-        """Return True if the member has committed entries or won an election since the last
-        check."""
-        return raft.log.committed != self.commit or (
-            raft.role is _LEADER and raft.term != self.led_term
-        )
 
 
 class RaftSafety:
@@ -279,10 +271,10 @@ class RaftSafety:
             return
         self.machines.checked += 1
         committed = self._committed
-        if commit > log.last:
+        if commit > log.floor + len(log.chain):
             self.machines.fail(f"{log.name} committed up to {commit}, its log ends at {log.last}")
             return
-        known = min(commit, len(committed))
+        known = commit if commit < len(committed) else len(committed)
         if known > log.floor and log.at(known) != committed[known - 1]:
             index = _first_difference(log, committed, known)
             self.committed_lost += known - index + 1

@@ -16,10 +16,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.base.effects import Deliver, Effect, Input, Send, Written
+from simswarm.base.effects import Deliver, Send
 from simswarm.base.time import Instant
 from simswarm.check.committed_history import CommittedHistory, HistoryInvariant
-from simswarm.check.invariant import Invariant, stop
+from simswarm.check.invariant import Invariant, notify
 from simswarm.model.objects import Node as NodeObject
 from simswarm.model.specs import NodeRole
 from simswarm.node import Node
@@ -143,25 +143,21 @@ class Trust:
         self._hosts[host.name] = host
         self.removed.booted(host.name)
 
-    def stepped(self, host: Host, input: Input, effects: Sequence[Effect]) -> None:
-        """Check a step of a node, before its effects are performed."""
-        if self.certificates.stopped:
-            return
-        try:
-            if type(input) is Deliver:
-                if not input.identity.node_id:
-                    if source := self._hosts.get(input.source):
-                        self.certificates.check_unidentified(source, host)
-                elif codec.tag_of(input.frame) == SESSION:
-                    self.certificates.checked += 1
-                elif codec.tag_of(input.frame) == FROM_LEADER:
-                    return
-            elif type(input) is Written:
-                self.demotions.written(host)
-            for effect in effects:
-                if type(effect) is Send and codec.tag_of(effect.frame) in MEMBERS_ONLY:
-                    target = self._hosts.get(effect.target)
-                    if target is not None:
-                        self.removed.check_message(host.name, target, effect.frame)
-        except Exception as error:  # as in `monitor.py`, a failing checker must not end the run
-            stop(self.invariants, error)
+    def received(self, host: Host, delivery: Deliver) -> None:
+        """Check a message that opens a session, or whose sender the receiver couldn't identify."""
+        certificates = self.certificates
+        if not delivery.identity.node_id:
+            if source := self._hosts.get(delivery.source):
+                notify(certificates, certificates.check_unidentified, source, host)
+        elif not certificates.stopped:
+            certificates.checked += 1
+
+    def written(self, host: Host) -> None:
+        """Check a node without a manager after a write."""
+        notify(self.demotions, self.demotions.written, host)
+
+    def sent(self, host: Host, send: Send) -> None:
+        """Check a message that only nodes of the swarm may get."""
+        target = self._hosts.get(send.target)
+        if target is not None:
+            notify(self.removed, self.removed.check_message, host.name, target, send.frame)
