@@ -221,6 +221,10 @@ class WriteMode(IntEnum):
     REMOVE = 2
 
 
+_REMOVE = WriteMode.REMOVE
+"""Shortcut: looking up an enum member is slow before Python 3.12."""
+
+
 class Write(Value, frozen=True, tag="write"):
     """Make records durable in a file; answered by `Written(token)`."""
 
@@ -359,7 +363,7 @@ class Outbox:
         `owner` is the component that gets the `Written`.
         """
         self._token += 1
-        if mode is WriteMode.REMOVE:
+        if mode is _REMOVE:
             self.files.pop(file, None)
         elif file not in self.files:
             self.files[file] = None

@@ -92,6 +92,7 @@ MANAGER_WEIGHT = 10
 remotes/remotes.go."""
 NO_VOTE_TEXT = "This manager has only just joined: it has no vote yet, and can't go on alone."
 
+_RAFT = frozenset(get_args(RaftMessage))
 _FROM_AGENT = frozenset(get_args(FromAgent))
 _TO_CA = frozenset(get_args(ToCA))
 _WATCH = codec.tags(Watch)
@@ -229,16 +230,19 @@ class Manager:
         self.replica.consensus.boot(self._config.campaign)
         self.replica.consensus.process_ready()
 
-    def deliver(self, source: Address, identity: Identity, message: Message, frame: bytes) -> bool:
+    def deliver(self, source: Address, identity: Identity, message: Any, frame: bytes) -> bool:
         """Handle a message. False: it is not for the manager half of the node."""
-        handler = _HANDLERS.get(type(message))
-        if handler is None:
+        kind, consensus = type(message), self.replica.consensus
+        if kind not in _RAFT and kind not in _HANDLERS:
             return False
-        if identity.node_id in self._revoked and type(message) not in _TO_CA:
+        if identity.node_id in self._revoked.ids and kind not in _TO_CA:
             self._refuse_removed(Route(source), identity, message)
             return True
-        handler(self, source, identity, message, frame)
-        self.replica.consensus.process_ready()
+        if kind not in _RAFT:
+            _HANDLERS[kind](self, source, identity, message, frame)
+        elif not self._ignores_peers:
+            consensus.receive(source, message)
+        consensus.process_ready()
         return True
 
     def call(self, call: Call) -> None:
@@ -430,12 +434,6 @@ class Manager:
 
     # ── messages ─────────────────────────────────────────────────────────────────────────────
 
-    def _on_raft(
-        self, source: Address, identity: Identity, message: RaftMessage, frame: bytes
-    ) -> None:
-        if not self._ignores_peers:
-            self.replica.consensus.receive(source, message)
-
     def _on_transport(
         self, source: Address, identity: Identity, message: TransportMessage, frame: bytes
     ) -> None:
@@ -477,7 +475,7 @@ class Manager:
             return
         if identity.cluster_id and not may_send(message.identity, kind, identity.cluster_id):
             return  # the forwarding manager should have refused it
-        if message.identity.node_id in self._revoked and kind in _FROM_AGENT:
+        if message.identity.node_id in self._revoked.ids and kind in _FROM_AGENT:
             self._refuse_removed(route, message.identity, inner)
         else:
             self._dispatch_as_leader(route, message.identity, inner)
@@ -526,11 +524,10 @@ class Manager:
 
 _Handler = Callable[[Manager, Address, Identity, Any, bytes], None]
 _HANDLERS: Mapping[type, _Handler] = {
-    **dict.fromkeys(get_args(RaftMessage), Manager._on_raft),
     **dict.fromkeys(get_args(TransportMessage), Manager._on_transport),
     **dict.fromkeys(get_args(FromAgent), Manager._on_agent),
     **dict.fromkeys(get_args(ToCA), Manager._on_joiner),
     **dict.fromkeys(get_args(ForwardMessage | JoinRaft | MemberHealthy), Manager._on_manager),
     ToLeader: Manager._on_to_leader,
 }
-"""The handler of each message type. A table, because every heartbeat needs it."""
+"""The handlers of all messages but Raft's."""

@@ -77,6 +77,7 @@ _GOSSIP: frozenset[type] = frozenset(get_args(GossipMessage))
 _TO_AGENT: frozenset[type] = frozenset(get_args(ToAgent))
 _TO_CA: frozenset[type] = frozenset(get_args(ToCA))
 _FROM_CA: frozenset[type] = frozenset(get_args(FromCA))
+_NOT_FOR_MANAGER = _TO_AGENT | _GOSSIP | _FROM_CA | _TO_MEMBERSHIP
 _REFUSALS = (SessionRefused, JoinRaftRefused, CertificateRefused)
 
 
@@ -135,9 +136,10 @@ class Node:
 
     def step(self, input: Input, now: Now) -> list[Effect]:
         """React to one input; the returned effects are to be performed in order."""
+        out = self._out
         assert not self._stepping, "a step within a step"
-        assert now.mono >= self._out.now.mono, "the monotonic clock went back"
-        self._out.now = now
+        assert now.mono >= out.now.mono, "the monotonic clock went back"
+        out.now = now
         if self._halted:
             return []
         self._stepping = True
@@ -146,7 +148,7 @@ class Node:
         if self._stopping and not self._halted and (self.agent is None or not self.agent.unwritten):
             self._halt("shutdown")
         self._stepping = False
-        return self._out.drain()
+        return out.drain()
 
     def check_invariants(self) -> None:
         """Assert the invariants of all parts; call it between steps."""
@@ -173,6 +175,11 @@ class Node:
             else:
                 text = f"{kind.__name__} from {identity.name}"
                 self._out.observe("net.refused", source=source, message=text)
+        elif kind not in _NOT_FOR_MANAGER:
+            if lifecycle.manager is None:
+                self._refuse(source, message)
+            else:
+                lifecycle.manager.deliver(source, identity, message, delivery.frame)
         elif kind in _TO_AGENT:
             if lifecycle.agent is not None:
                 lifecycle.agent.deliver(source, cast("ToAgent", message))
@@ -183,12 +190,8 @@ class Node:
                 lifecycle.networks.receive(source, cast("GossipMessage", message))
         elif kind in _FROM_CA:
             lifecycle.enrolment.receive(source, cast("FromCA", message))
-        elif kind in _TO_MEMBERSHIP:
-            lifecycle.membership.receive(source, cast("_ToMembership", message))
-        elif lifecycle.manager is None:
-            self._refuse(source, message)
         else:
-            lifecycle.manager.deliver(source, identity, message, delivery.frame)
+            lifecycle.membership.receive(source, cast("_ToMembership", message))
 
     def _refuse(self, source: Address, message: Message) -> None:
         """Answer a message for managers as a node that isn't one."""
@@ -213,26 +216,27 @@ class Node:
             self.agent.peer_lost(source, Channel.CONTROL)
 
     def _timer(self, timer: TimerFired) -> None:
-        key = timer.key
-        if key.owner in AGENT_OWNERS:
-            if self.agent is not None:
-                self.agent.timer(key)
-        elif key.owner == ENROLMENT_OWNER:
-            self.lifecycle.enrolment.on_timer(key.name)
-        elif key.owner in (LIFECYCLE_OWNER, MEMBERSHIP_OWNER):
-            self.lifecycle.on_timer(key)
-        elif key.owner == NETWORKS_OWNER:
-            if self.lifecycle.networks is not None:
-                self.lifecycle.networks.on_timer()
-        elif key.owner == EVENTS_OWNER:
+        key, lifecycle = timer.key, self.lifecycle
+        owner = key.owner
+        if owner in AGENT_OWNERS:
+            if lifecycle.agent is not None:
+                lifecycle.agent.timer(key)
+        elif owner == ENROLMENT_OWNER:
+            lifecycle.enrolment.on_timer(key.name)
+        elif owner in (LIFECYCLE_OWNER, MEMBERSHIP_OWNER):
+            lifecycle.on_timer(key)
+        elif owner == NETWORKS_OWNER:
+            if lifecycle.networks is not None:
+                lifecycle.networks.on_timer()
+        elif owner == EVENTS_OWNER:
             self._events.on_timer(key)
-        elif self.manager is not None:
-            self.manager.timer(key)
+        elif lifecycle.manager is not None:
+            lifecycle.manager.timer(key)
 
     def _written(self, written: Written) -> None:
         owner, token = written.owner, written.token
-        if owner in CONSENSUS_OWNERS and self.manager is not None:
-            self.manager.written(written)
+        if owner in CONSENSUS_OWNERS and (manager := self.lifecycle.manager) is not None:
+            manager.written(written)
             self._halted = written.error is not None  # the manager has observed it
         elif written.error is not None:
             self._halt(f"write or fsync failed: {written.error}")

@@ -350,6 +350,9 @@ class SwarmLifecycle:
 
     def on_step_end(self) -> None:
         """Continue commands whose condition now holds: a session is open, or all tasks are gone."""
+        calls = self._join_call or self._force_new_call or self._leave_call
+        if not (calls or self._removed or self._removes_tasks_first or self.idle):
+            return
         if self._removed:
             # Most probably this node becomes a worker. If not, it asks for a new membership.
             self._removed = False

@@ -405,7 +405,7 @@ class Consensus:
                 self.halt(f"raft: {raft.fatal_error}")
             elif raw.has_ready():
                 self._process(raw.ready())
-            elif not self._owner.on_idle():
+            elif self._role is not _LEADER or not self._owner.on_idle():
                 break
         if not self.halted:
             if self._removed and not self._is_needed():
@@ -508,7 +508,7 @@ class Consensus:
         """Send a message; with `durable_first`, once all writes so far are durable."""
         message, after = outgoing.message, 0
         if outgoing.durable_first:
-            if self.wal.is_deferring:
+            if self.wal.deferred is not None:
                 self._kept_back.append(outgoing)
                 return
             after = self.wal.barrier

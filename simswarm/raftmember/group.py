@@ -100,7 +100,7 @@ class ConsensusOwner(Protocol):
         """Called when this member was removed and has stopped. There are no calls after this."""
 
     def on_idle(self) -> bool:
-        """Called when Raft has no output left; returns True if the owner has given it new work."""
+        """Called when a leader has no output left; True if the owner has given it new work."""
 
 
 class GroupSettings(Value, frozen=True):

@@ -398,10 +398,9 @@ class WriteAheadLog:
         """Write a batch. An empty one is ignored."""
         if not entries and hard_state is None:
             return
-        encode = codec.encode_record
-        payloads = [encode(entry) for entry in entries]
+        payloads = list(map(codec.encode_record, entries))
         if hard_state is not None:
-            payloads.append(encode(hard_state))
+            payloads.append(codec.encode_record(hard_state))
         if self.deferred is not None:
             self.deferred.take(payloads, entries, hard_state)
             return
@@ -496,7 +495,7 @@ class WriteAheadLog:
     def plaintext(self, write: Write) -> Write | None:
         """Return a write in progress as checkers see it, unencrypted; None if it is not one of this
         log's."""
-        if is_segment(write.file):
+        if write.owner == LOG_OWNER:
             for batch in reversed(self._under_way):
                 if batch.token == write.token:
                     mode = _REPLACE if batch.restarts else _APPEND

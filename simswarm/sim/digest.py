@@ -14,7 +14,7 @@ Invariants:
     I2. The bytes of each step are delimited: they are one MessagePack array.
 
 Source: madsim, which compares a log of random draws with a second run; here it is a log of steps.
-Not here: the content of a step (`driver.py`), the digest of the trace (`recorder.py`).
+Not here: the digest of the trace (`recorder.py`).
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from hashlib import sha256
 
 import msgspec
 
+from simswarm.base.effects import CancelTimer, Effect, Input, Observe, SetTimer
 from simswarm.base.time import Instant
 from simswarm.base.values import Value
 
@@ -33,6 +34,8 @@ INTERVAL = 256
 """Number of steps between checkpoints."""
 _PREFIX = 8
 """Number of bytes of the hash in a checkpoint."""
+_UNHASHED: frozenset[type] = frozenset((SetTimer, CancelTimer, Observe))
+"""Effects that the digest covers elsewhere (a timer when it fires) or must not contain."""
 
 Checkpoint = tuple[int, bytes]
 """A number of steps, and the first bytes of the hash over them."""
@@ -61,6 +64,8 @@ class Digest:
         """Steps that aren't hashed yet: encoding many at once is cheaper."""
         self._first, self._last = record_steps or (0, -1)
         self.steps = 0
+        self._quiet_until = 0
+        """Steps before this one need neither a checkpoint nor a description."""
         self.checkpoints: list[Checkpoint] = []
         self.records: list[StepRecord] = []
         """The steps of the requested window, including its first and last step."""
@@ -68,10 +73,29 @@ class Digest:
     def add(self, step: object) -> bool:
         """Add a step of immutable values; True if it must be described as well."""
         self._waiting.append(step)
-        self.steps = steps = self.steps + 1
+        self.steps += 1
+        return self.steps >= self._quiet_until and self._on_notable_step()
+
+    def add_step(self, t: Instant, node: int, given: Input | str, effects: list[Effect]) -> bool:
+        """Add a node's step, like `add`; if nothing is hashed, only count it."""
+        self.steps += 1
+        if not self.hashes:
+            return False
+        for effect in effects:
+            if type(effect) in _UNHASHED:  # in a third of the steps; the others need no copy
+                effects = [effect for effect in effects if type(effect) not in _UNHASHED]
+                break
+        self._waiting.append((t, node, given, effects))
+        return self.steps >= self._quiet_until and self._on_notable_step()
+
+    def _on_notable_step(self) -> bool:
+        """Keep a checkpoint if one is due; True if the last step is in the requested window."""
+        steps = self.steps
         if steps % INTERVAL == 0:
             self._catch_up()
             self.checkpoints.append((steps, self._hash.digest()[:_PREFIX]))
+        if steps > self._last:
+            self._quiet_until = steps - steps % INTERVAL + INTERVAL
         return self._first <= steps <= self._last
 
     @property

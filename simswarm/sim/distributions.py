@@ -190,30 +190,31 @@ def _exponential(mean: Duration, minimum: Duration) -> tuple[Duration, ...]:
 class Draws:
     """Uniform 32-bit integers from one entropy stream, drawn in batches for speed."""
 
-    __slots__ = ("_batch", "_entropy")
+    __slots__ = ("_entropy", "batch")
 
     _BATCH = Struct("<16I")
 
     def __init__(self, entropy: Entropy) -> None:
         self._entropy = entropy
-        self._batch: list[int] = []
+        self.batch: list[int] = []
+        """Integers that are drawn but not used yet; the last one is next."""
 
     def next(self) -> int:
         """Return the next integer in [0, U32)."""
-        if not self._batch:
+        if not self.batch:
             self._refill()
-        return self._batch.pop()
+        return self.batch.pop()
 
     def duration(self, source: Sampler) -> Duration:
         """Return the next duration of a distribution; a constant one takes no draw."""
         if source.constant:
             return source.minimum
-        if not self._batch:
+        if not self.batch:
             self._refill()
-        return source.at(self._batch.pop())
+        return source.at(self.batch.pop())
 
     def _refill(self) -> None:
-        self._batch += self._BATCH.unpack(self._entropy.bytes(self._BATCH.size))
+        self.batch += self._BATCH.unpack(self._entropy.bytes(self._BATCH.size))
 
     def happens(self, parts: int) -> bool:
         """Return True with this probability (parts per million)."""

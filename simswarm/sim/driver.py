@@ -146,9 +146,6 @@ class _DelayedEffects(NamedTuple):
 
 _Item = _UnreadFrame | Timer | Input
 
-_UNHASHED: frozenset[type] = frozenset((SetTimer, CancelTimer, Observe))
-"""Effects that the digest covers elsewhere (a timer when it fires) or must not contain."""
-
 
 def _is_crash_point(effect: Effect) -> bool:
     """True if `crash_at_effect` counts this effect.
@@ -172,6 +169,7 @@ class Host:
         name = config.name
         entropy = shared.entropy
         self._shared = shared
+        self._env = shared.env
         self.config = config
         self.name = name
         self.zone = zone
@@ -220,7 +218,8 @@ class Host:
         entropy = shared.entropy.fork(f"node/{self.name}/boot{self.boot_number}")
         now = self.clock.now(shared.env.now)
         self.node, effects = shared.boot(self.config, contents, entropy, now)
-        self._add_to_digest("boot", effects)
+        if shared.digest.add_step(shared.env.now, self.port.index, "boot", effects):
+            self._describe("boot", effects)
         for observer in shared.observers:
             observer.on_boot(self, contents, effects)
         self._perform(effects)
@@ -280,15 +279,14 @@ class Host:
             self._inbox.append(_UnreadFrame(flow, frame))
             return
         flow.consumed()
-        source, now = flow.source, self.clock.now(self._shared.env.now)
-        chain, trust = source.chain, self.port.trust
-        verified = flow.verified_peer
+        source, verified, now = flow.source, flow.verified_peer, self.clock.now(self._env.now)
         if (
-            verified.chain is not chain
-            or verified.trust is not trust
+            verified.chain is not source.chain
+            or verified.trust is not self.port.trust
             or not verified.begin <= now.wall <= verified.end
         ):
-            verified = flow.verified_peer = verify_peer(source.name, chain, trust, now.wall)
+            verified = verify_peer(source.name, source.chain, self.port.trust, now.wall)
+            flow.verified_peer = verified
         self._step(Deliver(source.name, verified.identity, frame), now)
 
     def lost(self, target: str, channel: Channel) -> None:
@@ -367,11 +365,12 @@ class Host:
         node, shared = self.node, self._shared
         assert node is not None, "a node that is down takes no step"
         try:
-            effects = node.step(given, now or self.clock.now(shared.env.now))
+            effects = node.step(given, now or self.clock.now(self._env.now))
         except Exception as error:
             error.add_note(f"in {self.name}, step {shared.digest.steps + 1}: {given!r:.500}")
             raise
-        self._add_to_digest(given, effects)
+        if shared.digest.add_step(self._env.now, self.port.index, given, effects):
+            self._describe(given, effects)
         for observer in shared.observers:
             observer.on_step(self, given, effects)
         if self.service_time:
@@ -393,17 +392,6 @@ class Host:
         self._perform(effects)
         if self.node is not None and not self.paused:
             self._read_inbox()
-
-    def _add_to_digest(self, given: Input | str, effects: list[Effect]) -> None:
-        """Add a step to the digest."""
-        shared = self._shared
-        digest = shared.digest
-        if not digest.hashes:
-            digest.steps += 1
-            return
-        hashed = effects and [effect for effect in effects if type(effect) not in _UNHASHED]
-        if digest.add((shared.env.now, self.port.index, given, hashed)):
-            self._describe(given, effects)
 
     def _describe(self, given: Input | str, effects: list[Effect]) -> None:
         words = tuple(repr(effect) for effect in effects)
@@ -445,13 +433,16 @@ class Host:
         if self._pending_crash is not None:
             self._perform_until_crash(effects, *self._pending_crash)
             return
-        barrier, network, port = self._barrier, self._shared.network, self.port
+        barrier = self._barrier
         for effect in effects:
             # Not `isinstance`: for msgspec classes a mismatch costs ten times as much as a match.
             if type(effect) is Send:
                 if (effect.after or barrier.held) and barrier.holds(effect):
                     continue
-                network.send(port, effect.target, effect.channel, effect.frame)
+                if flow := self.port.outgoing[effect.channel].get(effect.target):
+                    flow.send(effect.frame)
+                else:
+                    self._send(effect)
             elif type(effect) is SetTimer:
                 self._timers.set(effect.key, effect.at)
             elif type(effect) is Observe:

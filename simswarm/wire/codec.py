@@ -16,6 +16,7 @@ Not here: how records are framed in files (`base/records.py`).
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import lru_cache
 from typing import Any, get_args
 
@@ -26,6 +27,7 @@ from simswarm.base.values import Value, replace
 from simswarm.gossip.agent import GossipMessage
 from simswarm.raft.messages import (
     AppendEntries,
+    AppendEntriesReply,
     Entry,
     HardState,
     Index,
@@ -82,6 +84,7 @@ _encode = msgspec.msgpack.Encoder().encode
 # msgspec accepts a union type as a value, but mypy can't express that.
 _messages: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(Message)
 _batches: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(tuple[LogRecord, ...])
+_append_replies = msgspec.msgpack.Decoder(AppendEntriesReply)
 _proposals = msgspec.msgpack.Decoder(Proposal)
 
 
@@ -106,8 +109,13 @@ def decode(frame: bytes) -> Message:
     except DECODE_ERRORS as error:
         raise RemoteProtocolError(f"not a message: {error}") from None
     if type(message) is AppendEntries and message.entries:
-        message = replace(message, entries=tuple([_shared(entry) for entry in message.entries]))
+        message = replace(message, entries=tuple(map(_shared, message.entries)))
     return message
+
+
+def decode_append_reply(frame: bytes) -> AppendEntriesReply:
+    """Decode a frame that is known to be this message, twice as fast as `decode`."""
+    return _append_replies.decode(frame[2:])
 
 
 @lru_cache(maxsize=64)
@@ -118,7 +126,10 @@ def _shared(entry: Entry) -> Entry:
 
 def tag_of(frame: bytes) -> int:
     """Read the tag of a frame's message without decoding it; 0 if there is none."""
-    return frame[3] if len(frame) > 3 else 0
+    try:
+        return frame[3]
+    except IndexError:
+        return 0
 
 
 def tags(*kinds: Any) -> bytes:
@@ -131,9 +142,8 @@ def term_of(frame: bytes) -> int:
     return frame[4] if frame[4] < 128 else int(_messages.decode(frame[2:]).term)
 
 
-def encode_record(record: LogRecord) -> bytes:
-    """Encode a log record."""
-    return _encode(record)
+encode_record: Callable[[LogRecord], bytes] = _encode
+"""Encode a log record."""
 
 
 def encode_beginning(index: Index, term: Term) -> bytes:

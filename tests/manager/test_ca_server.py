@@ -225,12 +225,12 @@ def test_api18_a_removed_node_stands_on_the_list_until_a_week_after_its_certific
     remove(bench, first.node_id)
     end = validity_of(issued.chain)[1]
     assert bench.store.find(Cluster)[0].blacklisted == ((first.node_id, end),)
-    assert first.node_id in bench.revoked
+    assert first.node_id in bench.revoked.ids
     for later, kept in ((end + KEEP_AFTER_EXPIRY - SECOND, True), (end + KEEP_AFTER_EXPIRY, False)):
         second, _ = bench.join()
         bench.out.now = Now(0, later)
         remove(bench, second.node_id)
-        assert (first.node_id in bench.revoked) is kept
+        assert (first.node_id in bench.revoked.ids) is kept
         bench.out.now = Now(0, WALL)
 
 

@@ -95,13 +95,10 @@ class RevokedNodes:
     """
 
     def __init__(self, store: Store) -> None:
-        self._ids: dict[str, None] = {}
+        self.ids: dict[str, None] = {}
         for cluster in store.find(Cluster):
             self._take(cluster)
         store.watch(self)
-
-    def __contains__(self, node_id: str) -> bool:
-        return node_id in self._ids
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         for change in changes:
@@ -109,7 +106,7 @@ class RevokedNodes:
                 self._take(change.object)
 
     def _take(self, cluster: Cluster) -> None:
-        self._ids = {id: None for id, _ in cluster.blacklisted}
+        self.ids = {id: None for id, _ in cluster.blacklisted}
 
 
 OWNER = "ca"
@@ -253,7 +250,7 @@ class CertificateAuthority(ControlLoop):
 
     def _is_member(self, identity: Identity) -> bool:
         """True for the certificate of a node of this swarm that was not removed."""
-        if not identity.node_id or identity.node_id in self._revoked:
+        if not identity.node_id or identity.node_id in self._revoked.ids:
             return False
         return any(cluster.id == identity.cluster_id for cluster in self._store.find(Cluster))
 

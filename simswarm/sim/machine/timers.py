@@ -34,11 +34,11 @@ _NEVER = -1
 class Timer:
     """One timer of the current boot."""
 
-    __slots__ = ("_armed", "_late", "_timers", "deadline", "fired", "key", "waiting")
+    __slots__ = ("_late", "_timers", "armed", "deadline", "fired", "key", "waiting")
 
     def __init__(self, timers: Timers, key: TimerKey) -> None:
         self._timers = timers
-        self._armed = _NEVER
+        self.armed = _NEVER
         """The time of the queue entry in force."""
         self.key = key
         self.deadline = _NEVER
@@ -51,23 +51,18 @@ class Timer:
 
     def arm(self, at: Instant) -> None:
         """Make sure that a queue entry comes no later than `at`."""
-        if self._armed == _NEVER or at < self._armed:
-            self._armed = at
+        if self.armed == _NEVER or at < self.armed:
+            self.armed = at
             self._timers.env.call_at(at, self._on_entry, at)
 
     def disarm(self) -> None:
         """Ignore the queue entry in force."""
-        self._armed = _NEVER
-
-    @property
-    def is_idle(self) -> bool:
-        """True if it is neither set nor has a queue entry."""
-        return self.deadline == _NEVER and self._armed == _NEVER
+        self.armed = _NEVER
 
     def _on_entry(self, at: Instant) -> None:
-        if self._armed != at:
+        if self.armed != at:
             return  # An earlier deadline has replaced it.
-        self._armed = _NEVER
+        self.armed = _NEVER
         timers = self._timers
         if self.deadline == _NEVER:
             timers.forget(self)
@@ -130,7 +125,7 @@ class Timers:
 
     def forget(self, timer: Timer) -> None:
         """Remove a timer that is neither set nor queued."""
-        if timer.is_idle and self._timers.get(timer.key) is timer:
+        if timer.deadline == _NEVER == timer.armed and self._timers.get(timer.key) is timer:
             del self._timers[timer.key]
 
     def rearm(self) -> None:

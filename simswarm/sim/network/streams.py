@@ -198,8 +198,14 @@ class Stream:
         if self.queued > STREAM_QUEUE_LIMIT:
             self._overflow(frame)
             return
-        if self._held or self.link.cut:
+        link = self.link
+        if self._held or link.cut:
             self._hold(frame)
+        elif link.plain:
+            at = self._env.now + link.delay()
+            if at > self.tail:
+                self.tail = at
+            self._env.call_at(self.tail, self._arrive, frame)
         else:
             self._transmit(frame)
 
