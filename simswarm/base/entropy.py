@@ -26,16 +26,21 @@ class Entropy:
 
     def __init__(self, seed: int | str, path: str = "") -> None:
         self._path = f"{seed}{path}"
+        self._random: Random | None = None
+
+    def _start(self) -> Random:
+        """Seed the generator at the first draw: many streams are only forked, or never used."""
         digest = blake2b(self._path.encode(), digest_size=16).digest()
         # Not its bound method: a copy of that would go on drawing from this generator.
         self._random = Random(int.from_bytes(digest, "little"))
+        return self._random
 
     def integer(self, low: int, high: int) -> int:
         """Return a uniform integer with low <= n <= high."""
         span = high - low + 1
         assert span >= 1, "low must not exceed high"
         width = span.bit_length()
-        bits = self._random.getrandbits
+        bits = (self._random or self._start()).getrandbits
         draw = bits(width)
         while draw >= span:
             draw = bits(width)
@@ -43,7 +48,8 @@ class Entropy:
 
     def bytes(self, size: int) -> bytes:
         """Return this many random bytes."""
-        return self._random.getrandbits(8 * size).to_bytes(size, "little") if size else b""
+        random = self._random or self._start()
+        return random.getrandbits(8 * size).to_bytes(size, "little") if size else b""
 
     def choice(self, options: Sequence[T]) -> T:
         """Return one of the options, uniformly; there must be at least one."""

@@ -21,7 +21,7 @@ from typing import Any
 
 from simswarm.base.errors import ScenarioError, SimswarmError
 from simswarm.campaign.journal import Row
-from simswarm.runner.runner import play
+from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.settings import parse_setting
@@ -64,7 +64,7 @@ def run_job(job: Job) -> list[Row]:
         row: Row = {"cell": job.number, "seed": seed}
         rows.append(row)
         try:
-            result = play(scenario, seed=seed).result
+            result = ScenarioRunner(scenario, seed=seed, hashes_trace=False).run().result
             row |= {name: result[name] for name in FIGURES}
             for name in job.measures:
                 row[name], row[f"{name}.waited"] = measure(result, name)

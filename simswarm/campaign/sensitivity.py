@@ -24,7 +24,7 @@ from simswarm.base.errors import ScenarioError
 from simswarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration
 from simswarm.campaign.executor import result_of
 from simswarm.campaign.job import Cell, cell_scenario
-from simswarm.runner.runner import play
+from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.stack_plan import deployed_later
 from simswarm.scenario.grammar.durations import (
     Distribution,
@@ -116,6 +116,8 @@ class Outcome:
     """Expectation → median in seconds, if it measures a time."""
     spread: dict[str, float]
     """Expectation → difference between seeds in that time."""
+    failed: tuple[int, ...] = ()
+    """The seeds for which an expectation didn't hold."""
 
 
 def inputs(scenario: Scenario) -> Iterator[Input]:
@@ -161,6 +163,8 @@ class Sensitivity:
         self._finished, self._planned = 0, cells * len(seeds)
         self.base = self._run_cells([Cell(())])[0] or Outcome({}, {}, {})
         """The results without changes."""
+        self.failures = {Cell(()): self.base.failed} if self.base.failed else {}
+        """Seeds that fail without changes, and further ones with the nearest value of an input."""
 
     def effects(self, on_done: Callable[[Input], None] | None = None) -> list[Effect]:
         """Return every input with its effect, the strongest first.
@@ -198,9 +202,16 @@ class Sensitivity:
             )
             if (flip := self._flip(given, name, side)) is not None
         ]
+        self._note_failures(given, known)
         values = [now, *(middle for middle, _ in known)]
         extent = min(values), max(values)
         return Effect(given, verdict_change, time_change, measure, tuple(flips), extent)
+
+    def _note_failures(self, given: Input, known: Sequence[tuple[Duration, Outcome]]) -> None:
+        for middle, outcome in sorted(known, key=lambda one: abs(one[0] - given.middle)):
+            if seeds := tuple(seed for seed in outcome.failed if seed not in self.base.failed):
+                self.failures[given.cell(middle)] = seeds
+                return
 
     def _verdict_change(self, outcome: Outcome) -> float:
         return max(
@@ -251,7 +262,7 @@ class Sensitivity:
             self._finished += 1
             if self._on_run is not None:
                 self._on_run(self._finished, self._planned)
-        return [_outcome([result_of(future) for future in row]) for row in futures]
+        return [_outcome(self._seeds, [result_of(future) for future in row]) for row in futures]
 
 
 Verdicts = dict[str, tuple[bool, float | None]]
@@ -265,15 +276,16 @@ def judge_run(text: str, cell: Cell, seed: int) -> Verdicts | None:
     except ScenarioError:
         return None
     found: Verdicts = {}
+    run = ScenarioRunner(scenario, seed=seed, hashes_trace=False).run()
     # without `deployed`, which only some runs have
-    for one in play(scenario, seed=seed).result["expectations"][: len(scenario.expect)]:
+    for one in run.result["expectations"][: len(scenario.expect)]:
         value = one["measured"]
         timed = isinstance(value, float)
         found[one["name"]] = one["verdict"] == "pass", value if timed else None
     return found
 
 
-def _outcome(runs: Sequence[Verdicts | None]) -> Outcome | None:
+def _outcome(seeds: Sequence[int], runs: Sequence[Verdicts | None]) -> Outcome | None:
     known = [run for run in runs if run is not None]
     if not known:
         return None
@@ -281,7 +293,12 @@ def _outcome(runs: Sequence[Verdicts | None]) -> Outcome | None:
     times = {name: [one for run in known if (one := run[name][1]) is not None] for name in held}
     measured = {name: median(seconds) for name, seconds in times.items() if seconds}
     spread = {name: max(times[name]) - min(times[name]) for name in measured}
-    return Outcome(held, measured, spread)
+    failed = tuple(
+        seed
+        for seed, run in zip(seeds, runs, strict=True)
+        if run is not None and not all(holds for holds, _ in run.values())
+    )
+    return Outcome(held, measured, spread, failed)
 
 
 def format_time(middle: Duration) -> str:

@@ -33,8 +33,8 @@ def main() -> None:
 
     state.owns_process = True
     code = run(sys.argv[1:])
-    if "multiprocessing" in sys.modules:
-        sys.exit(code)  # a normal exit waits for worker processes
+    if "multiprocessing.resource_tracker" in sys.modules:
+        sys.exit(code)  # workers that weren't forked have semaphores, which a normal exit removes
     with suppress(OSError):
         sys.stdout.flush()
         sys.stderr.flush()

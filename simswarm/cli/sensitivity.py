@@ -9,10 +9,10 @@ import typer
 
 from simswarm.cli.exits import guarded
 from simswarm.cli.progress import counted_runs
-from simswarm.cli.run import FILE, SET, overrides
+from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
 from simswarm.cli.show import plural
 from simswarm.cli.state import put, put_result, say, state
-from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER, read_seeds
+from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER, failure_json, read_seeds, show_failures
 from simswarm.cli.variables import ENV, ENV_FILE
 
 if TYPE_CHECKING:
@@ -49,10 +49,16 @@ def sensitivity(
         analysis = Sensitivity(scenario, chosen, pool, on_run)
         effects = analysis.effects(_log_input)
     rows = [_json(effect) for effect in effects]
+    asked = repeat_arguments(file, set, env, env_file)
+    failures = [
+        failure_json(cell, "not passed", failed, asked)
+        for cell, failed in analysis.failures.items()
+    ]
     put_result(
-        {"scenario": scenario.name, "seeds": chosen, "inputs": rows},
+        {"scenario": scenario.name, "seeds": chosen, "inputs": rows, "failures": failures},
         lambda: _show(scenario.name, len(chosen), analysis, effects),
     )
+    show_failures(failures)
 
 
 def _log_input(given: Input) -> None:

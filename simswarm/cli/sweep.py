@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -19,6 +18,7 @@ from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
 
 if TYPE_CHECKING:
+    from simswarm.campaign.job import Cell
     from simswarm.campaign.journal import Row
     from simswarm.campaign.sweep import CellSummary, Sweep
 
@@ -68,9 +68,6 @@ def sweep(
     with locked_folder(folder):
         running = Sweep(planned, folder)
         _show_plan(running)
-        if state.owns_process and executor == "local":
-            # pyarrow would import numpy without using it: 4 % of a sweep of ten seeds
-            sys.modules.setdefault("numpy", None)  # type: ignore[arg-type]
         try:
             if running.left:
                 with (
@@ -121,24 +118,29 @@ def _failures(running: Sweep, asked: Sequence[str]) -> list[dict[str, Any]]:
     for row in running.table():
         if row["verdict"] != "pass":
             seeds.setdefault((row["cell"], row["verdict"]), []).append(row["seed"])
-    failures = []
-    for (number, verdict), found in seeds.items():
-        cell = running.plan.cells[number]
-        grid = [word for path, value in cell.values for word in ("--set", f"{path}={value}")]
-        command = run_command(*asked, *grid, "--seed", found[0])
-        failures.append({"cell": cell.words, "verdict": verdict, "seeds": found, "again": command})
-    return failures
+    return [
+        failure_json(running.plan.cells[number], verdict, found, asked)
+        for (number, verdict), found in seeds.items()
+    ]
 
 
-def _show_failures(failures: Sequence[dict[str, Any]], bundles: Path) -> None:
+def failure_json(
+    cell: Cell, verdict: str, seeds: Sequence[int], asked: Sequence[str]
+) -> dict[str, Any]:
+    """Describe seeds of a cell that didn't pass, with the command that repeats the first."""
+    grid = [word for path, value in cell.values for word in ("--set", f"{path}={value}")]
+    command = run_command(*asked, *grid, "--seed", seeds[0])
+    return {"cell": cell.words, "verdict": verdict, "seeds": list(seeds), "again": command}
+
+
+def show_failures(failures: Sequence[dict[str, Any]]) -> None:
+    """Name the seeds that didn't pass, and the commands that repeat them."""
     for failure in failures:
         seeds = failure["seeds"]
         more = f" and {len(seeds) - SEEDS_SHOWN:,} more" if len(seeds) > SEEDS_SHOWN else ""
         shown = ", ".join(map(str, seeds[:SEEDS_SHOWN]))
         say(f"{failure['verdict'].upper()}  seed{'s' * (len(seeds) > 1)} {shown}{more}")
         say(f"  again  {failure['again']}")
-    if failures and bundles.is_dir():
-        say(f"bundles of the first of these runs are in {bundles}")
 
 
 def _report(running: Sweep, paths: list[Path], asked: Sequence[str]) -> None:
@@ -150,7 +152,9 @@ def _report(running: Sweep, paths: list[Path], asked: Sequence[str]) -> None:
             _show_cell(summary)
     else:
         put_json(_json(running, summaries, paths) | {"failures": failures})
-    _show_failures(failures, running.folder / "failures")
+    show_failures(failures)
+    if failures and (bundles := running.folder / "failures").is_dir():
+        say(f"bundles of the first of these runs are in {bundles}")
     for row in running.table():
         if row["verdict"] == "bug":
             say(f"bug in simswarm at seed {row['seed']}: {row['error']}", style="bold red")

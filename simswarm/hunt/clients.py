@@ -161,14 +161,14 @@ class Client:
     def _done(self, command: Command, answer: Done) -> None:
         self._command = None
         clients = self._clients
-        request = f"{command.op} {command.key} {command.input or ''}".rstrip(" .")
-        clients.world.observe(
-            self._target,
-            "client.answer",
-            client=self.name,
-            request=request,
-            output=repr(answer.output),
-        )
+        if clients.world.level == "full":
+            clients.world.observe(
+                self._target,
+                "client.answer",
+                client=self.name,
+                request=f"{command.op} {command.key} {command.input or ''}".rstrip(" ."),
+                output=repr(answer.output),
+            )
         clients.check(command, answer, self._required)
         clients.done(command, answer)
         if command.op in (READ, GET) and isinstance(answer.output, str | None):

@@ -100,6 +100,7 @@ class Nemesis:
         requests = OperatorRequests() if members is None else members.operator_requests
         self.operator = Operator(world, plan, self._inspector, requests, self.fired)
         self.replays = Replays(world, Entropy(plan.seed, "/replays"))
+        self._has_replays = any(isinstance(fault, Replay) for fault in plan.faults)
         self._is_recovering = False
         self._core: tuple[str, ...] = ()
         self._reconnected: tuple[str, ...] = ()
@@ -326,7 +327,8 @@ class Nemesis:
             self.removed[host.name] = None
         if self._is_recovering:
             return
-        self.replays.on_step(host, input, effects)
+        if self._has_replays:
+            self.replays.on_step(host, input, effects)
         if not self._event_crashes:
             return
         events = self._inspector.events(host, effects)

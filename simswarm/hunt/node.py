@@ -134,11 +134,20 @@ class HuntNode:
 
     def forgotten_read(self) -> int:
         """Return the number of a read that Raft has lost while its client still waits, or 0."""
+        if not self._reads:
+            return 0
         reads, own = self.raw.raft.reads, self.raw.raft.id
-        known = [*reads.forwarded, *reads.failed, *(request for _, request in reads.confirmed)]
-        pending = [*reads.waiting, *(read for round in reads.rounds for read in round.pending)]
+        known = [*reads.forwarded, *reads.failed]
+        for _, request in reads.confirmed:
+            known.append(request)
+        pending = list(reads.waiting)
+        for round in reads.rounds:
+            pending += round.pending
         known += [read.request for read in pending if read.source == own]
-        return next((request for request in self._reads if request not in known), 0)
+        for request in self._reads:
+            if request not in known:
+                return request
+        return 0
 
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
@@ -167,7 +176,7 @@ class HuntNode:
         consensus.process_ready()
         effects = self._out.drain()
         self._steps += 1
-        if self.wal.barrier or self._steps % CHECKED_STEPS == 0:
+        if self._steps % CHECKED_STEPS == 0 or self.wal.barrier:
             consensus.check_invariants()
         return effects
 

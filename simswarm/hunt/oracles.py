@@ -183,7 +183,7 @@ class Oracles:
             raise InvariantViolated("every read is answered", message)
         if tag == ACKNOWLEDGEMENT and state.led and type(input) is Deliver:
             self._on_acknowledged(state, input)
-            self._probes.check(state.name, state.raft, _id(input.source))
+            self._probes.check(state.name, state.raft, self._states[input.source].raft.id)
 
     def on_record(self, record: TraceRecord) -> None:
         """Count elections."""
@@ -303,12 +303,13 @@ class Oracles:
         """Compare the progress that a leader has recorded with the follower's log."""
         source = delivery.source
         self.rules.acknowledged(state.member, source, term_of(delivery.frame))
-        other, progress = self._states[source], state.raft.progress.get(_id(source))
+        other = self._states[source]
+        progress = state.raft.progress.get(other.raft.id)
         if progress is None or other.raft.term != state.raft.term:
             return
         if state.node.wal.is_deferring or other.node.wal.is_deferring:
             return  # a log on disk is about to be replaced by a snapshot
-        own, its = (member.followed.at(progress.match) for member in (state, other))
+        own, its = state.followed.at(progress.match), other.followed.at(progress.match)
         if own is not None and its is not None and own != its:
             message = f"{state.name} believes that {source} holds {progress.match} entries"
             message += f"; it holds another entry {progress.match}"

@@ -285,7 +285,6 @@ def digest_of(root: bytes) -> str:
     return f"sha256:{sha256(root).hexdigest()}"
 
 
-@lru_cache(maxsize=64)
 def root_of(certificate: bytes) -> x509.Certificate:
     """Parse exactly one certificate.
 
@@ -298,8 +297,11 @@ def root_of(certificate: bytes) -> x509.Certificate:
     return found[0]
 
 
-def parse_chain(chain: bytes) -> list[x509.Certificate]:
+@lru_cache(maxsize=64)
+def parse_chain(chain: bytes) -> tuple[x509.Certificate, ...]:
     """Parse concatenated certificates in PEM.
+
+    Cached: a node that joins reads its chain and the root several times.
 
     Raises:
         InvalidSpec: not certificates, or too many.
@@ -307,7 +309,7 @@ def parse_chain(chain: bytes) -> list[x509.Certificate]:
     if len(chain) > MAX_CHAIN_BYTES:
         raise InvalidSpec("too many certificates")
     try:
-        return x509.load_pem_x509_certificates(chain)
+        return tuple(x509.load_pem_x509_certificates(chain))
     except ValueError:
         raise InvalidSpec("not a certificate") from None
 

@@ -32,6 +32,8 @@ from simswarm.pki.certificates import ROLE_UNITS, Subject, parse_chain
 
 MAX_CHAIN = 3
 """A node's certificate and at most two intermediates, without the root."""
+_FAR: Instant = 1 << 63
+"""A time beyond those that clocks show."""
 _ROLES = {unit: role for role, unit in ROLE_UNITS.items()}
 
 
@@ -89,7 +91,9 @@ def verify_peer(name: str, chain: bytes, trust: bytes, now: Instant) -> Verified
     The identity has only the name if the certificates prove nothing.
     """
     verified = _anchored(chain, trust) if chain and trust else "no certificates"
-    if isinstance(verified, str) or not verified.not_before <= now <= verified.not_after:
+    if isinstance(verified, str):
+        return VerifiedPeer(chain, trust, -_FAR, _FAR, Identity(name))
+    if not verified.not_before <= now <= verified.not_after:
         return VerifiedPeer(chain, trust, now, now, Identity(name))
     begin, end = verified.not_before, verified.not_after
     return VerifiedPeer(chain, trust, begin, end, _named(name, verified))

@@ -86,6 +86,7 @@ class ScenarioRunner:
         record_steps: tuple[int, int] | None = None,
         world: World | None = None,
         digest: bool = True,
+        hashes_trace: bool = True,
     ) -> None:
         """Prepare a run.
 
@@ -94,6 +95,7 @@ class ScenarioRunner:
             record_steps: The first and last step to describe, for finding a difference.
             world: Use this world instead of a new simulated one.
             digest: False saves the time for computing digests.
+            hashes_trace: False leaves only `trace_digest` empty.
         """
         self.seed = scenario.seed if seed is None else seed
         scenario = expand(scenario, self.seed)
@@ -103,7 +105,7 @@ class ScenarioRunner:
         self.scenario = scenario
         self.until = scenario.until if until is None else until
         self.world: World = world or build_world(scenario, self.seed, record_steps, digest=digest)
-        self._digest = digest
+        self._hashes_trace = digest and hashes_trace
         self.simulation = Simulation(self.world, scenario, self.seed)
         if world is None:
             self.world.external_cas.fallback = external_ca_lookup(self.simulation.view.committed)
@@ -294,7 +296,7 @@ class ScenarioRunner:
             "scenario": self.scenario.name,
             "seed": self.seed,
             "digest": world.digest,
-            "trace_digest": trace_digest(world.trace) if self._digest else "",
+            "trace_digest": trace_digest(world.trace) if self._hashes_trace else "",
             "warnings": self._warnings() + list(dict.fromkeys(one.message for one in left)),
             "model": model_json(self.scenario),
             "verdict": overall(self.expectations, invariants),

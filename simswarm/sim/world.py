@@ -78,6 +78,7 @@ class World(BaseWorld[Host]):
             hashes: False saves the time for the digest.
         """
         self.seed = seed
+        self.level = level
         self.profile = profile or lan()
         env, entropy = SimEnvironment(), Entropy(seed)
         shared = self._shared = WorldServices(env, entropy, boot)

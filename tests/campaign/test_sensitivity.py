@@ -1,11 +1,15 @@
 """Inputs that change a verdict, and the values at which they do."""
 
+import json
+import shlex
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from simswarm.base.errors import ScenarioError
+from simswarm.campaign import executor
 from simswarm.campaign.sensitivity import Effect, Sensitivity, format_time
+from simswarm.cli.app import run
 from simswarm.scenario.loading.load import load_scenario
 
 FILE = """
@@ -42,6 +46,19 @@ def test_verdict_that_fails_now_says_when_it_would_hold() -> None:
     [flip] = found['images["web:1"].pull'].flips
     assert (flip.holds_now, flip.below) == (False, True)
     assert 1.9e9 < flip.value < 2.5e9
+
+
+def test_failed_seeds_are_named_with_commands_that_repeat_them(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    pool = executor.Workers(ThreadPoolExecutor(1), 1)
+    monkeypatch.setattr(executor, "open_workers", lambda *_, **__: pool)
+    (tmp_path / "rollout.yaml").write_text(FILE)
+    assert run(["sensitivity", "rollout.yaml", "--seeds", "2..2", "--format", "json"]) == 0
+    printed = capsys.readouterr()
+    failure = json.loads(printed.out)["failures"][0]
+    assert (failure["cell"], failure["seeds"]) == ('images["web:1"].pull=3s', [2])
+    assert f"NOT PASSED  seed 2\n  again  {failure['again']}" in printed.err
+    assert run(shlex.split(failure["again"])[1:]) == 1
 
 
 def test_scenario_without_expectations_is_refused() -> None:

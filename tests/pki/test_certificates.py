@@ -34,7 +34,7 @@ from simswarm.pki.certificates import (
     requested_key,
 )
 from simswarm.pki.keys import key_pem, new_private_key, parse_key_pem
-from simswarm.pki.verify import Untrusted, identify, validity_of, verify
+from simswarm.pki.verify import Untrusted, identify, validity_of, verify, verify_peer
 
 NOW = 1_767_225_600 * SECOND
 DAY = 24 * HOUR
@@ -301,3 +301,9 @@ def test_crt03_a_certificate_says_what_the_signer_wants_whatever_was_asked():
     made = x509.load_pem_x509_certificate(chain)
     known = made.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     assert known.get_values_for_type(x509.DNSName) == ["swarm-worker", "w1id"]
+
+
+def test_a_peer_without_certificates_is_not_verified_again_at_every_frame():
+    peer = verify_peer("m1", b"", ROOT.certificate, NOW)
+    assert peer.identity == Identity("m1")
+    assert peer.begin < NOW - DAY < NOW + DAY < peer.end

@@ -306,11 +306,10 @@ class AlwaysChecker(ExpectationChecker):
 
     def is_open(self, now: Instant) -> bool:
         """True if this instant lies in the window."""
-        start, _ = self.span
-        return start is not None and start <= now and self._is_before_end(now)
+        start, end = self.span
+        return start is not None and start <= now and self._is_before(end, now)
 
-    def _is_before_end(self, now: Instant) -> bool:
-        _, end = self.span
+    def _is_before(self, end: Instant | None, now: Instant) -> bool:
         if end is None or now < end:
             return True
         return now == end and self.view.event_times.ends_with_run(self.window)
@@ -318,7 +317,7 @@ class AlwaysChecker(ExpectationChecker):
     def _is_over(self, now: Instant) -> bool:
         """True if the window has been closed before the run ends."""
         ends_with_run = self.view.event_times.ends_with_run(self.window)
-        return not ends_with_run and not self._is_before_end(now)
+        return not ends_with_run and not self._is_before(self.span[1], now)
 
     def wakeup_times(self) -> tuple[Instant, ...]:
         """Return both ends of the window."""

@@ -11,8 +11,6 @@ Invariants:
 Not here: the position of an error in the file (`positions.py`), its code's meaning (`codes.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Annotated, Any, ClassVar, TypeAlias, TypeVar
 

@@ -17,6 +17,9 @@ Targets, moments, conditions and distributions are values of `scenario.grammar`.
 A part's file and line (`.line`) are no part of its meaning: two scenarios that mean the same are
 equal. `model_dump()` gives back the file's own shape with defaults filled in.
 
+These modules don't import `annotations` from `__future__`: pydantic would compile each annotation
+again, which takes 3 % of `simswarm demo`.
+
 Not here: reading and checking files (`scenario.loading.load`).
 """
 

@@ -12,13 +12,11 @@ Not here: carrying them out (`runner/event_executor.py`), those that can't be ru
 (`supported.py`).
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import zlib
 from collections.abc import Mapping
-from typing import Annotated, Any, ClassVar, Literal, TypeAlias
+from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
 
 from pydantic import ConfigDict, Field, GetJsonSchemaHandler, RootModel, model_validator
 from pydantic_core import CoreSchema
@@ -209,7 +207,7 @@ class Call(FrozenModel):
     """Instead of a request: the id of an earlier event whose client disconnects."""
 
     @model_validator(mode="after")
-    def _does_one_thing(self) -> Call:
+    def _does_one_thing(self) -> Self:
         if (self.request is None) == (self.cancel is None):
             raise invalid("E102", "a call needs either request or cancel")
         return self
@@ -264,7 +262,7 @@ class Crash(OnNodes):
         return {"lose": "nothing", **data} if has_power and isinstance(data, Mapping) else data
 
     @model_validator(mode="after")
-    def _can_be(self) -> Crash:
+    def _can_be(self) -> Self:
         if self.containers != "die" and (self.lose != "nothing" or self.at_effect is not None):
             hint = "a machine that loses power takes them with it"
             raise invalid("E125", "containers run on only where dockerd alone dies", hint)
@@ -338,7 +336,7 @@ class LinkFault(Link):
     only: Many[LinkKind] | None = None
 
     @model_validator(mode="after")
-    def _does_something(self) -> LinkFault:
+    def _does_something(self) -> Self:
         rest = self.model_fields_set - {"source", "target", "oneway", "only"}
         if not rest:
             keys = ", ".join(_LINK_KEYS)
@@ -410,7 +408,7 @@ class DiskFault(OnNodes):
     """Share of the log's records that are damaged, at least one; found at the next boot."""
 
     @model_validator(mode="after")
-    def _does_something(self) -> DiskFault:
+    def _does_something(self) -> Self:
         if not (self.model_fields_set - {"target"}):
             hint = "such as disk: {target: m1, full: true}"
             raise invalid("E102", "a disk fault needs slow, full, error or corrupt", hint)
@@ -427,7 +425,7 @@ class ClockFault(OnNodes):
     late: Spread | None = None
 
     @model_validator(mode="after")
-    def _does_something(self) -> ClockFault:
+    def _does_something(self) -> Self:
         if not (self.model_fields_set - {"target"}):
             hint = "such as clock: {target: m1, jump: 1h}"
             raise invalid("E102", "a clock fault needs skew, drift, jump or late", hint)

@@ -4,11 +4,9 @@ Nodes are `m1…` (managers) and `w1…` (workers). Zones are dealt round-robin,
 apart, and become the label `zone`. Managers run tasks unless drained, as in Swarm.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from ipaddress import IPv4Network
-from typing import Annotated, ClassVar, Literal, TypeAlias
+from typing import Annotated, ClassVar, Literal, Self, TypeAlias
 
 from pydantic import AfterValidator, Field, model_validator
 
@@ -141,7 +139,7 @@ class RaftTuning(FrozenModel):
     log_entries_for_slow_followers: Count = defaults.LOG_ENTRIES_FOR_SLOW_FOLLOWERS
 
     @model_validator(mode="after")
-    def _election_timeout_outlasts_heartbeats(self) -> RaftTuning:
+    def _election_timeout_outlasts_heartbeats(self) -> Self:
         if self.election_tick <= self.heartbeat_tick:
             message = "election_tick must be larger than heartbeat_tick"
             given = self.model_fields_set
@@ -298,7 +296,7 @@ class Cluster(FrozenModel):
     """Likewise plugins that take the logs of containers, such as `loki`."""
 
     @model_validator(mode="after")
-    def _existing_things_have_a_place(self) -> Cluster:
+    def _existing_things_have_a_place(self) -> Self:
         existing = self.existing
         if not self.formed and (existing.networks or existing.secrets or existing.configs):
             message = "without a swarm there are no networks, secrets and configs"
@@ -314,7 +312,7 @@ class Cluster(FrozenModel):
         return self
 
     @model_validator(mode="after")
-    def _subnets_fit_in_the_pool(self) -> Cluster:
+    def _subnets_fit_in_the_pool(self) -> Self:
         if self.prefix <= IPv4Network(self.address_pool).prefixlen:
             message = f"{self.address_pool} can't be cut in subnets of /{self.prefix}"
             raise invalid("E105", message, "a larger pool, or smaller subnets", key="address_pool")

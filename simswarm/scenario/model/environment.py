@@ -10,8 +10,6 @@ use the real value.
 Not here: replacing variables in a stack file (`compose/variables.py`).
 """
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from typing import Annotated

@@ -4,10 +4,8 @@ In the file trigger and action are keys of the event; `Event.trigger` and `Event
 one that is there as a member of a closed union.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Annotated, ClassVar, TypeAlias
+from typing import Annotated, ClassVar, Self, TypeAlias
 
 from pydantic import ConfigDict, Field, field_validator, model_validator
 
@@ -129,7 +127,7 @@ class Event(Located):
         return data
 
     @model_validator(mode="after")
-    def _can_be_undone(self) -> Event:
+    def _can_be_undone(self) -> Self:
         if self.undo_after is not None and not isinstance(self.action, actions.UNDOABLE):
             hint = "for undoes faults, drain, pause_node and image"
             raise invalid("E124", f"'{self.verb}' can't be undone after a time", hint, key="for")

@@ -10,10 +10,8 @@ the one that is there as a member of a closed union.
 Not here: judging them (`runner/expectations/`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from typing import ClassVar, Literal, TypeAlias
+from typing import ClassVar, Literal, Self, TypeAlias
 
 from pydantic import ConfigDict, model_validator
 
@@ -119,7 +117,7 @@ class Running(Reached):
     during: WindowField | None = None
 
     @model_validator(mode="after")
-    def _has_a_number(self) -> Running:
+    def _has_a_number(self) -> Self:
         if self.at_least is None and self.at_most is None and self.exactly is None:
             raise invalid("E102", "running needs at_least, at_most or exactly")
         return self
@@ -152,7 +150,7 @@ class Raft(FrozenModel):
     during: WindowField | None = None
 
     @model_validator(mode="after")
-    def _has_a_number(self) -> Raft:
+    def _has_a_number(self) -> Self:
         if self.leader_changes is None and self.committed_lost is None:
             raise invalid("E102", "raft needs leader_changes or committed_lost")
         return self
@@ -168,7 +166,7 @@ class Placement(Reached):
     during: WindowField | None = None
 
     @model_validator(mode="after")
-    def _has_a_place(self) -> Placement:
+    def _has_a_place(self) -> Self:
         if self.only is None and self.never is None:
             raise invalid("E102", "placement needs only or never")
         return self
@@ -183,7 +181,7 @@ class Exposure(FrozenModel):
     during: WindowField | None = None
 
     @model_validator(mode="after")
-    def _is_about_one(self) -> Exposure:
+    def _is_about_one(self) -> Self:
         if (self.secret is None) == (self.config is None):
             raise invalid("E102", "exposure needs a secret or a config")
         return self

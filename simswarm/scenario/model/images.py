@@ -4,9 +4,7 @@ An image that is not listed takes 2 s to pull and 500 ms to start, is healthy at
 once when asked, and never ends by itself.
 """
 
-from __future__ import annotations
-
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal, Self
 
 from pydantic import Field
 
@@ -70,7 +68,7 @@ class ImageBehaviour(FrozenModel):
     command: tuple[AnyText, ...] | None = None
     """The image's `ENTRYPOINT` and `CMD`. A container follows them with `cluster.commands`."""
 
-    def changed(self, change: ImageChange) -> ImageBehaviour:
+    def changed(self, change: ImageChange) -> Self:
         """Return the behaviour after an `image` event."""
         given = {name: getattr(change, name) for name in sorted(change.model_fields_set)}
         if change.exit is not None and change.exit.after == "never":

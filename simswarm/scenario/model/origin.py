@@ -1,7 +1,5 @@
 """Records the file and line of a scenario's parts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from pydantic import PrivateAttr

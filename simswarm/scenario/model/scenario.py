@@ -1,7 +1,5 @@
 """A whole scenario: what is in the file, with every default filled in."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, Literal

@@ -1,7 +1,5 @@
 """Defines the actions that deploy and change services; `actions.py` has all others."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, ClassVar, Literal
 

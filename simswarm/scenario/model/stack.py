@@ -5,8 +5,6 @@ The content is kept as it was read, so that a locked scenario can hold it inline
 Not here: reading and converting it (`compose/`), which the loader does before anything else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any, NamedTuple
 

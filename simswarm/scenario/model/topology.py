@@ -3,8 +3,6 @@
 Not here: the check of its names (`loading/networks.py`), routes (`sim/network/topology.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated
 

@@ -1,9 +1,7 @@
 """The requests of a scenario: `traffic` is a list of flows."""
 
-from __future__ import annotations
-
 import re
-from typing import Annotated, Literal
+from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator
 
@@ -61,7 +59,7 @@ class Flow(FrozenModel):
     """The size of an answer."""
 
     @model_validator(mode="after")
-    def _enters_from_outside(self) -> Flow:
+    def _enters_from_outside(self) -> Self:
         if self.entry is not None and (self.source != OUTSIDE or self.via not in BY_PORT):
             message = "'entry' is for requests from outside"
             raise invalid("E102", message, "leave it out, or leave out 'from' and 'via'")
