@@ -137,7 +137,12 @@ def _run_in_worker(
     if identity() != expected:
         raise FailedPrecondition(f"a worker has {identity()}; here is {expected}: update it")
     with _one_at_a_time:
-        return function(*args, **kwargs)
+        thresholds = gc.get_threshold()  # a Dask worker may do other people's jobs, too
+        collect_seldom()
+        try:
+            return function(*args, **kwargs)
+        finally:
+            gc.set_threshold(*thresholds)
 
 
 def open_workers(
