@@ -56,7 +56,7 @@ def test_failed_seeds_are_named_with_commands_that_repeat_them(tmp_path, monkeyp
     assert run(["sensitivity", "rollout.yaml", "--seeds", "2..2", "--format", "json"]) == 0
     printed = capsys.readouterr()
     failure = json.loads(printed.out)["failures"][0]
-    assert (failure["cell"], failure["seeds"]) == ('images["web:1"].pull=3s', [2])
+    assert (failure["cell"], failure["seeds"]) == ('images["web:1"].pull="3s"', [2])
     assert f"NOT PASSED  seed 2\n  again  {failure['again']}" in printed.err
     assert run(shlex.split(failure["again"])[1:]) == 1
 
