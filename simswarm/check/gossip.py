@@ -12,13 +12,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import NamedTuple
 
 from simswarm.base.effects import Channel, Deliver, Effect, Input, Observe, Send
 from simswarm.base.time import SECOND, Instant
 from simswarm.base.trace import TraceRecord
+from simswarm.base.values import Value
 from simswarm.check.invariant import Announce, Invariant, stop
 from simswarm.gossip.agent import GossipAgent, Packet, StateExchange
+from simswarm.gossip.keyring import NO_KEY, KeyTag
 from simswarm.gossip.memberlist import Alive, Dead, MemberMessage, MemberState, Suspect
 from simswarm.gossip.networkdb import (
     SWEEP_PERIOD,
@@ -46,9 +49,23 @@ TOMBSTONES = "tombstones last as long as their owner says"
 RETRANSMITS = "gossip is repeated a limited number of times"
 _GOSSIP = codec.tags(Packet, StateExchange, BulkSync)
 _ALIVE, _SUSPECT, _DEAD, _ = MemberState
+_DATAGRAM, _DELETE = Channel.GOSSIP, Change.DELETE
+_NEWS = (Alive, Suspect, Dead)
 
 _View = tuple[int, MemberState]
 """A member's incarnation and state; of two views the greater one is newer."""
+
+
+class _Content(Value, frozen=True):
+    """The parts of a gossip message."""
+
+    key: KeyTag
+    parts: Sequence[object]
+    kinds: frozenset[type]
+    events: Sequence[tuple[Key, TableEvent]]
+
+
+_NOTHING = _Content(NO_KEY, (), frozenset(), ())
 
 
 class _Suspected(NamedTuple):
@@ -119,21 +136,22 @@ class GossipMonitor:
 
     # ── members ──────────────────────────────────────────────────────────────────────────────
 
-    def _check_members(self, node: _Followed, received: Sequence[object], host: Host) -> None:
+    def _check_members(self, node: _Followed, received: _Content, host: Host) -> None:
         members = node.agent.members.members
         after = {name: (member.incarnation, member.state) for name, member in members.items()}
-        kinds = set(map(type, received))
-        if not kinds.isdisjoint((Alive, Suspect, Dead)):
-            news = [part for part in received if isinstance(part, Alive | Suspect | Dead)]
+        parts, kinds = received.parts, received.kinds
+        if not kinds.isdisjoint(_NEWS):
+            news = [part for part in parts if isinstance(part, _NEWS)]
             for message in news:
                 node.suspected.pop(message.member, None)
             if Ack not in kinds:  # An ack starts the next probe, which may change members, too.
                 self._check_news(node, news, after)
-        if after != node.members:
+        has_changed = after != node.members
+        if has_changed:
             now = host.clock.now(self._world_time()).mono
-            self._check_suspicions(node, after, now, by_timer=not received)
-        if after != node.members or NetworkEvent in kinds:
-            self._check_peers(node, received)
+            self._check_suspicions(node, after, now, by_timer=not parts)
+        if has_changed or NetworkEvent in kinds:
+            self._check_peers(node, parts)
         node.members = after
 
     def _check_news(
@@ -191,12 +209,12 @@ class GossipMonitor:
 
     # ── entries ──────────────────────────────────────────────────────────────────────────────
 
-    def _check_entries(self, node: _Followed, received: Sequence[object]) -> None:
+    def _check_entries(self, node: _Followed, received: _Content) -> None:
         db = node.agent.db
-        events = {_place(event): event for event in received if type(event) is TableEvent}
+        events = dict(received.events)
         for place, event in events.items():
             entry = db.entries.get(place)
-            if event.change is Change.DELETE if entry is None else entry.time >= event.time:
+            if event.change is _DELETE if entry is None else entry.time >= event.time:
                 continue
             is_peer = event.owner != db.name and _is_attached(db, event.owner, place.network)
             may_ignore = not is_peer or not _is_attached(db, db.name, place.network)
@@ -208,7 +226,7 @@ class GossipMonitor:
                 self._check_change(node, place, entry, events.get(place))
         for place, entry in node.entries.items():
             # Within one message an owner may die, which removes its entries, and come back.
-            if entry.is_deleted and place not in db.entries and not received:
+            if entry.is_deleted and place not in db.entries and not received.parts:
                 is_needed = _is_active(db, entry.owner) and _is_attached(db, db.name, place.network)
                 holds = not is_needed or entry.remaining <= SWEEP_PERIOD + SECOND
                 text = "{} removes the tombstone of {} {} s early"
@@ -237,45 +255,55 @@ class GossipMonitor:
             self._require(TOMBSTONES, holds, text, node.name, place, kept, event.residual)
 
     def _check_sent(self, node: _Followed, effects: Sequence[Effect]) -> None:
-        frames = [
-            effect.frame
-            for effect in effects
-            if type(effect) is Send and effect.channel is Channel.GOSSIP
-        ]
-        for frame in dict.fromkeys(frames):  # One tick sends the same packet to several peers.
-            for event in _parts(node.agent, frame):
-                if type(event) is TableEvent:
-                    place = _place(event)
-                    node.sent[place] += 1
-                    limit = 4 * len(str(len(node.agent.db.nodes)))  # 4 × ⌈log10(n + 1)⌉
-                    holds, text = node.sent[place] <= limit, "{} gossips {} more than {} times"
-                    self._require(RETRANSMITS, holds, text, node.name, place, limit)
+        frames: list[bytes] = []  # One tick sends the same packet to several peers.
+        for effect in effects:
+            if type(effect) is Send and effect.channel is _DATAGRAM and effect.frame not in frames:
+                frames.append(effect.frame)
+                if events := _read(node.agent, effect.frame).events:
+                    self._count_sent(node, events)
+
+    def _count_sent(self, node: _Followed, events: Sequence[tuple[Key, TableEvent]]) -> None:
+        limit = 4 * len(str(len(node.agent.db.nodes)))  # 4 × ⌈log10(n + 1)⌉
+        text = "{} gossips {} more than {} times"
+        for place, _ in events:
+            node.sent[place] = times = node.sent[place] + 1
+            self._require(RETRANSMITS, times <= limit, text, node.name, place, limit)
 
 
-def _received(agent: GossipAgent, given: Input, effects: Sequence[Effect]) -> Sequence[object]:
+def _received(agent: GossipAgent, given: Input, effects: Sequence[Effect]) -> _Content:
     """Return the parts of the gossip message that a step has handled."""
     if type(given) is not Deliver or codec.tag_of(given.frame) not in _GOSSIP:
-        return ()
+        return _NOTHING
     if effects and type(effects[0]) is Observe and effects[0].kind.startswith("net."):
-        return ()  # refused or malformed
-    return _parts(agent, given.frame)
+        return _NOTHING  # refused or malformed
+    return _read(agent, given.frame)
 
 
-def _parts(agent: GossipAgent, frame: bytes) -> Sequence[object]:
-    """Return the parts of a message, if the agent can decrypt it."""
-    match codec.decode(frame):
-        case Packet(key=key) | BulkSync(key=key) | StateExchange(key=key) if (
-            not agent.keys.can_read(key)
-        ):
-            return ()
-        case Packet(parts=parts):
-            return parts
-        case BulkSync(entries=entries):
-            return entries
-        case StateExchange(members=members, networks=networks):
-            return (*members, *networks.attachments)
-        case _:
-            return ()
+def _read(agent: GossipAgent, frame: bytes) -> _Content:
+    """Return the content of a message, if the agent can decrypt it."""
+    content = _decode(frame)
+    return content if agent.keys.can_read(content.key) else _NOTHING
+
+
+@lru_cache(maxsize=256)
+def _decode(frame: bytes) -> _Content:
+    """Decode a message once for its sender and all its receivers."""
+    message = codec.decode(frame)
+    parts: Sequence[object]
+    if type(message) is Packet:
+        parts = message.parts
+    elif type(message) is BulkSync:
+        parts = message.entries
+    elif type(message) is StateExchange:
+        parts = (*message.members, *message.networks.attachments)
+    else:
+        return _NOTHING
+    events = [
+        (Key(part.network, part.table, part.key), part)
+        for part in parts
+        if type(part) is TableEvent
+    ]
+    return _Content(message.key, parts, frozenset(map(type, parts)), events)
 
 
 def _apply(view: _View | None, message: MemberMessage) -> _View | None:
@@ -287,10 +315,6 @@ def _apply(view: _View | None, message: MemberMessage) -> _View | None:
     if view is None or view[1] >= state:
         return view
     return max(view, (message.incarnation, state))
-
-
-def _place(event: TableEvent) -> Key:
-    return Key(event.network, event.table, event.key)
 
 
 def _is_active(db: NetworkDB, node: str) -> bool:

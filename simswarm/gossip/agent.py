@@ -254,13 +254,18 @@ class GossipAgent:
             self.continue_probe(now)
         if self._relayed:
             self._send_nacks(now)
-        if self._gossip_ticks.is_due(now):
+        # Not `is_due`: its four calls were a tenth of all calls at a tick.
+        if now >= self._gossip_ticks.next:
+            self._gossip_ticks.next = NEVER
             self._gossip(now)
-        if self._table_ticks.is_due(now):
+        if now >= self._table_ticks.next:
+            self._table_ticks.next = NEVER
             self._gossip_tables()
-        if self._retry_ticks.is_due(now):
+        if now >= self._retry_ticks.next:
+            self._retry_ticks.next = NEVER
             self._retry(now)
-        if self._sweep_ticks.is_due(now):
+        if now >= self._sweep_ticks.next:
+            self._sweep_ticks.next = NEVER
             self.db.sweep()
         if now >= self._next_upkeep:
             self._upkeep(now)
@@ -293,7 +298,7 @@ class GossipAgent:
 
         Returns False if it only repeated table events, so that `next_deadline` is as before.
         """
-        if not self.keys.can_read(message.key):
+        if message.key != self.keys.primary and not self.keys.can_read(message.key):
             self._on_unreadable(source, message)
             return True
         has_news = True
@@ -333,22 +338,23 @@ class GossipAgent:
         has_news = False
         for part in parts:
             if type(part) is TableEvent:
-                has_news |= self.db.on_table_event(part)
+                if self.db.on_table_event(part):
+                    has_news = True
                 continue
             has_news = True
-            if type(part) is Alive:
-                self.members.on_alive(part, now)
-            elif type(part) is Suspect:
-                self.members.on_suspect(part, now)
-            elif type(part) is Dead:
-                self.members.on_dead(part, now)
-            elif type(part) is Ping:
+            if type(part) is Ping:
                 if part.target == self.name:
                     ack = Ack(part.sequence, part.is_stream)
                     self._send_parts(source, (ack,), is_stream=part.is_stream)
             elif type(part) is Ack:
                 self._on_ack(part.sequence, is_stream=part.is_stream)
                 self.continue_probe(now)
+            elif type(part) is Alive:
+                self.members.on_alive(part, now)
+            elif type(part) is Suspect:
+                self.members.on_suspect(part, now)
+            elif type(part) is Dead:
+                self.members.on_dead(part, now)
             elif type(part) is IndirectPing:
                 nack_at = now + PROBE_TIMEOUT if part.wants_nack else None
                 self._relay(source, part.sequence, part.target, nack_at)
@@ -364,7 +370,7 @@ class GossipAgent:
         """Send messages. A datagram also carries what waits to be gossiped, if there is room."""
         if not is_stream:
             parts += self._waiting(PACKET_BYTES - _PACKET_HEADER - _PING_BYTES * len(parts))
-        self._send(address, Packet(self.name, parts), is_stream)
+        self._transmit(address, Packet(self.name, parts, self.keys.primary), is_stream)
 
     # ── probes ───────────────────────────────────────────────────────────────────────────────
 
@@ -385,7 +391,7 @@ class GossipAgent:
                 )
 
     def _send_probe(self, to: Member, part: Ping | IndirectPing | Suspect) -> None:
-        is_stream = isinstance(part, Ping) and part.is_stream
+        is_stream = type(part) is Ping and part.is_stream
         self._send_parts(to.address, (part,), is_stream=is_stream)
 
     def _relay(self, prober: str, sequence: int, target: str, nack_at: Instant | None) -> None:
@@ -455,12 +461,12 @@ class GossipAgent:
             targets = self._random_peers(peers, FAN_OUT)
             limit = PACKET_BYTES - _TABLE_PACKET_HEADER
             events, _ = queue.take(len(peers), _TABLE_MESSAGE_HEADER, limit)
-            packet = Packet(self.name, tuple(events))
+            packet = Packet(self.name, tuple(events), self.keys.primary)
             for peer in targets:
                 node = self.db.nodes.get(peer)
                 if node is None or node.state is not _ACTIVE:
                     break
-                self._send(node.address, packet, False)
+                self._transmit(node.address, packet, False)
 
     def _random_peers(self, peers: Sequence[str], count: int) -> list[str]:
         """Draw up to `count` other nodes, with at most three draws for each peer."""
@@ -538,12 +544,10 @@ class GossipAgent:
 
     def _rejoin(self) -> None:
         """Join the first managers again if none of them is in this node's group."""
-        active = [
-            node.address
+        if self._bootstrap and not any(
+            node.address in self._bootstrap and node.state is _ACTIVE and node.name != self.name
             for node in self.db.nodes.values()
-            if node.state is NodeState.ACTIVE and node.name != self.name
-        ]
-        if not any(address in active for address in self._bootstrap):
+        ):
             self._contact(self._bootstrap)
 
     def _sync(self) -> None:

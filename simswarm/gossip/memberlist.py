@@ -155,7 +155,9 @@ class MemberList:
         for record in records:
             name, incarnation = record.member, record.incarnation
             if record.state is _ALIVE:
-                self.on_alive(Alive(name, record.address, incarnation, record.protocol), now)
+                known = self.members.get(name)
+                if known is None or known.state is _LEFT or known.incarnation < incarnation:
+                    self.on_alive(Alive(name, record.address, incarnation, record.protocol), now)
             elif record.state is _LEFT:
                 self.on_dead(Dead(name, incarnation, name), now)
             else:

@@ -54,6 +54,9 @@ class Change(IntEnum):
     DELETE = 2
 
 
+_CREATE, _, _DELETE = Change
+
+
 class Key(NamedTuple):
     """The place of an entry."""
 
@@ -259,17 +262,15 @@ class NetworkDB:
 
     def receive(self, event: GossipEvent) -> None:
         """Handle a gossiped event, and pass it on if it is news."""
-        match event:
-            case NodeEvent():
-                if self._on_node_event(event):
-                    self.node_queue.add(event, event_size(event))
-            case NetworkEvent():
-                if self._on_network_event(event):
-                    self._queue_network_event(event)
-            case TableEvent():
-                self.on_table_event(event)
+        if isinstance(event, NetworkEvent):
+            if self._on_network_event(event):
+                self._queue_network_event(event)
+        elif isinstance(event, TableEvent):
+            self.on_table_event(event)
+        elif self._on_node_event(event):
+            self.node_queue.add(event, event_size(event))
 
-    def on_table_event(self, event: TableEvent, *, by_sync: bool = False) -> bool:
+    def on_table_event(self, event: TableEvent, by_sync: bool = False) -> bool:
         """Handle a change of an entry; False if it is a repeat. `by_sync`: it came with a sync."""
         if event.owner == self.name:
             return False
@@ -298,7 +299,8 @@ class NetworkDB:
         return True
 
     def _on_network_event(self, event: NetworkEvent) -> bool:
-        self.network_clock.witness(event.time)
+        if event.time >= self.network_clock.time:
+            self.network_clock.witness(event.time)
         if event.node == self.name:
             return False
         attachment = self.attachments.get(event.node, {}).get(event.network)
@@ -328,7 +330,7 @@ class NetworkDB:
         if mine is None or mine.leaves or theirs is None or theirs.leaves:
             return False
         place = Key(event.network, event.table, event.key)
-        is_deleted = event.change is Change.DELETE
+        is_deleted = event.change is _DELETE
         if is_deleted and not is_known and not by_sync:
             return False  # The message may be older than a tombstone that was already removed.
         self.needs_sweep = self.needs_sweep or is_deleted
@@ -365,7 +367,7 @@ class NetworkDB:
             networks = [one for one in mine if one in theirs and not theirs[one].leaves]
         wanted = tuple(sorted(networks))
         events = [
-            _event(Change.DELETE if entry.is_deleted else Change.CREATE, place, entry)
+            _event(_DELETE if entry.is_deleted else _CREATE, place, entry)
             for place, entry in self._sorted_entries()
             if place.network in wanted
         ]
@@ -552,9 +554,9 @@ class NetworkDB:
 
 
 def _event(change: Change, place: Key, entry: Entry) -> TableEvent:
-    return TableEvent(
-        change, entry.owner, *place, entry.value, entry.time, entry.remaining // SECOND
-    )
+    network, table, key = place
+    residual = entry.remaining // SECOND
+    return TableEvent(change, entry.owner, network, table, key, entry.value, entry.time, residual)
 
 
 @lru_cache(maxsize=1024)

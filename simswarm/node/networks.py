@@ -36,6 +36,7 @@ _NEXT = TimerKey(NETWORKS_OWNER, 0, "gossip")
 ENDPOINTS, PEERS = "endpoint_table", "overlay_peer_table"
 """Names of the gossiped tables, as in libnetwork."""
 INGRESS = "ingress"
+_DATAGRAM, _STREAM = Channel.GOSSIP, Channel.GOSSIP_STREAM
 
 
 class EndpointRow(Value, frozen=True):
@@ -92,6 +93,8 @@ class NodeNetworks:
         """The networks of clients that are no tasks; True once they are attached."""
         self._published: dict[str, tuple[Task, bool]] = {}
         """By task: the task as published, and whether it takes requests."""
+        self._followed: list[tuple[Task, bool]] | None = None
+        """The last argument of `follow`; None if this node's networks may have changed since."""
         self._has_joined = False
         self._unreadable: set[Address] = set()
         """The nodes whose last message couldn't be decrypted."""
@@ -127,6 +130,7 @@ class NodeNetworks:
         """Join the gossip group through the managers, and the networks that this node is on."""
         if not self.gossip.keys.installed:
             return  # The first leader is still creating them; another message follows.
+        self._followed = None
         if not self._has_joined and managers:
             self._has_joined = True
             self.gossip.join(tuple(managers))
@@ -177,7 +181,10 @@ class NodeNetworks:
         Args:
             tasks: each with True if it takes requests, False if it is about to stop.
         """
-        running = {task.id: (task, is_enabled) for task, is_enabled in tasks}
+        before, self._followed = self._followed, list(tasks)
+        if self._followed == before:
+            return
+        running = {task.id: (task, is_enabled) for task, is_enabled in self._followed}
         for id, (task, was_enabled) in list(self._published.items()):
             if id not in running:
                 del self._published[id]
@@ -332,7 +339,7 @@ class NodeNetworks:
         return self.overlays[network]
 
     def _send(self, target: Address, message: GossipMessage, is_stream: bool) -> None:
-        self._out.send(target, message, Channel.GOSSIP_STREAM if is_stream else Channel.GOSSIP)
+        self._out.send(target, message, _STREAM if is_stream else _DATAGRAM)
 
 
 def _row(task: Task, attachment: Attachment, *, is_disabled: bool = False) -> EndpointRow:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import cProfile
 from pathlib import Path
 
 import pytest
@@ -61,6 +62,17 @@ def test_names_of_a_lost_node_vanish_when_gossip_declares_it_dead(swarm):
     assert len(names(swarm, "w1", "tasks.web")) == 4, "nobody knows yet"
     swarm.advance("10s")
     assert len(names(swarm, "w1", "tasks.web")) == 3
+
+
+@pytest.mark.parametrize("gossip", [False, True])
+def test_code_of_gossip_runs_only_if_it_is_on(gossip):
+    swarm = simswarm.Cluster(managers=1, workers=2, seed=1, gossip=gossip)
+    with cProfile.Profile(builtins=False) as profile:
+        swarm.docker("service create --name web -p 8080:80 nginx")
+        swarm.advance("2s")
+    files = {Path(entry.code.co_filename).as_posix() for entry in profile.getstats()}
+    for part in ("simswarm/gossip/", "node/networks.py", "check/gossip.py"):
+        assert any(part in file for file in files) == gossip
 
 
 @pytest.mark.parametrize("name", ["02-worker-crash", "04-drain"])
