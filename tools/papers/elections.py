@@ -49,6 +49,7 @@ class Setup(NamedTuple):
     as_ocaml_raft: bool = False
     """Follow the simulator of Raft Refloated where it differs from the Raft paper: a candidate
     refuses the request that makes it step down, and nobody votes for a server that isn't eligible.
+    Stepping down restarts the timer, and the time ends when a candidate has won.
     A candidate backs off if half of the others reject it, and only until it steps down.
     One more server is eligible than `eligible` says, because it counts them from 0."""
 
@@ -73,12 +74,13 @@ class Election:
             self._reset_timer(id)
 
     def run(self) -> float | None:
-        """Return the ms from the crash until there is a leader; None if that takes too long."""
+        """Return the ms from the crash until a leader is heard; None if that takes too long."""
         end = GIVE_UP * self._timeout[1] * MILLISECOND
         while not self._has_leader and self._env.now < end:
             self._env.step()
         crash = self._random.uniform(0, self._timeout[0] / 2)  # within one heartbeat interval
-        return self._env.now / MILLISECOND - crash if self._has_leader else None
+        heartbeat = 0.0 if self._setup.as_ocaml_raft else self._setup.delay
+        return self._env.now / MILLISECOND + heartbeat - crash if self._has_leader else None
 
     def _reset_timer(self, id: int) -> None:
         low, high = self._timeout
@@ -110,7 +112,7 @@ class Election:
         self._has_leader = node.raft.role is Role.LEADER
         if setup.as_ocaml_raft and node.raft.role is Role.FOLLOWER:
             self._backoff[id] = 0
-        if was_candidate and node.raft.term > term:
+        if setup.as_ocaml_raft and was_candidate and node.raft.term > term:
             self._reset_timer(id)
         self._send(id)
 
@@ -201,11 +203,13 @@ class Paper:
 
 RAFT = Paper(
     "Raft: figure 16",
-    "The paper gives only a broadcast time of 15 ms. The default split into delay and write is "
-    "fitted by hand to this figure, and the narrow ranges depend on it. Without a range the vote "
+    "The time ends when the new leader's first heartbeat arrives. The default delay and write are "
+    "fitted by hand to this figure, and the narrow ranges and 12-24 depend on them. They add up to "
+    "a broadcast time of 11 ms; the paper says about 15, but its fastest trials (85 ms, of which "
+    "75 are waiting) leave less. Without a range the vote "
     "is split until the timers have drifted apart. The paper doesn't say how exact they were; the "
     "default is Linux's timer slack, which isn't fitted.",
-    Setup(servers=5, failed=1, eligible=2, delay=2.0, deviation=1.0, write=11.0, jitter=0.05),
+    Setup(servers=5, failed=1, eligible=2, delay=2.25, deviation=1.0, write=6.5, jitter=0.05),
     {
         (150, 150): (19_800, 40_800, 84_100, 54_000),
         (150, 151): (435, 1198, 3125, 1534),
