@@ -4,9 +4,10 @@ from statistics import fmean
 
 import pytest
 
-from benchmarks.gossip import group_cost, swarm_cost
+from benchmarks.gossip import Group, Swarm, replay
 from simswarm.base.time import SECOND
 from simswarm.gossip.timing import suspicion_timeouts
+from simswarm.sim.digest import Digest
 from tools.papers import demers, elections, lifeguard
 from tools.papers.__main__ import main
 
@@ -62,6 +63,11 @@ def test_equal_election_timeouts_drift_apart():
     assert elections.downtime(elections.RAFT.setup, (150, 150), 0) > 1000
 
 
+def test_the_shortest_timeouts_elect_as_fast_as_in_the_raft_paper():
+    times = [elections.downtime(elections.RAFT.setup, (12, 24), seed) for seed in range(200)]
+    assert fmean(times) == pytest.approx(elections.RAFT.published[12, 24][-1], rel=0.15)
+
+
 def test_elections_with_a_narrow_range_take_as_long_as_in_raft_refloated():
     paper, timeout = elections.REFLOATED, (150, 155)
     times = [elections.downtime(paper.setup, timeout, seed) for seed in range(300)]
@@ -69,5 +75,17 @@ def test_elections_with_a_narrow_range_take_as_long_as_in_raft_refloated():
 
 
 def test_the_benchmark_of_gossip_measures_groups_and_swarms():
-    for cost in (group_cost(10, 5, 2), swarm_cost(3, 1)):
+    for subject in (Group(10, 5), Swarm(3)):
+        cost = subject.cost(1)
         assert cost.total > cost.syncs
+
+
+def test_the_floor_of_the_benchmark_hashes_the_steps_that_gossip_needs():
+    group = Group(100, 100)
+    # Each node: five ticks with three packets each, a ping and an ack; and a few syncs.
+    assert 100 * (5 * 3 + 2) <= group.messages <= 100 * (5 * 3 + 2) + 20
+    assert 100 * (5 + 1) <= group.timers <= 100 * (5 + 2) + 20
+    digest = Digest()
+    for step in group.steps:
+        digest.add(step)
+    assert replay(group.steps, 100).value == digest.value
