@@ -40,7 +40,7 @@ from simswarm.model.specs import (
     TaskSpec,
     UpdateConfig,
 )
-from simswarm.store.store import Store
+from simswarm.store import Store, by_service
 from simswarm.wire.control import CreateService, Result, ServiceResult, UpdateService
 
 MANAGERS = 5
@@ -92,31 +92,28 @@ class LargeSwarm:
     def __init__(self, workers: int, tasks: int) -> None:
         self.swarm = Swarm(MANAGERS, workers)
         self.world = self.swarm.world
-        self.wanted = tasks
+        self._services = max(1, tasks // PER_SERVICE)
+        self._replicas = tasks // self._services
         self._zone = [f"w{number}" for number in range(1, workers // 5 + 1)]
 
     def phases(self) -> Iterator[tuple[str, Callable[[], None], Callable[[], bool]]]:
         """Return for each phase its name, the function that starts it, and the one that says
         whether it is over."""
-        yield "create", self._create, lambda: self._running("app:1") == self.wanted
+        yield "create", self._create, lambda: self._all_run("app:1")
         yield "update", self._update, self._is_updated
-        yield "outage", self._outage, lambda: self._running("app:2", self._zone) == self.wanted
+        yield "outage", self._outage, lambda: self._all_run("app:2", self._zone)
         yield "recovery", self._recover, self._has_recovered
         until = self.world.now + QUIET
         yield "quiet", lambda: None, lambda: self.world.now >= until
 
     def _create(self) -> None:
-        count = max(1, self.wanted // PER_SERVICE)
-        for number in range(count):
-            replicas = self.wanted // count
-            spec = _spec(f"service-{number}", "app:1", replicas)
+        for number in range(self._services):
+            spec = _spec(f"service-{number}", "app:1", self._replicas)
             self._ask(CreateService(spec))
 
     def _update(self) -> None:
         for service in self._store().find(Service):
-            mode = service.spec.mode
-            assert isinstance(mode, Replicated)
-            spec = _spec(service.spec.name, "app:2", mode.replicas)
+            spec = _spec(service.spec.name, "app:2", self._replicas)
             self._ask(UpdateService(service.id, service.meta.version, spec))
 
     def _is_updated(self) -> bool:
@@ -124,7 +121,7 @@ class LargeSwarm:
             service.update_status is not None and service.update_status.state.name == "COMPLETED"
             for service in self._store().find(Service)
         )
-        return done and self._running("app:2") == self.wanted
+        return done and self._all_run("app:2")
 
     def _outage(self) -> None:
         for name in self._zone:
@@ -137,7 +134,7 @@ class LargeSwarm:
     def _has_recovered(self) -> bool:
         nodes = self._store().find(Node)
         ready = all(node.status.state is NodeState.READY for node in nodes)
-        return ready and self._running("app:2") == self.wanted
+        return ready and self._all_run("app:2")
 
     def _ask(self, request: CreateService | UpdateService) -> None:
         self.world.call(self.swarm.managers[0], request, self._answered, CALL_TIMEOUT)
@@ -152,17 +149,23 @@ class LargeSwarm:
         assert manager is not None
         return manager.store
 
-    def _running(self, image: str, without: Sequence[str] = ()) -> int:
-        """Return the number of running tasks of an image that should run, except on the nodes in
-        `without`."""
-        store = self._store()
-        lost = {node.id for node in store.find(Node) if node.description.hostname in set(without)}
-        return sum(
-            task.status.state is TaskState.RUNNING
-            and task.desired_state is TaskState.RUNNING
-            and task.spec.container.image == image
-            and task.node_id not in lost
-            for task in store.find(Task)
+    def _all_run(self, image: str, without: Sequence[str] = ()) -> bool:
+        """Return True if all wanted tasks run an image, and not on the nodes in `without`."""
+        store, names = self._store(), set(without)
+        lost = {node.id for node in store.find(Node) if node.name in names}
+        services = store.find(Service)
+
+        def running(service: Service) -> int:
+            return sum(
+                task.status.state is TaskState.RUNNING
+                and task.desired_state is TaskState.RUNNING
+                and task.spec.container.image == image
+                and task.node_id not in lost
+                for task in store.find(Task, by_service(service.id))
+            )
+
+        return len(services) == self._services and all(
+            running(service) == self._replicas for service in services
         )
 
 

@@ -35,7 +35,10 @@ CALL_TIMEOUT: Duration = 20 * SECOND
 MACHINE = Resources(4 * SECOND, 8 * 2**30)
 """Four CPUs (in billionths) and 8 GiB."""
 FORMING: Duration = 5 * SECOND
-"""Time from the first boot to the start of the measurement."""
+"""Time for the nodes of one wave to join."""
+WAVE = 1_000
+"""Number of workers that boot together. The leader admits about 600 nodes a second, and a node
+that waits for more than 5 s asks again and leaves a second node object behind."""
 
 
 class Swarm:
@@ -56,9 +59,11 @@ class Swarm:
         configs += [_config(f"w{n}", members, None, tick) for n in range(1, workers + 1)]
         for config, identity in prepare_swarm(configs, Entropy(SEED), WALL_EPOCH):
             self.world.add(config, identity=identity)
-        for name in self.world.hosts:
+        for number, name in enumerate(self.world.hosts):
+            if number > managers and (number - managers) % WAVE == 0:
+                self.world.run(self.world.now + FORMING)
             self.world.boot(name)
-        self.world.run(FORMING)
+        self.world.run(self.world.now + FORMING)
         self.world.mark_origin()
         if self.leader() is None:
             raise RuntimeError("the swarm did not come up")

@@ -103,6 +103,8 @@ class NodeDependencies:
             NotFound: a secret or config isn't on this node, or its template can't be expanded.
         """
         container = task.spec.container
+        if not (container.secrets or container.configs):
+            return ()
         return (
             *(self._file("secret", reference, task, node) for reference in container.secrets),
             *(self._file("config", reference, task, node) for reference in container.configs),
@@ -178,16 +180,17 @@ def container_config(
             raise InvalidSpec(
                 'invalid mount config for type "bind": field Source must not be empty'
             )
+    name = task.name
     swarm_labels = {
         "com.docker.swarm.node.id": task.node_id,
         "com.docker.swarm.service.id": task.service_id,
         "com.docker.swarm.service.name": task.service_name,
         "com.docker.swarm.task": "",
         "com.docker.swarm.task.id": task.id,
-        "com.docker.swarm.task.name": task.name,
+        "com.docker.swarm.task.name": name,
     }
     return ContainerConfig(
-        name=task.name,
+        name=name,
         image=spec.image,
         task=task.id,
         service=task.service_name,

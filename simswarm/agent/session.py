@@ -112,6 +112,10 @@ class Phase(Enum):
     OPEN = 3
 
 
+_WAITING, _OPEN = Phase.WAITING, Phase.OPEN
+"""Looking up an enum's member is slow before Python 3.12."""
+
+
 class SessionOwner(Protocol):
     """Callbacks of a session to its agent."""
 
@@ -204,7 +208,7 @@ class Session:
 
     def on_timer(self) -> None:
         """Handle the session's timer; its meaning depends on the phase (I1)."""
-        if self.phase is Phase.WAITING:
+        if self.phase is _WAITING:
             self._open()
         elif self.phase is Phase.OPENING:
             self.close("session initiation timed out")
@@ -219,19 +223,24 @@ class Session:
             self.close("connection lost")
 
     def receive(self, source: Address, message: dispatcher.ToAgent) -> None:
-        if source != self.target or self.phase is Phase.WAITING:
+        if source != self.target or self.phase is _WAITING:
             return
+        # The most frequent messages first, and without `match`, which is slow for these classes.
+        if type(message) is dispatcher.HeartbeatReply:
+            if self._is_current(message.session_id) and self._awaits_heartbeat_reply:
+                self._awaits_heartbeat_reply = False
+                self._out.set_timer(SESSION_TIMER, max(0, message.period))
+        elif type(message) is dispatcher.TaskStatusAccepted:
+            if self._is_current(message.session_id):
+                self._owner.on_status_accepted(message.request)
+        else:
+            self._on_other(message)
+
+    def _on_other(self, message: dispatcher.ToAgent) -> None:
         match message:
-            case dispatcher.HeartbeatReply(session_id, period):
-                if self._is_current(session_id) and self._awaits_heartbeat_reply:
-                    self._awaits_heartbeat_reply = False
-                    self._out.set_timer(SESSION_TIMER, max(0, period))
             case dispatcher.Assignments():
                 if self._is_current(message.session_id):
                     self._on_assignments(message)
-            case dispatcher.TaskStatusAccepted(session_id, request):
-                if self._is_current(session_id):
-                    self._owner.on_status_accepted(request)
             case dispatcher.SessionMessage():
                 self._on_session_message(message)
             case dispatcher.SessionRefused():
@@ -243,7 +252,7 @@ class Session:
     # ── parts ────────────────────────────────────────────────────────────────────────────────
 
     def _is_current(self, session_id: str) -> bool:
-        return self.phase is Phase.OPEN and session_id == self.id
+        return self.phase is _OPEN and session_id == self.id
 
     def _open(self) -> None:
         if self._next_times_out:
@@ -365,7 +374,7 @@ class Reporter:
 
     def send_next(self, session: Session, after: Token) -> None:
         """Send the next report if none is under way; it waits until `after` is durable."""
-        if session.phase is not Phase.OPEN:
+        if session.phase is not _OPEN:
             return
         if self._released:
             released = VolumesReleased(self._node_id, session.id, tuple(self._released))

@@ -108,7 +108,7 @@ class TaskDatabase:
             self._recorded = len(records)
         else:
             mode = WriteMode.APPEND
-            records = tuple(_encode(record) for record in self._pending.values())
+            records = tuple(map(_encode, self._pending.values()))
         self._pending.clear()
         self.token = self._out.write(TASKS_FILE, mode, records, DATABASE_OWNER)
 

@@ -392,6 +392,10 @@ class Outbox:
         """Add a record to the trace."""
         self._effects.append(Observe(kind, tuple(fields.items())))
 
+    def observe_fields(self, kind: str, fields: tuple[tuple[str, Field], ...]) -> None:
+        """Like `observe`, but cheaper for frequent records with many fields."""
+        self._effects.append(Observe(kind, fields))
+
     def halt(self, reason: str) -> None:
         """Stop this node, because it can't continue correctly."""
         self._effects.append(Halt(reason))

@@ -49,7 +49,7 @@ def frame(payload: bytes) -> bytes:
 
 def frame_file(payloads: tuple[bytes, ...]) -> bytes:
     """Return the bytes of a file with these records."""
-    return HEADER + b"".join([frame(payload) for payload in payloads])
+    return b"".join([HEADER, *map(frame, payloads)])
 
 
 def recover(contents: bytes, name: str) -> Recovered:

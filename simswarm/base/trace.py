@@ -101,7 +101,8 @@ class DuplicateFilter:
             self._index = index
             self._seen = {record: None}
             return False
-        if index < self._index or record in self._seen:
+        if index < self._index:
             return True
+        known = len(self._seen)
         self._seen[record] = None
-        return False
+        return len(self._seen) == known

@@ -42,6 +42,7 @@ from simswarm.store import Change
 MAX_RECENT_FAILURES = 5
 FAILURE_WINDOW: Duration = 4 * MINUTE
 """The scheduler remembers failures for five minutes; this is less, because clocks differ."""
+_FAILED = (TaskState.FAILED, TaskState.REJECTED)
 Version = tuple[str, int | None]
 """Service id and version of its spec."""
 Place = tuple[str, ...]
@@ -238,10 +239,7 @@ class TasksAreSpreadEvenly(HistoryInvariant):
 
 def _fails(old: Task, task: Task) -> bool:
     """Return True if a task has just failed or been rejected."""
-    return (
-        task.status.state in (TaskState.FAILED, TaskState.REJECTED)
-        and old.status.state <= TaskState.RUNNING
-    )
+    return task.status.state in _FAILED and old.status.state <= TaskState.RUNNING
 
 
 def _is_active(task: Task | None) -> bool:

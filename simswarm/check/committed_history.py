@@ -11,7 +11,7 @@ Invariants:
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import ClassVar, NamedTuple, TypeVar
+from typing import ClassVar, TypeVar
 
 from simswarm.base.time import SECOND, Duration, Instant
 from simswarm.check.deadlines import CATCH_UP, Deadlines, LeaderStalls
@@ -27,6 +27,8 @@ RACE_WINDOW = 2 * SECOND
 when it writes the assignment of a pending task (scheduler.go:applySchedulingDecisions)."""
 SlotKey = tuple[str, int, str]
 """Service id, slot, and the node id for tasks of global services."""
+_ASSIGNED, _RUNNING, _COMPLETE = TaskState.ASSIGNED, TaskState.RUNNING, TaskState.COMPLETE
+"""Looking up an enum's member is slow before Python 3.12."""
 
 
 def earliest_timeout(duration: Duration) -> Duration:
@@ -47,12 +49,12 @@ def slot_of(task: Task) -> SlotKey:
 
 def is_desired(task: Task) -> bool:
     """Return True if a task is desired to run or to complete, whatever its state is."""
-    return task.desired_state <= TaskState.COMPLETE
+    return task.desired_state <= _COMPLETE
 
 
 def occupies_node(task: Task) -> bool:
     """Return True if a task uses resources of a node, and may run there."""
-    return bool(task.node_id) and TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
+    return task.node_id != "" and _ASSIGNED <= task.status.state <= _RUNNING
 
 
 def keeps_tasks(node: Node | None) -> bool:
@@ -64,18 +66,9 @@ def keeps_tasks(node: Node | None) -> bool:
     )
 
 
-class TaskChange(NamedTuple):
-    """A task that an entry creates, updates or deletes."""
-
-    task: Task
-    old: Task | None
-    """The task before an update."""
-    is_deleted: bool
-
-    @property
-    def is_new(self) -> bool:
-        """True if the entry creates the task."""
-        return self.old is None and not self.is_deleted
+TaskChange = tuple[Task, Task | None, bool]
+"""A task that an entry creates, updates or deletes; the task before an update; True if it is
+deleted."""
 
 
 class CommittedHistory:
@@ -108,6 +101,16 @@ class CommittedHistory:
         self.tasks: dict[str, Task] = {}
         self.task_changes: list[TaskChange] = []
         """The changes of tasks in this entry."""
+        self.other_changes: list[Change] = []
+        """The changes of all other objects in this entry."""
+        self.created: list[Task] = []
+        """The tasks that this entry creates."""
+        self.assigned: list[Task] = []
+        """The tasks that this entry assigns to a node."""
+        self.stopped: list[tuple[Task, Task]] = []
+        """The tasks that this entry tells to stop, each with its previous version."""
+        self.deleted: list[Task] = []
+        """The tasks that this entry deletes."""
         self.volumes: dict[str, Volume] = {}
         self._previous: dict[str, Task] = {}
         """The previous versions of the tasks that this entry has changed."""
@@ -139,44 +142,62 @@ class CommittedHistory:
             # entries that are committed with a new leader's first one come from its predecessor
             self.leadership, self.led_since = self._last_election
         self._previous.clear()
-        self.task_changes = []
+        self.task_changes, self.other_changes = [], []
+        self.created, self.assigned, self.stopped, self.deleted = [], [], [], []
         for change in changes:
-            item, gone = change.object, isinstance(change, Deleted)
-            match item:
-                case Task():
-                    old = change.old if isinstance(change, Updated) else None
-                    assert old is None or isinstance(old, Task)
-                    self.task_changes.append(TaskChange(item, old, gone))
-                    self._task(item, old, gone=gone)
-                case Node():
-                    before = self.nodes.get(item.id)
-                    self.earlier[item.id] = before, now
-                    if keeps_tasks(item) and not keeps_tasks(before):
-                        self._available_since[item.id] = now
-                        self._available_since_wall[item.id] = item.meta.updated_at
-                    _put_or_delete(self.nodes, item.id, item, gone=gone)
-                case Service():
-                    _put_or_delete(self.services, item.id, item, gone=gone)
-                case Volume():
-                    _put_or_delete(self.volumes, item.id, item, gone=gone)
-                case Cluster():
-                    self.cluster = item
+            item = change.object
+            if type(item) is not Task:
+                self._on_other(change, now)
+            elif type(change) is Updated:
+                assert isinstance(change.old, Task)
+                self._on_task_updated(item, change.old)
+            else:
+                self._on_task(item, gone=type(change) is Deleted)
 
-    def _task(self, task: Task, old: Task | None, *, gone: bool) -> None:
+    def _on_other(self, change: Change, now: Instant) -> None:
+        self.other_changes.append(change)
+        item, gone = change.object, type(change) is Deleted
+        match item:
+            case Service():
+                _put_or_delete(self.services, item.id, item, gone=gone)
+            case Node():
+                before = self.nodes.get(item.id)
+                self.earlier[item.id] = before, now
+                if keeps_tasks(item) and not keeps_tasks(before):
+                    self._available_since[item.id] = now
+                    self._available_since_wall[item.id] = item.meta.updated_at
+                _put_or_delete(self.nodes, item.id, item, gone=gone)
+            case Volume():
+                _put_or_delete(self.volumes, item.id, item, gone=gone)
+            case Cluster():
+                self.cluster = item
+
+    def _on_task(self, task: Task, *, gone: bool) -> None:
+        """Take up a task that is created or deleted."""
+        self.task_changes.append((task, None, gone))
+        (self.deleted if gone else self.created).append(task)
+        if not gone and occupies_node(task):
+            self.assigned.append(task)
         _put_or_delete(self.tasks, task.id, task, gone=gone)
-        if old is not None:
-            self._previous.setdefault(task.id, old)
+        _index(self._by_slot, slot_of(task), task.id, gone=gone)
+        _index(self._by_service, task.service_id, task.id, gone=gone)
+        _index(self._by_node, task.node_id, task.id, gone=gone)
+
+    def _on_task_updated(self, task: Task, old: Task) -> None:
+        self.task_changes.append((task, old, False))
+        if not occupies_node(old) and occupies_node(task):
+            self.assigned.append(task)
+        if old.desired_state <= _COMPLETE < task.desired_state:
+            self.stopped.append((task, old))
+        self.tasks[task.id] = task
+        self._previous.setdefault(task.id, old)
         # a job's task in slot 0 gets its slot key from its node, once it has one
-        if old is not None and slot_of(old) != slot_of(task):
+        if slot_of(old) != slot_of(task):
             _index(self._by_slot, slot_of(old), task.id, gone=True)
-        if old is None or gone or slot_of(old) != slot_of(task):
-            _index(self._by_slot, slot_of(task), task.id, gone=gone)
-        if old is None or gone:
-            _index(self._by_service, task.service_id, task.id, gone=gone)
-        if old is not None and old.node_id != task.node_id:
+            _index(self._by_slot, slot_of(task), task.id, gone=False)
+        if old.node_id != task.node_id:
             _index(self._by_node, old.node_id, task.id, gone=True)
-        if old is None or gone or old.node_id != task.node_id:
-            _index(self._by_node, task.node_id, task.id, gone=gone)
+            _index(self._by_node, task.node_id, task.id, gone=False)
 
     def is_steady(self, node_id: str) -> bool:
         """Return True if a node has kept its tasks for some time, so that no decision can rest on
@@ -200,12 +221,7 @@ class CommittedHistory:
 
     def slot_siblings(self, new: Task) -> list[Task]:
         """Return the other tasks of a slot as they were before this entry."""
-        others = (task for task in self.tasks_in(slot_of(new)) if task.id != new.id)
-        return [self.before(task) for task in others]
-
-    def new_tasks(self) -> list[Task]:
-        """Return the tasks that this entry creates."""
-        return [change.task for change in self.task_changes if change.is_new]
+        return [self.before(task) for task in self.tasks_in(slot_of(new)) if task.id != new.id]
 
     def before(self, task: Task) -> Task:
         """Return a task as it was before this entry, or as it is if it is new."""
@@ -213,11 +229,11 @@ class CommittedHistory:
 
     def tasks_on(self, node_id: str) -> Iterator[Task]:
         """Return the tasks that use resources of a node."""
-        return (task for task in self.all_tasks_on(node_id) if occupies_node(task))
+        return filter(occupies_node, self.all_tasks_on(node_id))
 
     def all_tasks_on(self, node_id: str) -> Iterator[Task]:
         """Return all tasks that were assigned to a node, ended ones included."""
-        return (self.tasks[id] for id in self._by_node.get(node_id, ()))
+        return map(self.tasks.__getitem__, self._by_node.get(node_id, ()))
 
     def count_on(self, node_id: str) -> int:
         """Return the number of tasks that were assigned to a node, ended ones included."""
@@ -225,11 +241,11 @@ class CommittedHistory:
 
     def tasks_of(self, service_id: str) -> Iterator[Task]:
         """Return all tasks of a service."""
-        return (self.tasks[id] for id in self._by_service.get(service_id, ()))
+        return map(self.tasks.__getitem__, self._by_service.get(service_id, ()))
 
     def tasks_in(self, slot: SlotKey) -> Iterator[Task]:
         """Return all tasks in a slot."""
-        return (self.tasks[id] for id in self._by_slot.get(slot, ()))
+        return map(self.tasks.__getitem__, self._by_slot.get(slot, ()))
 
 
 def _put_or_delete(table: dict[str, T], id: str, item: T, *, gone: bool) -> None:

@@ -46,13 +46,12 @@ class JobsStayWithinLimits(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         grown: dict[str, None] = {}
-        for change in self._history.task_changes:
-            task = change.task
-            if task.job_iteration is None or change.is_deleted:
+        for task, old, is_deleted in self._history.task_changes:
+            if task.job_iteration is None or is_deleted:
                 continue
             if _has_failed(task):
                 self._history.deadlines.expect(self, task.id, TIME_LIMIT)
-            if change.is_new and _is_counted(task) and self._job_of(task) is not None:
+            if old is None and _is_counted(task) and self._job_of(task) is not None:
                 grown[task.service_id] = None
         for id in grown:
             self._check_limits(self._history.services[id])

@@ -49,9 +49,8 @@ class ContainersStartOnce(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Forget deleted tasks: ids are never used again."""
-        for task, _, is_deleted in self._history.task_changes:
-            if is_deleted:
-                self._started.pop(task.id, None)
+        for task in self._history.deleted:
+            self._started.pop(task.id, None)
 
     def on_container(self, record: TraceRecord) -> None:
         """Check a container event of an engine."""
@@ -112,7 +111,7 @@ class SecretsOnlyWhereNeeded(HistoryInvariant):
         for task, _, _ in self._history.task_changes:
             if task.node_id and (needed := secrets_and_configs_of(task.spec)):
                 self._entitled.setdefault(task.node_id, {}).update(dict.fromkeys(needed))
-        for change in changes:
+        for change in self._history.other_changes:
             if isinstance(change.object, Volume):
                 for secret in change.object.spec.secrets:
                     for publication in change.object.publications:

@@ -49,6 +49,8 @@ MISSED_HEARTBEATS = 3
 """Number of heartbeat periods without a heartbeat after which a node is down."""
 MAX_RENEWALS = 30
 """Source: swarmkit ca/reconciler.go IssuanceStateRotateMaxBatchSize."""
+_REMOVE = TaskState.REMOVE
+"""Looking up an enum's member is slow before Python 3.12."""
 
 
 class TasksKeepNodeAndSpec(HistoryInvariant):
@@ -79,9 +81,9 @@ def _invalid_change(task: Task, old: Task) -> str:
         return "moved to another node"
     if task.spec != old.spec:
         return "got another spec"
-    if state == TaskState.REMOVE:
+    if state == _REMOVE:
         return "reports REMOVE, which is only a desired state"
-    if TaskState.ASSIGNED <= state <= TaskState.COMPLETE and not task.node_id:
+    if not task.node_id and TaskState.ASSIGNED <= state <= TaskState.COMPLETE:
         return f"is {STATE_NAMES[state]} without a node"
     return ""
 
@@ -171,11 +173,10 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
         removed: dict[str, Task] = {}
-        for task, old, _ in history.task_changes:
+        for task, old in history.stopped:
             if (
-                old is not None
+                task.desired_state == _REMOVE
                 and old.desired_state <= TaskState.RUNNING
-                and task.desired_state == TaskState.REMOVE
                 and task.status.state == TaskState.RUNNING
                 and task.service_id in history.services
             ):
@@ -192,7 +193,7 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
             if any(other.slot not in placed for other in left):
                 self.fail(f"{describe(task)} is removed, but one without a node stays")
         for service_id in removed:
-            new = {task.id for task in history.new_tasks()}
+            new = {task.id for task in history.created}
             self._check_order(history.services[service_id], new)
 
     def _check_order(self, service: Service, new: Container[str]) -> None:
@@ -234,7 +235,7 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Schedule a check for each node that has changed."""
         deadlines = self._history.deadlines
-        for change in changes:
+        for change in self._history.other_changes:
             if not isinstance(change, Created) and isinstance(change.object, Node):
                 deadlines.cancel(self, change.object.id)
                 deadlines.expect(self, change.object.id, TIME_LIMIT)
@@ -291,7 +292,7 @@ class HistoryLimitIsRespected(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         cluster = self._history.cluster
-        for task in self._history.new_tasks():
+        for task in self._history.created:
             service = self._history.services.get(task.service_id)
             if service is None or service.job is not None or cluster is None:
                 continue
@@ -326,7 +327,7 @@ class DownNodesMissedHeartbeats(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
-        for change in changes:
+        for change in history.other_changes:
             node = change.object
             if not isinstance(change, Updated) or not isinstance(node, Node):
                 continue
@@ -358,7 +359,7 @@ class CertificatesAreRenewedInBatches(HistoryInvariant):
             isinstance(change, Updated)
             and _must_renew(change.object)
             and not _must_renew(change.old)
-            for change in changes
+            for change in self._history.other_changes
         )
         if notified > MAX_RENEWALS:
             self.fail(f"{notified} nodes are told at once to renew their certificates")

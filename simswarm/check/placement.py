@@ -24,7 +24,8 @@ Not here: the choice between eligible nodes (`balance.py`).
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Container, Sequence
+from itertools import chain, islice
 
 from simswarm.base.time import SECOND, Duration
 from simswarm.base.values import label
@@ -48,13 +49,6 @@ MAX_EXAMINED = 16
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
-def newly_assigned(history: CommittedHistory) -> Iterator[Task]:
-    """Return the tasks that the latest committed Raft entry assigns to a node."""
-    for task, old, is_deleted in history.task_changes:
-        if not is_deleted and occupies_node(task) and (old is None or not occupies_node(old)):
-            yield task
-
-
 class NodeResources(HistoryInvariant):
     """The reservations on a node don't exceed its resources."""
 
@@ -62,7 +56,7 @@ class NodeResources(HistoryInvariant):
     follows = (Task,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        for task in newly_assigned(self._history):
+        for task in self._history.assigned:
             self.checked += 1
             node, wanted = self._history.nodes.get(task.node_id), task.spec.reservations
             if node is None or node.description is None:
@@ -88,7 +82,7 @@ class ConstraintsHold(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
-        for task in newly_assigned(history):
+        for task in history.assigned:
             constraints = task.spec.placement.constraints
             if not constraints:
                 continue
@@ -152,7 +146,7 @@ class TasksGoToEligibleNodes(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Check every assignment against the state before it, also within the same entry."""
-        assigned = list(newly_assigned(self._history))
+        assigned = self._history.assigned
         later = {task.id: None for task in assigned}
         for task in assigned:
             del later[task.id]
@@ -181,6 +175,8 @@ class PendingTasksAreScheduled(HistoryInvariant):
         self._waiting: dict[str, None] = {}
         """Ids of tasks that need a node."""
         self._has_new_room = False
+        self._last_fit = ""
+        """The node that a task last fitted on. Trying it first skips a zone that is down."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Follow the pending tasks, and look for room for them."""
@@ -188,24 +184,23 @@ class PendingTasksAreScheduled(HistoryInvariant):
             waits = not is_deleted and _is_pending(task) and self._is_current(task)
             if waits:
                 self._waiting[task.id] = None
-            else:
+            elif task.id in self._waiting:
                 self._forget(task.id)
             self._has_new_room = self._has_new_room or waits or not occupies_node(task)
-        for change in changes:
-            if isinstance(change.object, Node):
+        for change in self._history.other_changes:
+            if type(change.object) is Node:
                 self._has_new_room = True
-            elif isinstance(change.object, Service):
-                for task in [self._history.tasks[task_id] for task_id in self._waiting]:
-                    if not self._is_current(task):
+            elif type(change.object) is Service and self._waiting:
+                for task in self._history.tasks_of(change.object.id):
+                    if task.id in self._waiting and not self._is_current(task):
                         self._forget(task.id)
         if self._waiting and self._has_new_room:
             self._has_new_room = False
             self._update_deadlines()
 
     def _forget(self, task_id: str) -> None:
-        if task_id in self._waiting:
-            del self._waiting[task_id]
-            self._history.deadlines.cancel(self, task_id)
+        del self._waiting[task_id]
+        self._history.deadlines.cancel(self, task_id)
 
     def _is_current(self, task: Task) -> bool:
         """Return True if a task has its service's spec version. Swarm's scheduler forgets others
@@ -216,10 +211,12 @@ class PendingTasksAreScheduled(HistoryInvariant):
     def _update_deadlines(self) -> None:
         """Set a deadline for pending tasks that fit on a node; cancel it for those that don't."""
         deadlines = self._history.deadlines
-        for task_id in list(self._waiting)[:MAX_EXAMINED]:
-            if self._node_for(task_id) is None:
+        for task_id in islice(self._waiting, MAX_EXAMINED):
+            node = self._node_for(task_id, self._history.nodes.get(self._last_fit))
+            if node is None:
                 deadlines.cancel(self, task_id)
             else:
+                self._last_fit = node.id
                 deadlines.expect(self, task_id, TIME_LIMIT)
 
     def on_deadline(self, key: str) -> None:
@@ -230,18 +227,18 @@ class PendingTasksAreScheduled(HistoryInvariant):
             message = f"is still pending after {TIME_LIMIT // SECOND} s, but fits on {node.name}"
             self.fail(f"{describe(self._history.tasks[key])} {message}")
 
-    def _node_for(self, task_id: str) -> Node | None:
+    def _node_for(self, task_id: str, first: Node | None = None) -> Node | None:
         """Return a node that the task fits on."""
         history = self._history
         task = history.tasks[task_id]
-        for node in history.nodes.values():
+        for node in chain([first] if first else [], history.nodes.values()):
             if not obstacle(history, task, node) and has_room(history, task, node):
                 return node
         return None
 
 
 def _is_pending(task: Task) -> bool:
-    return task.status.state == TaskState.PENDING and not task.node_id and is_desired(task)
+    return not task.node_id and task.status.state == TaskState.PENDING and is_desired(task)
 
 
 def has_room(history: CommittedHistory, task: Task, node: Node) -> bool:

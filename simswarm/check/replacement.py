@@ -55,6 +55,8 @@ T = TypeVar("T")
 DEFAULT_DELAY: Duration = 5 * SECOND
 TIME_LIMIT: Duration = MINUTE
 """The longest time that a replacement waits for its predecessor's end."""
+_REJECTED = TaskState.REJECTED
+"""Looking up an enum's member is slow before Python 3.12."""
 
 
 def is_updating(service: Service) -> bool:
@@ -71,8 +73,6 @@ class Replacement:
 
     def __init__(self, new: Task, old: Sequence[Task], history: CommittedHistory) -> None:
         self.new = new
-        self.old = old
-        """The old tasks before this entry."""
         self.awaited = [task for task in old if not is_lost(history, task)]
         """The old tasks that must stop first. Swarm doesn't wait for tasks on a lost node."""
         self.since: Instant = history.now
@@ -107,17 +107,15 @@ def restart_delay(task: Task) -> Duration:
     return DEFAULT_DELAY if policy is None or policy.delay is None else policy.delay
 
 
-def replacements(history: CommittedHistory) -> list[Replacement]:
-    """Return the replacements in this entry."""
+def replacements(history: CommittedHistory) -> list[tuple[Task, list[Task]]]:
+    """Return the new tasks of this entry that replace others, each with the old tasks before this
+    entry."""
+    if not history.stopped:
+        return []
     ended: dict[SlotKey, list[Task]] = {}
-    for task, old, _ in history.task_changes:
-        if old is not None and is_desired(old) and not is_desired(task):
-            ended.setdefault(slot_of(old), []).append(old)
-    return [
-        Replacement(change.task, ended[slot_of(change.task)], history)
-        for change in history.task_changes
-        if ended and change.is_new and slot_of(change.task) in ended
-    ]
+    for _, old in history.stopped:
+        ended.setdefault(slot_of(old), []).append(old)
+    return [(new, ended[slot_of(new)]) for new in history.created if slot_of(new) in ended]
 
 
 class ReplacementsDoNotStartEarly(HistoryInvariant):
@@ -129,34 +127,47 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
         self._pending: dict[str, Replacement] = {}
+        self._by_slot: dict[SlotKey, list[Replacement]] = {}
+        """The same replacements, by slot."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Remember waiting replacements; check those that start."""
-        for replacement in replacements(self._history):
-            if replacement.new.desired_state == TaskState.READY:
-                self._pending[replacement.new.id] = replacement
+        history = self._history
+        for new, replaced in replacements(history):
+            if new.desired_state == TaskState.READY:
+                replacement = self._pending[new.id] = Replacement(new, replaced, history)
+                self._by_slot.setdefault(slot_of(new), []).append(replacement)
         if not self._pending:
             return
-        if any(isinstance(change.object, Node) for change in changes):
+        if any(type(change.object) is Node for change in history.other_changes):
             for replacement in self._pending.values():
                 replacement.awaited = [
-                    old for old in replacement.awaited if not is_lost(self._history, old)
+                    old for old in replacement.awaited if not is_lost(history, old)
                 ]
-        for task, old, is_deleted in self._history.task_changes:
+        for task, old, is_deleted in history.task_changes:
             if task.id not in self._pending:
-                if old is not None and is_desired(old) and not is_desired(task):
+                if old is not None and not is_desired(task) and is_desired(old):
                     self._await_also(old)
                 continue
             if is_deleted or not is_desired(task):
-                del self._pending[task.id]
+                self._take(task.id)
             elif task.desired_state > TaskState.READY:
-                self._check(task, self._pending.pop(task.id))
+                self._check(task, self._take(task.id))
+
+    def _take(self, task_id: str) -> Replacement:
+        """Forget a waiting replacement and return it."""
+        replacement = self._pending.pop(task_id)
+        slot = slot_of(replacement.new)
+        self._by_slot[slot].remove(replacement)
+        if not self._by_slot[slot]:
+            del self._by_slot[slot]
+        return replacement
 
     def _await_also(self, old: Task) -> None:
         """Allow the waiting task of a slot to start after `old` too: if an update keeps the waiting
         task, the last task that the update stops takes its predecessor's place."""
-        for replacement in self._pending.values():
-            if replacement.awaited and slot_of(replacement.new) == slot_of(old):
+        for replacement in self._by_slot.get(slot_of(old), ()):
+            if replacement.awaited:
                 replacement.awaited = [*replacement.awaited, old]
 
     def _check(self, task: Task, replacement: Replacement) -> None:
@@ -198,37 +209,29 @@ class RestartsFollowPolicy(HistoryInvariant):
         """Slot → spec version, and the times of its restarts."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        _forget_removed(self._restarts, changes)
-        for replacement in replacements(self._history):
-            policy = replacement.new.spec.restart
-            service = self._history.services.get(replacement.new.service_id)
+        _forget_removed(self._restarts, self._history.other_changes)
+        for new, replaced in replacements(self._history):
+            policy = new.spec.restart
+            service = self._history.services.get(new.service_id)
             if policy is None or service is None:
                 continue
-            if service.job is not None and replacement.new.desired_state != TaskState.READY:
+            if service.job is not None and new.desired_state != TaskState.READY:
                 continue  # a job reuses the slots of tasks that were shut down: no restart
-            key = slot_of(replacement.new)
-            if (
-                self._restarts.get(key, (replacement.new.spec_version,))[0]
-                != replacement.new.spec_version
-            ):
+            key = slot_of(new)
+            if key in self._restarts and self._restarts[key][0] != new.spec_version:
                 del self._restarts[key]  # a rollback may restore the version, but not the count
-            if is_updating(service) or len(replacement.old) != 1:
+            if is_updating(service) or len(replaced) != 1:
                 continue
-            if replacement.old[
-                0
-            ].spec_version == replacement.new.spec_version and not _should_restart(
-                replacement.old[0]
-            ):
-                self.fail(
-                    f"{describe(replacement.new)} replaces a task that its policy doesn't restart",
-                )
+            (old,) = replaced
+            if old.spec_version == new.spec_version and not _should_restart(old):
+                self.fail(f"{describe(new)} replaces a task that its policy doesn't restart")
             # Swarm records the restarts of global jobs under a key that it never finds again
             if policy.max_attempts and not isinstance(service.spec.mode, GlobalJob):
-                self._check(replacement, replacement.old[0], policy)
+                self._check(new, old, policy)
 
-    def _check(self, replacement: Replacement, old: Task, policy: RestartPolicy) -> None:
+    def _check(self, new: Task, old: Task, policy: RestartPolicy) -> None:
         self.checked += 1
-        key, version = slot_of(replacement.new), replacement.new.spec_version
+        key, version = slot_of(new), new.spec_version
         known, times = self._restarts.get(key, (version, []))
         if known != version:
             times = []
@@ -239,9 +242,9 @@ class RestartsFollowPolicy(HistoryInvariant):
             if len(counted) >= policy.max_attempts:
                 message = f"is restart {len(counted) + 1} of its slot"
                 message += f" (max_attempts {policy.max_attempts})"
-                self.fail(f"{describe(replacement.new)} {message}")
+                self.fail(f"{describe(new)} {message}")
             # else it is the first task of its version, which a new leader doesn't count
-            times = [*times, replacement.new.meta.created_at]
+            times = [*times, new.meta.created_at]
         self._restarts[key] = (version, times)
 
 
@@ -258,16 +261,17 @@ class EndedTasksAreRestarted(HistoryInvariant):
         leader's clock."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        _forget_removed(self._created, changes)
-        for change in self._history.task_changes:
-            task, old, _ = change
-            if change.is_new and task.spec.restart and task.spec.restart.max_attempts:
-                new = self._history.now, task.meta.created_at
-                self._created.setdefault(slot_of(task), []).append(new)
+        history = self._history
+        _forget_removed(self._created, history.other_changes)
+        for task, old, is_deleted in history.task_changes:
+            if old is None:
+                if not is_deleted and task.spec.restart and task.spec.restart.max_attempts:
+                    new = history.now, task.meta.created_at
+                    self._created.setdefault(slot_of(task), []).append(new)
             elif (
-                old is not None
-                and is_desired(old)
+                task.desired_state != old.desired_state
                 and task.desired_state == TaskState.SHUTDOWN
+                and is_desired(old)
                 and old.status.state > TaskState.RUNNING
             ):
                 self._check(task)
@@ -334,14 +338,15 @@ class NoReplacementWithoutReason(HistoryInvariant):
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for change in changes:
             item = change.object
-            if isinstance(item, Service):
+            if type(item) is Service:
                 self._follow(item, gone=isinstance(change, Deleted))
-            elif isinstance(item, Task) and isinstance(change, Created):
+            elif type(item) is Task and type(change) is Created:
                 self._check(item)
         for task, old, _ in self._history.task_changes:
+            if old is None or task.status.state != _REJECTED:
+                continue
             # nodes reject only tasks that they haven't started
-            ran = old is not None and TaskState.STARTING <= old.status.state <= TaskState.RUNNING
-            if ran and task.status.state == TaskState.REJECTED:
+            if TaskState.STARTING <= old.status.state <= TaskState.RUNNING:
                 self._check_rejected(task)
 
     def _check_rejected(self, task: Task) -> None:

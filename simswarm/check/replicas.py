@@ -57,6 +57,8 @@ STOP = "stop "
 TIME_TO_STOP: Duration = MINUTE
 """Longer than a node needs to stop a container and report it, even if it loses its session. The
 container's stop grace period comes on top."""
+_READY, _ANY = TaskState.READY, RestartCondition.ANY
+"""Looking up an enum's member is slow before Python 3.12."""
 
 
 class ServicesHaveDesiredTasks(HistoryInvariant):
@@ -76,23 +78,25 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         self._abandoned: dict[SlotKey, None] = {}
         """Slots without live task whose last one wasn't to be restarted. Swarm fills them when an
         update reaches them, which may be paused before."""
+        self._global: dict[str, Service] = {}
+        """The global services."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Schedule checks for the services and nodes that have changed."""
         deadlines = self._history.deadlines
         if self._leadership != self._history.leadership:
             self._on_new_leader()
-        for task_change in self._history.task_changes:
-            if task_change.is_new:
-                self._abandoned.pop(slot_of(task_change.task), None)
-            elif not _always_restarts(task_change.task.spec):
-                self._note_if_abandoned(slot_of(task_change.task))
+        for task, old, is_deleted in self._history.task_changes:
+            if old is None and not is_deleted:
+                self._abandoned.pop(slot_of(task), None)
+            elif not _always_restarts(task.spec):
+                self._note_if_abandoned(slot_of(task))
         for change in changes:
             item = change.object
             if type(item) is Task:
                 if item.slot and not is_desired(item):
                     deadlines.expect(self, item.service_id, TIME_LIMIT)
-                elif isinstance(change, Deleted):
+                elif type(change) is Deleted:
                     if item.slot:  # a check that is due now would come before the new task
                         deadlines.cancel(self, item.service_id)
                         deadlines.expect(self, item.service_id, TIME_LIMIT)
@@ -101,6 +105,8 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
             elif type(item) is Service or type(item) is Node:
                 if type(item) is Node and keeps_tasks(item):
                     self._inherited.pop(item.id, None)
+                elif type(item) is Service:
+                    self._follow(item, gone=type(change) is Deleted)
                 deadlines.cancel(self, item.id)
                 deadlines.expect(self, item.id, TIME_LIMIT)
                 for slot in [slot for slot in self._deleted if item.id in slot]:
@@ -108,6 +114,12 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
                 if isinstance(change, Deleted):
                     for slot in [slot for slot in self._abandoned if item.id in slot]:
                         del self._abandoned[slot]
+
+    def _follow(self, service: Service, *, gone: bool) -> None:
+        if gone or type(service.spec.mode) is not Global:
+            self._global.pop(service.id, None)
+        else:
+            self._global[service.id] = service
 
     def _note_if_abandoned(self, slot: SlotKey) -> None:
         """Note if a slot has lost its last live task."""
@@ -137,10 +149,11 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
                 self._check_replicas(service, service.spec.mode.replicas)
             elif service.job is not None:
                 self._check_job(service, service.job.iteration)
-            for each in history.nodes.values():
-                self._check_global(service, each)
+            elif key in self._global:
+                for each in history.nodes.values():
+                    self._check_global(service, each)
         elif node is not None:
-            for service in history.services.values():
+            for service in self._global.values():
                 self._check_global(service, node)
 
     def _check_replicas(self, service: Service, replicas: int) -> None:
@@ -197,8 +210,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         """Check a global service on one node."""
         history = self._history
         if (
-            not isinstance(service.spec.mode, Global)
-            or not _always_restarts(service.spec.task)
+            not _always_restarts(service.spec.task)
             or not keeps_tasks(node)
             or node.spec.availability != Availability.ACTIVE
             or first_unmet(service.spec.task.placement.constraints, node) is not None
@@ -215,7 +227,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
 
 def _always_restarts(spec: TaskSpec) -> bool:
     policy = spec.restart
-    return policy is None or (policy.condition == RestartCondition.ANY and policy.max_attempts == 0)
+    return policy is None or (policy.condition == _ANY and policy.max_attempts == 0)
 
 
 @dataclass(slots=True)
@@ -243,9 +255,8 @@ class DelayedTasksAreStarted(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         waits, history = self._waits, self._history
-        for change in history.task_changes:
-            task = change.task
-            if task.desired_state == TaskState.READY and not change.is_deleted:
+        for task, old, is_deleted in history.task_changes:
+            if task.desired_state == _READY and not is_deleted:
                 if task.id not in waits:
                     running = [
                         other.id
@@ -256,9 +267,7 @@ class DelayedTasksAreStarted(HistoryInvariant):
                     self._expect(task)
             elif waits and waits.pop(task.id, None) is not None:
                 history.deadlines.cancel(self, task.id)
-            elif (
-                waits and change.old is not None and is_desired(change.old) and not is_desired(task)
-            ):
+            elif waits and old is not None and not is_desired(task) and is_desired(old):
                 self._await(task)
 
     def _await(self, stopped: Task) -> None:
@@ -323,7 +332,7 @@ class EndedTasksAreReaped(HistoryInvariant):
                 self._expect_end(task)
             else:
                 deadlines.cancel(self, STOP + task.id)
-        for change in changes:
+        for change in self._history.other_changes:
             item = change.object
             if type(item) is Service and isinstance(change, Deleted) and item.job is None:
                 # Docker 20.10 keeps the tasks of removed jobs

@@ -52,6 +52,8 @@ class StatesOnlyMoveForward(HistoryInvariant):
             if old is None:
                 continue
             self.checked += 1
+            if old.status.state <= task.status.state and old.desired_state <= task.desired_state:
+                continue
             for what, was, now in (
                 ("state", old.status.state, task.status.state),
                 ("desired state", old.desired_state, task.desired_state),
@@ -79,14 +81,13 @@ class OneLiveTaskPerSlot(HistoryInvariant):
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
-        new = {task.id: task for task in history.new_tasks()}
+        new = {task.id: task for task in history.created}
         grown = {slot_of(task): task for task in new.values() if is_wanted(task)}
-        deleted = [task for task, _, is_deleted in history.task_changes if grown and is_deleted]
         for slot, task in grown.items():
             self.checked += 1
             there = (
                 *history.tasks_in(slot),
-                *(other for other in deleted if slot_of(other) == slot),
+                *(other for other in history.deleted if slot_of(other) == slot),
             )
             before = (history.before(other) for other in there if other.id not in new)
             self._check_slot(slot, task, sum(map(is_wanted, before)))

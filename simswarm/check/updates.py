@@ -40,6 +40,8 @@ from simswarm.model.specs import FailureAction, Replicated, UpdateConfig, Update
 from simswarm.store import Change, Created, Updated
 
 DEFAULT_MONITOR: Duration = 5 * SECOND
+_RUNNING = TaskState.RUNNING
+"""Looking up an enum's member is slow before Python 3.12."""
 _NONE = UpdateState.UNKNOWN
 _NEXT = {
     _NONE: {UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED},
@@ -94,7 +96,7 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
     follows = (Service,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        for change in changes:
+        for change in self._history.other_changes:
             if isinstance(change, Updated) and isinstance(change.object, Service):
                 assert isinstance(change.old, Service)
                 self._check(change.object, change.old)
@@ -152,7 +154,7 @@ class UpdatesTolerateFailures(HistoryInvariant):
             item = change.object
             if isinstance(item, Task):
                 tally = self._tallies.get(item.service_id)
-                if tally is not None and item.status.state > TaskState.RUNNING:
+                if tally is not None and item.status.state > _RUNNING:
                     service = self._history.services.get(item.service_id)
                     if service is not None and service.spec_version == item.spec_version:
                         tally.ended[item.id] = None
@@ -218,12 +220,12 @@ class UpdatesRespectParallelism(HistoryInvariant):
         # the entry that pauses an update or rolls it back may contain its last task
         before = {
             change.object.id: change.old
-            for change in reversed(changes)
+            for change in reversed(self._history.other_changes)
             if type(change.object) is Service and isinstance(change, Updated)
         }
         for change in changes:
             item = change.object
-            if isinstance(item, Task) and isinstance(change, Created):
+            if type(change) is Created and type(item) is Task:
                 service = before.get(item.service_id, self._history.services.get(item.service_id))
                 assert service is None or isinstance(service, Service)
                 self._on_task_created(item, service)
@@ -289,18 +291,19 @@ class UpdatesRespectParallelism(HistoryInvariant):
         run = self._runs.get(task.service_id)
         if run is None:
             return
-        if task.id in run.running and task.status.state > TaskState.RUNNING:
+        state = task.status.state
+        if state > _RUNNING and task.id in run.running:
             self._failed(run, task, run.running.pop(task.id))
         if task.id not in run.under_way:
             return
-        if task.status.state == TaskState.RUNNING:
+        if state == _RUNNING:
             run.running[task.id] = self._history.now
-        else:
+        elif state > _RUNNING:
             self._failed(run, task, self._history.now)
-        if task.status.state >= TaskState.RUNNING or not is_desired(task):
+        if state >= _RUNNING or not is_desired(task):
             del run.under_way[task.id]
             run.last = self._history.now
-            if task.status.state >= TaskState.RUNNING:
+            if state >= _RUNNING:
                 run.delayed.append(run.last)
 
     def _failed(self, run: _Run, task: Task, since: Instant) -> None:

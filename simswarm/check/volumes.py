@@ -52,7 +52,7 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
         node."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        for change in changes:
+        for change in self._history.other_changes:
             if isinstance(change.object, Volume) and not isinstance(change, Deleted):
                 self._may_be_idle(change.object.id)
         for task, old, is_deleted in self._history.task_changes:

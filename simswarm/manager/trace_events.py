@@ -36,7 +36,7 @@ class TraceObserver:
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         for change in changes:
-            if isinstance(change, Deleted) and isinstance(change.object, Node):
+            if type(change) is Deleted and type(change.object) is Node:
                 self._removed[change.object.id] = change.object.name
         for change in changes:
             item = change.object
@@ -49,41 +49,39 @@ class TraceObserver:
 
     def _on_task(self, task: Task, change: Change, index: int) -> None:
         status, state = task.status, STATE_NAMES[task.status.state]
-        if isinstance(change, Deleted):
-            self._out.observe("task.removed", **self._identity(task), state=state, index=index)
+        if type(change) is Deleted:
+            self._record_task("task.removed", task, ("state", state), ("index", index))
             return
         old = _old(change, task)
-        texts: dict[str, Field] = {"message": status.message, "error": status.error}
+        texts = ("message", status.message), ("error", status.error)
         if (
             old is not None
             and old.status.state is status.state
             and old.desired_state is task.desired_state
         ):
             if (old.status.message, old.status.error) != (status.message, status.error):
-                self._out.observe(
-                    "task.message", **self._identity(task), state=state, **texts, index=index
-                )
+                self._record_task("task.message", task, ("state", state), *texts, ("index", index))
             return
-        container = status.container
-        self._out.observe(
+        self._record_task(
             "task.state",
-            **self._identity(task),
-            image=task.spec.container.image,
-            **{"from": None if old is None else STATE_NAMES[old.status.state]},
-            to=state,
-            desired=STATE_NAMES[task.desired_state],
-            **texts,
-            exit_code=None if container is None else container.exit_code,
-            index=index,
+            task,
+            ("image", task.spec.container.image),
+            ("from", None if old is None else STATE_NAMES[old.status.state]),
+            ("to", state),
+            ("desired", STATE_NAMES[task.desired_state]),
+            *texts,
+            ("exit_code", None if status.container is None else status.container.exit_code),
+            ("index", index),
         )
 
-    def _identity(self, task: Task) -> dict[str, Field]:
-        return {
-            "task": task.id,
-            "service": task.service_name,
-            "slot": self._slot(task),
-            "assigned": self._node_name(task.node_id),
-        }
+    def _record_task(self, kind: str, task: Task, *fields: tuple[str, Field]) -> None:
+        identity = (
+            ("task", task.id),
+            ("service", task.service_name),
+            ("slot", self._slot(task)),
+            ("assigned", self._node_name(task.node_id)),
+        )
+        self._out.observe_fields(kind, identity + fields)
 
     def _slot(self, task: Task) -> int | None:
         """Return the slot to show. None: the service has one task per node. Jobs count from 0."""

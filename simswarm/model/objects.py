@@ -441,6 +441,8 @@ SecretOrConfigKey = tuple[SecretOrConfigKind, str]
 
 def secrets_and_configs_of(spec: TaskSpec) -> list[SecretOrConfigKey]:
     """Return the secrets and configs that a task's container refers to."""
+    if not (spec.container.secrets or spec.container.configs):
+        return []
     secrets: list[SecretOrConfigKey] = [("secret", secret.id) for secret in spec.container.secrets]
     return [*secrets, *(("config", config.id) for config in spec.container.configs)]
 

@@ -7,7 +7,8 @@ exception in a write drops the whole transaction.
 Invariants:
     I1. Iteration is in lexical order of object ids (memdb's radix order), never set or hash order.
     I2. A captured table never changes: the next write copies it first.
-    I3. In each index, an object is stored under exactly the value that `index_values` returns.
+    I3. In each index, an object is stored under exactly the value that `INDEXES` reads from it.
+        An index is built by its first query, so followers usually maintain none.
     I4. Reads see the committed tables with the transaction's own changes on top.
     I5. Replaying `Tx.changes` on the tables gives what the transaction saw at its end.
 
@@ -17,13 +18,15 @@ tx.update, tx.delete, touchMeta), by.go and the index tables of tasks.go, servic
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Callable, Hashable, Mapping
+from operator import attrgetter
 from typing import Any, Generic, Protocol, TypeVar, get_args
 
 from simswarm.base.errors import NameConflict, NotFound, ObjectExists, SequenceConflict
 from simswarm.base.time import Now
 from simswarm.base.values import replace
-from simswarm.model.objects import Meta, Node, Resource, StoredObject, Task, TaskState
+from simswarm.model.objects import Meta, Node, Resource, Service, StoredObject, Task, TaskState
+from simswarm.model.specs import ServiceMode
 from simswarm.store.changes import (
     Change,
     Created,
@@ -71,33 +74,36 @@ def by_kind(extension: str) -> Selector:
 
 def by_state(state: TaskState) -> Selector:
     """Select the tasks with this observed state."""
-    return "state", int(state)
+    return "state", state
 
 
 def by_desired_state(state: TaskState) -> Selector:
     """Select the tasks with this desired state."""
-    return "desired", int(state)
+    return "desired", state
 
 
-def index_values(item: Any) -> dict[str, Hashable]:
-    """Return an object's value in each index of its kind.
+def by_mode(mode: type[ServiceMode]) -> Selector:
+    """Select the services of a mode, such as `Global`."""
+    return "mode", mode
 
-    States are plain integers, because looking up enum members is slow.
-    """
-    # Not `isinstance`: for msgspec classes a mismatch costs ten times as much as a match.
-    if type(item) is Task:
-        return {
-            "service": item.service_id,
-            "node": item.node_id,
-            "slot": (item.service_id, item.slot),
-            "state": int(item.status.state),
-            "desired": int(item.desired_state),
-        }
-    if type(item) is Node:
-        return {"name": item.name.lower()}
-    if type(item) is Resource:
-        return {"name": item.spec.name.lower(), "kind": item.spec.kind.lower()}
-    return {"name": item.spec.name.lower()}
+
+_Read = Callable[[Any], Hashable]
+_NAMED: dict[str, _Read] = {"name": lambda item: item.spec.name.lower()}
+
+INDEXES: dict[type, dict[str, _Read]] = {
+    **dict.fromkeys(KIND_NAMES, _NAMED),
+    Task: {
+        "service": attrgetter("service_id"),
+        "node": attrgetter("node_id"),
+        "slot": attrgetter("service_id", "slot"),
+        "state": attrgetter("status.state"),
+        "desired": attrgetter("desired_state"),
+    },
+    Node: {"name": lambda node: node.name.lower()},
+    Service: {**_NAMED, "mode": attrgetter("spec.mode.__class__")},
+    Resource: {**_NAMED, "kind": lambda resource: resource.spec.kind.lower()},
+}
+"""The indexes of each kind, with the functions that read an object's value in them."""
 
 
 class View(Protocol):
@@ -117,9 +123,11 @@ _Index = dict[Hashable, dict[str, None]]
 class Table(Generic[T]):
     """All objects of one kind."""
 
-    def __init__(self) -> None:
+    def __init__(self, kind: type[T]) -> None:
         self._rows: dict[str, T] = {}
+        self._reads = INDEXES[kind]
         self._indexes: dict[str, _Index] = {}
+        """The indexes that have been queried."""
         self._shared = False
 
     def __len__(self) -> int:
@@ -135,30 +143,31 @@ class Table(Generic[T]):
         if selector is None:
             return [rows[id] for id in sorted(rows)]
         name, value = selector
-        return [rows[id] for id in sorted(self._indexes.get(name, {}).get(value, ()))]
+        if name not in self._reads:
+            return []
+        if name not in self._indexes:
+            self._indexes[name] = self._build(name)
+        return [rows[id] for id in sorted(self._indexes[name].get(value, ()))]
 
     def put(self, item: T) -> T | None:
         """Store an object and return the one it replaces."""
-        self._own()
+        if self._shared:
+            self._own()
         id = item.id
         old = self._rows.get(id)
-        before = {} if old is None else index_values(old)
-        for name, value in index_values(item).items():
-            if old is None or before[name] != value:
-                index = self._indexes.setdefault(name, {})
-                if old is not None:
-                    _take_out(index, before[name], id)
-                index.setdefault(value, {})[id] = None
         self._rows[id] = item
+        if self._indexes:
+            self._move(item, old)
         return old
 
     def remove(self, id: str) -> T | None:
         """Remove an object and return it."""
-        self._own()
+        if self._shared:
+            self._own()
         old = self._rows.pop(id, None)
         if old is not None:
-            for name, value in index_values(old).items():
-                _take_out(self._indexes[name], value, id)
+            for name, index in self._indexes.items():
+                _take_out(index, self._reads[name](old), id)
         return old
 
     def capture(self) -> Mapping[str, T]:
@@ -168,17 +177,31 @@ class Table(Generic[T]):
 
     def check_invariants(self) -> None:
         """Assert I3 in both directions. Walks the whole table, so use it only in tests."""
-        expected: dict[str, _Index] = {name: {} for name in self._indexes}
+        assert all(id == item.id for id, item in self._rows.items())
+        assert self._indexes == {name: self._build(name) for name in self._indexes}
+
+    def _build(self, name: str) -> _Index:
+        read = self._reads[name]
+        index: _Index = {}
         for id, item in self._rows.items():
-            assert id == item.id
-            for name, value in index_values(item).items():
-                expected[name].setdefault(value, {})[id] = None
-        assert expected == self._indexes
+            index.setdefault(read(item), {})[id] = None
+        return index
+
+    def _move(self, item: T, old: T | None) -> None:
+        """Update the indexes for a new or changed object."""
+        for name, index in self._indexes.items():
+            read = self._reads[name]
+            value = read(item)
+            if old is not None:
+                before = read(old)
+                if before == value:
+                    continue
+                _take_out(index, before, item.id)
+            index.setdefault(value, {})[item.id] = None
 
     def _own(self) -> None:
-        if self._shared:
-            self._rows = dict(self._rows)
-            self._shared = False
+        self._rows = dict(self._rows)
+        self._shared = False
 
 
 def _take_out(index: _Index, value: Hashable, id: str) -> None:
@@ -192,7 +215,7 @@ class Tables:
     """The committed objects: one table per kind."""
 
     def __init__(self) -> None:
-        self._tables: dict[type, Table[Any]] = {kind: Table() for kind in KIND_NAMES}
+        self._tables: dict[type, Table[Any]] = {kind: Table(kind) for kind in KIND_NAMES}
 
     def table(self, kind: type[T]) -> Table[T]:
         """Return the table of a kind."""
@@ -244,8 +267,8 @@ class Tx:
 
     def get(self, kind: type[T], id: str) -> T | None:
         """Return the object with this id as this transaction sees it, or None."""
-        overlay: dict[str, T | None] = self._overlay.get(kind, {})
-        return overlay[id] if id in overlay else self._tables.get(kind, id)
+        overlay: dict[str, T | None] | None = self._overlay.get(kind)
+        return overlay[id] if overlay and id in overlay else self._tables.get(kind, id)
 
     def find(self, kind: type[T], selector: Selector = None) -> list[T]:
         """Return the objects that match a selector, as this transaction sees them, by id."""
@@ -254,11 +277,12 @@ class Tx:
         if not overlay:
             return committed
         found = {item.id: item for item in committed if item.id not in overlay}
-        found |= {
-            id: item
-            for id, item in overlay.items()
-            if item is not None and (selector is None or selector in index_values(item).items())
-        }
+        written = {id: item for id, item in overlay.items() if item is not None}
+        if selector is not None:
+            name, value = selector
+            read = INDEXES[kind].get(name)
+            written = {id: item for id, item in written.items() if read and read(item) == value}
+        found |= written
         return [found[id] for id in sorted(found)]
 
     def create(self, item: T) -> T:
@@ -299,7 +323,7 @@ class Tx:
         self.changes.append(Remove(KIND_NAMES[kind], id))
 
     def _put(self, item: T, created: int) -> T:
-        if not isinstance(item, Node | Task):
+        if not isinstance(item, Task | Node):
             for other in self.find(type(item), by_name(item.spec.name)):
                 if other.id != item.id:
                     raise NameConflict("name conflicts with an existing object")

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from benchmarks import swarms
 from benchmarks.scale import TINY, growth, measure, page
+from simswarm.model.objects import Node, NodeState
 
 
 def test_all_phases_are_measured_and_their_growth_reported():
@@ -17,3 +19,12 @@ def test_all_phases_are_measured_and_their_growth_reported():
         assert 2 < allowed < 3  # twice as many, and a little
     text = page([small, large])
     assert f"| 10 | 40 | create | {large.phases[0].simulated:,.1f} |" in text
+
+
+def test_many_workers_join_in_waves(monkeypatch):
+    monkeypatch.setattr(swarms, "WAVE", 2)
+    swarm = swarms.Swarm(1, 4)
+    assert swarm.world.now == 2 * swarms.FORMING
+    manager = swarm.manager("m1")
+    assert manager is not None
+    assert [node.status.state for node in manager.store.find(Node)] == [NodeState.READY] * 5

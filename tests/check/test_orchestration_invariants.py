@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import cProfile
 from types import SimpleNamespace
 
 import pytest
@@ -720,6 +721,20 @@ def test_a_waiting_task_kept_by_an_update_starts_after_one_of_two_tasks(watch, s
     watch.commit(Updated(replace(new, desired_state=TaskState.RUNNING), new), waited=SECOND)
     assert watch.in_time.checked == 1
     assert watch.in_time.holds is bool(stopped)
+
+
+def test_checking_a_replacement_costs_the_same_however_many_others_wait(watch):
+    def calls_to_replace(slot: int) -> int:
+        old = replace(running(f"old{slot}", TaskState.RUNNING), slot=slot)
+        new = replace(old, id=f"new{slot}", desired_state=TaskState.READY)
+        watch.commit(Created(old))
+        with cProfile.Profile() as profile:
+            watch.commit(Updated(replace(old, desired_state=TaskState.SHUTDOWN), old), Created(new))
+        return sum(entry.callcount for entry in profile.getstats())
+
+    watch.commit(Created(Node("n", NodeSpec())))
+    calls = [calls_to_replace(slot) for slot in range(1, 50)]
+    assert calls[-1] <= calls[1]
 
 
 def test_a_global_service_gets_a_deleted_task_back_when_its_node_changes(watch):

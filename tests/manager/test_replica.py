@@ -289,7 +289,7 @@ def test_leadership_is_announced_only_when_earlier_entries_are_applied():
     assert leader.store.find(Service, by_name("a"))
 
 
-def test_an_own_entry_is_not_decoded_again(monkeypatch):
+def test_managers_in_one_process_share_the_objects_of_an_entry(monkeypatch):
     trio = Trio()
     decoded: list[str] = []
     original = codec.decode_proposal
@@ -302,7 +302,9 @@ def test_an_own_entry_is_not_decoded_again(monkeypatch):
     monkeypatch.setattr(codec, "decode_proposal", counting)
     put(trio, "m1", Put("a"))
     trio.advance(2 * SECOND)
-    assert decoded == ["test.put", "test.put"], "once on each follower, never on the leader"
+    assert decoded == []
+    first, *others = (trio.manager(name).store.find(Service)[0] for name in ("m1", "m2", "m3"))
+    assert all(other is first for other in others)
 
 
 def test_requests_are_cluster_unique():

@@ -655,6 +655,19 @@ def test_the_emptiest_nodes_are_the_best_of_all(nodes, wanted):
         assert emptiest == placing._ordered(placing._tree(tracker.nodes()))
 
 
+@pytest.mark.parametrize("taken", [0, 150, 195])
+def test_many_equal_nodes_are_chosen_as_if_all_were_ranked(taken):
+    """Nodes with a low hash are ranked first; they may all have a task of the service."""
+    web, other, tracker = service(), service("other"), Tracker()
+    for n in range(200):
+        tracker.on_change(Created(node(f"n{n}")), 0)
+        running = task(f"t{n}", web if n < taken else other, state=RUNNING, node_id=f"n{n}")
+        tracker.on_change(Created(running), 0)
+    placing = GroupPlacement(Pipeline(Volumes()), pending(web, *range(5)), Nobody().assign, 0)
+    emptiest = placing._least_loaded(tracker.nodes_by_load)
+    assert emptiest == placing._ordered(placing._tree(tracker.nodes()))
+
+
 @given(
     nodes=st.integers(1, 9),
     groups=st.lists(st.integers(1, 12), min_size=1, max_size=4),

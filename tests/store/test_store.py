@@ -23,7 +23,7 @@ from simswarm.model.objects import (
     TaskState,
     TaskStatus,
 )
-from simswarm.model.specs import ClusterSpec, ContainerSpec, NodeSpec, ServiceSpec, TaskSpec
+from simswarm.model.specs import ClusterSpec, ContainerSpec, Global, NodeSpec, ServiceSpec, TaskSpec
 from simswarm.store import (
     Created,
     Deleted,
@@ -31,6 +31,7 @@ from simswarm.store import (
     Remove,
     Updated,
     by_desired_state,
+    by_mode,
     by_name,
     by_node,
     by_service,
@@ -319,6 +320,16 @@ def test_every_selector_finds_by_its_index():
     assert ids(by_state(TaskState.RUNNING)) == ["t3"]
     assert ids(by_desired_state(TaskState.SHUTDOWN)) == ["t2"]
     assert ids(by_node("nowhere")) == []
+
+
+def test_an_index_follows_the_changes_before_and_after_its_first_query():
+    manual = Manual(immediate=True)
+    first, second = (Service(id, ServiceSpec(id, SPEC, Global())) for id in "ab")
+    run(manual, creating(first, service("replicated")))
+    assert [found.id for found in manual.store.find(Service, by_mode(Global))] == ["a"]
+    run(manual, creating(second))
+    manual.store.update(Do(lambda tx: tx.delete(Service, "a")))
+    assert [found.id for found in manual.store.find(Service, by_mode(Global))] == ["b"]
 
 
 def test_a_capture_stays_as_it_was():

@@ -261,8 +261,7 @@ def test_the_model_notices_a_broken_index(monkeypatch):
     manual = Manual(immediate=True)
     task = Task("t", SPEC, "s", "web", TaskStatus(TaskState.NEW), TaskState.RUNNING, 1)
     manual.store.update(Do(lambda tx: tx.create(task)))
-    original = tables.index_values
-    monkeypatch.setattr(tables, "index_values", lambda item: {**original(item), "node": ""})
+    monkeypatch.setitem(tables.INDEXES[Task], "node", lambda task: "")
     manual.store.update(Do(lambda tx: tx.update(replace(tx.get(Task, "t"), node_id="n"))))
     assert manual.store.find(Task, by_node("n")) == []
     monkeypatch.undo()

@@ -140,7 +140,7 @@ class NodeAddresses:
         old = change.old if isinstance(change, Updated) else None
         before = _use(old) if isinstance(old, Task) else _NO_USE
         after = _use(task)
-        if isinstance(change, Deleted):
+        if type(change) is Deleted:
             before, after = after, _NO_USE
         if before != after:
             self._count(before, -1)
@@ -284,7 +284,7 @@ class Allocator(StagedLoop):
         state = task.status.state
         if task.networks or task.node_id:
             self._nodes.on_task(change, task)
-        if isinstance(change, Deleted) or state > TaskState.RUNNING:
+        if type(change) is Deleted or state > TaskState.RUNNING:
             self._freed |= self._tasks.release(task)
         elif state == TaskState.NEW:
             self._new[task.id] = None

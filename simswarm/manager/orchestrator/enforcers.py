@@ -52,7 +52,7 @@ class ConstraintEnforcer(StagedLoop):
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         for change in changes:
-            if isinstance(change, Updated) and isinstance(change.object, Node):
+            if type(change.object) is Node and type(change) is Updated:
                 self._nodes[change.object.id] = None
         self._queue_work()
 

@@ -37,8 +37,11 @@ from simswarm.manager.orchestrator.tasks import (
 from simswarm.manager.work_queue import Batch
 from simswarm.model.constraints import satisfies
 from simswarm.model.objects import Node, Service, Task, TaskState
-from simswarm.model.specs import Availability
-from simswarm.store import Change, Created, Deleted, by_node, by_service
+from simswarm.model.specs import Availability, Global
+from simswarm.store import Change, Updated, by_mode, by_node, by_service
+
+_RUNNING = TaskState.RUNNING
+"""Looking up an enum's member is slow before Python 3.12."""
 
 
 class GlobalOrchestrator(ServiceOrchestrator):
@@ -114,8 +117,8 @@ class GlobalOrchestrator(ServiceOrchestrator):
             return True
         if node.spec.availability == Availability.PAUSE:
             return True
-        for service in batch.tx.find(Service):
-            if not is_global(service) or not _satisfies(service, node):
+        for service in batch.tx.find(Service, by_mode(Global)):
+            if not _satisfies(service, node):
                 continue
             own = [task for task in tasks if task.service_id == service.id]
             slot = self.restarts.updatable(own, service) if own else ()
@@ -149,11 +152,11 @@ class GlobalOrchestrator(ServiceOrchestrator):
     # ── changes ──────────────────────────────────────────────────────────────────────────────
 
     def _on_task(self, change: Change, task: Task) -> None:
-        if isinstance(change, Created | Deleted):
+        if type(change) is not Updated:
             return
         self.restarts.on_task(task)
         self.updates.on_task(task)
-        ended = task.status.state > TaskState.RUNNING >= task.desired_state
+        ended = task.status.state > _RUNNING >= task.desired_state
         if ended and is_global(self._store.get(Service, task.service_id)):
             self.to_restart[task.id] = None
 

@@ -180,13 +180,13 @@ class JobsOrchestrator(ServiceOrchestrator):
     # ── changes ──────────────────────────────────────────────────────────────────────────────
 
     def _on_task(self, change: Change, task: Task) -> None:
-        if isinstance(change, Deleted):
+        if type(change) is Deleted:
             self.on_task_deleted(task.id)
             return
-        if isinstance(change, Created):
+        if type(change) is Created:
             return
         self.restarts.on_task(task)
-        if task.status.state > TaskState.RUNNING and task.desired_state <= COMPLETE:
+        if task.desired_state <= COMPLETE <= task.status.state:
             service = self._store.get(Service, task.service_id)
             if service is not None and is_job(service):
                 self._mark(service)

@@ -75,11 +75,11 @@ class TaskReaper(StagedLoop):
         marked = False
         for change in changes:
             item = change.object
-            if isinstance(item, Cluster) and isinstance(change, Updated | Created):
+            if type(item) is Cluster and type(change) is not Deleted:
                 self._limit = item.spec.task_history_limit
                 marked = marked or isinstance(change, Updated)
-            elif isinstance(item, Task) and not isinstance(change, Deleted):
-                if isinstance(change, Created):
+            elif type(item) is Task and type(change) is not Deleted:
+                if type(change) is Created:
                     self._dirty[item.service_id, item.slot, item.node_id] = None
                 else:
                     self._mark(item)
@@ -114,7 +114,7 @@ class TaskReaper(StagedLoop):
 
     def _mark(self, task: Task) -> None:
         state = task.status.state
-        orphaned = state >= TaskState.ORPHANED and not task.service_id
+        orphaned = not task.service_id and state >= TaskState.ORPHANED
         removed = task.desired_state == TaskState.REMOVE and (
             state < TaskState.ASSIGNED or state >= TaskState.COMPLETE
         )

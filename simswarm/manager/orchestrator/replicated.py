@@ -34,6 +34,9 @@ from simswarm.model.objects import Node, Service, Task, TaskState
 from simswarm.model.specs import Replicated
 from simswarm.store import Change, Created, Deleted, by_node, by_service
 
+_RUNNING = TaskState.RUNNING
+"""Looking up an enum's member is slow before Python 3.12."""
+
 
 class ReplicatedOrchestrator(ServiceOrchestrator):
     """Runs the tasks of replicated services; a control loop of the leader."""
@@ -44,7 +47,7 @@ class ReplicatedOrchestrator(ServiceOrchestrator):
         return is_replicated(service)
 
     def check_task(self, task: Task) -> None:
-        if task.desired_state > TaskState.RUNNING:
+        if task.desired_state > _RUNNING:
             return
         node = self._store.get(Node, task.node_id) if task.node_id else None
         if is_ended_or_lost(task, node) and self.owns(self._store.get(Service, task.service_id)):
@@ -102,14 +105,14 @@ class ReplicatedOrchestrator(ServiceOrchestrator):
     # ── changes ──────────────────────────────────────────────────────────────────────────────
 
     def _on_task(self, change: Change, task: Task) -> None:
-        if isinstance(change, Deleted):
+        if type(change) is Deleted:
             self.on_task_deleted(task.id)
             if task.desired_state <= TaskState.RUNNING and self.owns(
                 self._store.get(Service, task.service_id)
             ):
                 self.to_reconcile[Service, task.service_id] = None
             return
-        if not isinstance(change, Created):
+        if type(change) is not Created:
             self.restarts.on_task(task)
             self.updates.on_task(task)
         self.check_task(task)

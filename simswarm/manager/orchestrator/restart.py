@@ -239,7 +239,7 @@ class RestartSupervisor:
 
     def on_task(self, task: Task) -> None:
         """Continue starts that waited for the end of this task."""
-        if task.status.state > TaskState.RUNNING and task.id in self._by_old:
+        if task.id in self._by_old and task.status.state > TaskState.RUNNING:
             for new_id in list(self._by_old[task.id]):
                 self._stop_waiting(new_id)
 

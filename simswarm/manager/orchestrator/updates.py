@@ -418,10 +418,8 @@ class UpdateSupervisor:
 
     def on_task(self, task: Task) -> None:
         """Record a failure of an update's task, or continue the worker that waits for this task."""
-        if task.status.state < TaskState.RUNNING:
-            return
         run = self._runs.get(task.service_id)
-        if run is None:
+        if run is None or task.status.state < TaskState.RUNNING:
             return
         watches = run.config.failure_action != FailureAction.CONTINUE
         if watches and task.status.state > TaskState.RUNNING and run.has_made(task.id):

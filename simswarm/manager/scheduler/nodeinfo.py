@@ -37,7 +37,7 @@ MAX_FAILURES = 5
 """From this number of failures of one service version within the window on, the node is used
 last."""
 
-_READY, _ACTIVE = NodeState.READY, Availability.ACTIVE
+_READY, _ACTIVE, _COMPLETE = NodeState.READY, Availability.ACTIVE, TaskState.COMPLETE
 """Looking up an enum's member is slow before Python 3.12."""
 
 ServiceVersion = tuple[str, int]
@@ -200,7 +200,7 @@ def hash_of(id: str) -> int:
 
 
 def _is_active(task: Task) -> bool:
-    return task.desired_state <= TaskState.COMPLETE
+    return task.desired_state <= _COMPLETE
 
 
 class _Use(NamedTuple):

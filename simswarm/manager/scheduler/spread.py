@@ -28,8 +28,7 @@ from __future__ import annotations
 
 from bisect import insort
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
-from heapq import heapify, heappop
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 from simswarm.base.time import Instant
 from simswarm.manager.scheduler.filters import Pipeline
@@ -99,24 +98,36 @@ class GroupPlacement:
 
         These are then the best ones, and most nodes of a large swarm needn't be checked. Else None.
         """
-        wanted, service_id, own_hash = len(self._tasks), self._service_id, self._hash
+        wanted = len(self._tasks)
         found: list[NodeInfo] = []
         for nodes in nodes_by_load:
-            ranked = [
-                (info.hash * own_hash & HASH_MASK, info.node.id, info)
-                for info in nodes
-                if service_id not in info.active_by_service
-                and not (info.has_failures and self._rank(info)[0])
-            ]
-            heapify(ranked)
-            while ranked:
-                *_, info = heappop(ranked)
+            for info in self._free_nodes(nodes):
                 if self._pipeline.passes(info):
                     found.append(info)
                     if len(found) == wanted:
                         return found
         self._pipeline.reset()
         return None
+
+    def _free_nodes(self, nodes: Collection[NodeInfo]) -> Iterator[NodeInfo]:
+        """Yield the nodes that have no task of the service and few failures, in order of hash.
+
+        Hashes are spread evenly, so those up to `limit` are usually enough. Ranking only these is
+        three times as fast with thousands of nodes.
+        """
+        own_hash = self._hash
+        limit = HASH_MASK * (2 * len(self._tasks) + 8) // len(nodes)
+        yield from self._ranked([i for i in nodes if i.hash * own_hash & HASH_MASK <= limit])
+        yield from self._ranked([i for i in nodes if i.hash * own_hash & HASH_MASK > limit])
+
+    def _ranked(self, nodes: Iterable[NodeInfo]) -> list[NodeInfo]:
+        ranked = sorted(
+            (info.hash * self._hash & HASH_MASK, info.node.id, info)
+            for info in nodes
+            if self._service_id not in info.active_by_service
+            and not (info.has_failures and self._rank(info)[0])
+        )
+        return [info for _, _, info in ranked]
 
     def _rank(self, info: NodeInfo) -> Rank:
         failures = info.recent_failures(self._key, self._now)

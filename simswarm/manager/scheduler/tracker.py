@@ -31,6 +31,8 @@ from simswarm.store import Change, Created, Deleted, Store
 GroupKey = tuple[bool, str, int, str]
 """(is alone, service id, spec version, task id). A task without a spec version is a group of its
 own; such groups are placed last."""
+_PENDING, _RUNNING = TaskState.PENDING, TaskState.RUNNING
+"""Looking up an enum's member is slow before Python 3.12."""
 
 
 def group_key(task: Task) -> GroupKey:
@@ -149,9 +151,9 @@ class Tracker:
         """Apply one committed change. True: waiting tasks should be tried again."""
         item = change.object
         if isinstance(item, Task):
-            if isinstance(change, Deleted):
+            if type(change) is Deleted:
                 return self.forget(item)
-            return self._on_task(item, created=isinstance(change, Created), now=now)
+            return self._on_task(item, created=type(change) is Created, now=now)
         if isinstance(item, Node):
             if isinstance(change, Deleted):
                 self._remove_node(item.id)
@@ -198,16 +200,16 @@ class Tracker:
 
     def _on_task(self, task: Task, *, created: bool, now: Instant) -> bool:
         state = task.status.state
-        if state < TaskState.PENDING:
+        if state < _PENDING:
             return False
         known = self.tasks.get(task.id)
-        if state > TaskState.RUNNING:
+        if state > _RUNNING:
             if known is None or created:
                 return False
             self._record_failure(task, known, now)
             self.forget(known)
             return True
-        if known is not None and (task.node_id == "" or state == TaskState.PENDING):
+        if known is not None and (task.node_id == "" or state == _PENDING):
             self.forget(known)
         return self._track(task)
 
@@ -217,7 +219,7 @@ class Tracker:
         if task.node_id == "":
             self.groups.setdefault(group_key(task), {})[task.id] = task
             return True
-        if task.status.state == TaskState.PENDING:
+        if task.status.state == _PENDING:
             self._preassigned[task.id] = None
             self.pending[task.id] = task
             return False

@@ -42,6 +42,7 @@ EXEC_ERROR = (
     "failed to create shim task: OCI runtime create failed: runc create failed: "
     "unable to start container process: exec: {}: unknown"
 )
+_WITHOUT_CHECK = ImageBehaviour().healthy
 
 
 class EngineSink(Protocol):
@@ -106,7 +107,7 @@ class Container:
         health = self.config.health
         if health is not None and health.test:
             return not health.is_off
-        return self.behaviour.healthy != ImageBehaviour().healthy
+        return self.behaviour.healthy != _WITHOUT_CHECK
 
     @property
     def start_error(self) -> str:

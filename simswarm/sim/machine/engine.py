@@ -24,7 +24,6 @@ plugins (`plugins.py`).
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Generator, Iterator
 from hashlib import blake2b
 from typing import Literal
@@ -132,7 +131,7 @@ class Engine:
         self._by_name: dict[str, Container] = {}
         self._present: dict[str, None] = {}
         self._pulling: dict[str, Instant] = {}
-        self._queues: dict[str, deque[_Operation]] = {}
+        self._queues: dict[str, list[_Operation]] = {}
         """Queues by task; the first operation in each is running."""
         self._operations: dict[int, _Operation] = {}
         self._created_count = 0
@@ -167,7 +166,7 @@ class Engine:
             self._readers.begin(id, command)
             return
         operation = self._operations[id] = _Operation(id, command)
-        queue = self._queues.setdefault(operation.queue, deque())
+        queue = self._queues.setdefault(operation.queue, [])
         queue.append(operation)
         if len(queue) == 1:
             self._begin(operation)
@@ -231,7 +230,7 @@ class Engine:
         operation.over = True
         queue = self._queues[operation.queue]
         assert queue[0] is operation, "commands of a task end in order"
-        queue.popleft()
+        del queue[0]
         if not operation.cancelled:
             del self._operations[operation.id]
             self._sink.engine_result(operation.id, outcome)
