@@ -254,18 +254,13 @@ class GossipAgent:
             self.continue_probe(now)
         if self._relayed:
             self._send_nacks(now)
-        # Not `is_due`: its four calls were a tenth of all calls at a tick.
-        if now >= self._gossip_ticks.next:
-            self._gossip_ticks.next = NEVER
+        if self._gossip_ticks.is_due(now):
             self._gossip(now)
-        if now >= self._table_ticks.next:
-            self._table_ticks.next = NEVER
+        if self._table_ticks.is_due(now):
             self._gossip_tables()
-        if now >= self._retry_ticks.next:
-            self._retry_ticks.next = NEVER
+        if self._retry_ticks.is_due(now):
             self._retry(now)
-        if now >= self._sweep_ticks.next:
-            self._sweep_ticks.next = NEVER
+        if self._sweep_ticks.is_due(now):
             self.db.sweep()
         if now >= self._next_upkeep:
             self._upkeep(now)
