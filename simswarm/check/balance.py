@@ -33,7 +33,7 @@ from simswarm.check.committed_history import (
     is_desired,
     occupies_node,
 )
-from simswarm.check.placement import has_room, obstacle
+from simswarm.check.placement import obstacle, task_fits
 from simswarm.check.tasks import describe
 from simswarm.model.constraints import Subject, label_key, label_of
 from simswarm.model.objects import Node, Task, TaskState
@@ -233,7 +233,7 @@ class TasksAreSpreadEvenly(HistoryInvariant):
             and not history.is_recent(self._last_task_end.get(node.id, 0))
             and not history.has_just_changed(node.id)
             and not obstacle(history, task, node)
-            and has_room(history, task, node)
+            and task_fits(history, task, node)
         )
 
 

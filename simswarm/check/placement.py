@@ -232,7 +232,7 @@ class PendingTasksAreScheduled(HistoryInvariant):
         history = self._history
         task = history.tasks[task_id]
         for node in chain([first] if first else [], history.nodes.values()):
-            if not obstacle(history, task, node) and has_room(history, task, node):
+            if not obstacle(history, task, node) and task_fits(history, task, node):
                 return node
         return None
 
@@ -241,7 +241,7 @@ def _is_pending(task: Task) -> bool:
     return not task.node_id and task.status.state == TaskState.PENDING and is_desired(task)
 
 
-def has_room(history: CommittedHistory, task: Task, node: Node) -> bool:
+def task_fits(history: CommittedHistory, task: Task, node: Node) -> bool:
     """Return True if the node meets the constraints and has the reserved resources free."""
     wanted = task.spec.reservations
     if first_unmet(task.spec.placement.constraints, node) is not None or node.description is None:

@@ -311,7 +311,7 @@ class NetworkDB:
             if event.leaves:
                 self.needs_sweep = True
                 attachment.remaining = ATTACHMENT_LIFE
-                self._bury(event.network, event.node)
+                self._mark_deleted(event.network, event.node)
                 self._remove_peer(event.network, event.node)
             else:
                 self._add_peer(event.network, event.node)
@@ -430,7 +430,7 @@ class NetworkDB:
         for place, entry in self._sorted_entries():
             if place.network == network and entry.owner != self.name:
                 self._drop(place, entry)
-        self._bury(network, self.name)
+        self._mark_deleted(network, self.name)
         attachment = self.attachments.get(self.name, {}).get(network)
         if attachment is None:
             raise InvalidOperation(f"{self.name} doesn't take part in network {network}")
@@ -522,7 +522,7 @@ class NetworkDB:
         if not entry.is_deleted:
             self._observer.on_entry(Change.DELETE, place, entry.value)
 
-    def _bury(self, network: str, owner: str) -> None:
+    def _mark_deleted(self, network: str, owner: str) -> None:
         """Turn a node's entries in a network into tombstones.
 
         Those of another node keep their time. As in Docker, a create that was gossiped before is

@@ -8,7 +8,7 @@ by the client's first command; or, where sessions end, by a command of its own (
 
 Invariants:
     I1. `apply` depends on the entries applied before and on nothing else.
-    I2. `restore(image())` gives the same machine; the same state has the same image.
+    I2. `restore(snapshot())` gives the same machine; the same state has the same snapshot.
 
 Not here: agreement (`simswarm.raft`), the node around it (`node.py`), the machine that observers
 compare it with (`reference.py`).
@@ -23,7 +23,7 @@ import msgspec
 
 from simswarm.base.errors import StorageCorrupt
 from simswarm.base.values import Value
-from simswarm.raft.sessions import SessionImage, SessionTable, Verdict
+from simswarm.raft.sessions import SessionSnapshot, SessionTable, Verdict
 
 READ, WRITE, APPEND, CAS = OPS = ("read", "write", "append", "cas")
 GET = "get"
@@ -142,16 +142,16 @@ def execute(values: dict[str, str], command: Command) -> Output:
     return None
 
 
-class Image(Value, frozen=True):
+class KVSnapshot(Value, frozen=True):
     """The whole state after an entry: a snapshot's data."""
 
     index: int
     values: tuple[tuple[str, str], ...]
     """By key."""
-    sessions: SessionImage
+    sessions: SessionSnapshot
 
 
-_images = msgspec.msgpack.Decoder(Image)
+_snapshots = msgspec.msgpack.Decoder(KVSnapshot)
 
 
 class KVStateMachine:
@@ -190,21 +190,21 @@ class KVStateMachine:
         """Execute a command, without regard to sessions."""
         return execute(self.values, command)
 
-    def image(self) -> bytes:
+    def snapshot(self) -> bytes:
         """Return the encoded state, for a snapshot."""
         values = tuple(sorted(self.values.items()))
-        return _encode(Image(self.index, values, self.sessions.image()))
+        return _encode(KVSnapshot(self.index, values, self.sessions.snapshot()))
 
     def restore(self, data: bytes) -> None:
-        """Replace the state by an image.
+        """Replace the state by a snapshot.
 
         Raises:
-            StorageCorrupt: the data is not an image.
+            StorageCorrupt: the data is not a snapshot.
         """
         try:
-            image = _images.decode(data)
+            snapshot = _snapshots.decode(data)
         except msgspec.DecodeError as error:
             raise StorageCorrupt(f"no registers: {error}") from None
-        self.index = image.index
-        self.values = dict(image.values)
-        self.sessions.load(image.sessions)
+        self.index = snapshot.index
+        self.values = dict(snapshot.values)
+        self.sessions.load(snapshot.sessions)

@@ -241,9 +241,9 @@ class HuntNode:
 
     def capture(self) -> Capture:
         """Return the present state of the key-value store, for a snapshot."""
-        image = self.registers.image()
+        state = self.registers.snapshot()
         yield
-        return image
+        return state
 
     def restore(self, index: int, data: bytes) -> None:
         """Replace the key-value store by the content of a snapshot at this index."""

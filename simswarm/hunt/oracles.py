@@ -408,7 +408,8 @@ class Oracles:
         if index > self.reference.index:
             message = f"{state.name} takes over a snapshot of entry {index}, applied by nobody"
             raise InvariantViolated("snapshots match the log", message)
-        if not state.node.applied and state.node.registers.image() != self.reference.image(index):
+        node = state.node
+        if not node.applied and node.registers.snapshot() != self.reference.snapshot(index):
             message = f"{state.name}'s registers after the snapshot of entry {index}"
             raise InvariantViolated("snapshots match the log", f"{message} differ from the log")
 
@@ -432,9 +433,8 @@ class Oracles:
         if snapshot.membership != (expected := reference.config_at(index)):
             message = f"{at} has {config_text(snapshot.membership)}, not {config_text(expected)}"
             raise InvariantViolated("snapshots match the log", message)
-        if (image := reference.image(index)) is not None and image != decode_content(
-            snapshot.data
-        ).state:
+        by_log = reference.snapshot(index)
+        if by_log is not None and by_log != decode_content(snapshot.data).state:
             raise InvariantViolated("snapshots match the log", f"{at} differs from the log")
 
     # ── membership, and reads ────────────────────────────────────────────────────────────────

@@ -1,7 +1,7 @@
 """Replays the committed log beside the members: the state and the configuration after each entry.
 
     first member to apply entry i ──> Reference.apply ──> effect i     every later one must agree
-    a snapshot at i               ──> image i                          every one must agree
+    a snapshot at i               ──> state i                          every one must agree
 
 Sessions and changes of the configuration are implemented a second time here, as simply as possible,
 so that a mistake in the first implementation shows.
@@ -22,13 +22,20 @@ import msgspec
 
 from simswarm.base.effects import Effect, Input
 from simswarm.base.trace import TraceRecord
-from simswarm.hunt.kv_state_machine import FOR_EVER, OPEN, Command, Image, decode_command, execute
+from simswarm.hunt.kv_state_machine import (
+    FOR_EVER,
+    OPEN,
+    Command,
+    KVSnapshot,
+    decode_command,
+    execute,
+)
 from simswarm.hunt.node import HuntNode
 from simswarm.hunt.plan import Plan
 from simswarm.raft import Entry, EntryKind
 from simswarm.raft.membership import ChangeKind, ConfChange, Transition, decode_change
 from simswarm.raft.messages import Membership
-from simswarm.raft.sessions import Session, SessionImage
+from simswarm.raft.sessions import Session, SessionSnapshot
 from simswarm.sim.driver import Host
 
 _NORMAL = EntryKind.NORMAL
@@ -58,7 +65,7 @@ class Reference:
         self._performed: dict[tuple[int, int], int] = {}
         """(Client, number) → the entry that took effect."""
         self._keep_images = snapshots
-        self._images: dict[int, bytes] = {}
+        self._snapshots: dict[int, bytes] = {}
 
     @property
     def index(self) -> int:
@@ -77,9 +84,9 @@ class Reference:
                 return config
         raise AssertionError("the founders belong to it from entry 0 on")
 
-    def image(self, index: int) -> bytes | None:
+    def snapshot(self, index: int) -> bytes | None:
         """Return the content of a snapshot at an entry."""
-        return self._images.get(index)
+        return self._snapshots.get(index)
 
     def apply(self, entry: Entry) -> None:
         """Apply an entry for the first time."""
@@ -91,7 +98,7 @@ class Reference:
             effect = self._command(entry.index, decode_command(entry.data))
         self.effects.append(effect)
         if self._keep_images:
-            self._images[entry.index] = self._image(entry.index)
+            self._snapshots[entry.index] = self._encode_state(entry.index)
 
     def _reconfigure(self, entry: Entry) -> None:
         after = _changed(self.config, decode_change(entry.data))
@@ -134,13 +141,13 @@ class Reference:
             what = f"command {command.number} of client {command.client}"
             self.twice = f"{what} took effect at entry {first} and at entry {index}"
 
-    def _image(self, index: int) -> bytes:
+    def _encode_state(self, index: int) -> bytes:
         sessions = tuple(
             Session(id, used, number, _encode(output) if number else b"")
             for id, (used, number, output) in self._sessions.items()
         )
         values = tuple(sorted(self._values.items()))
-        return _encode(Image(index, values, SessionImage(self._clock, sessions)))
+        return _encode(KVSnapshot(index, values, SessionSnapshot(self._clock, sessions)))
 
 
 def _changed(before: Membership, change: ConfChange) -> Membership | None:

@@ -54,7 +54,7 @@ def start_leadership(raft: Raft) -> None:
         raft.steps_down_at = index
 
 
-def has_room(raft: Raft, size: int) -> bool:
+def reserve_bytes(raft: Raft, size: int) -> bool:
     """Count a proposal's data against the limit; False if it doesn't fit."""
     waiting = raft.unapplied_bytes
     if waiting > 0 and waiting + size > raft.config.max_uncommitted_bytes:

@@ -120,7 +120,7 @@ class RawNode:
         raft = self.raft
         if raft.role is not _LEADER or raft.transferee or raft.steps_down_at:
             return None
-        if raft.config.max_uncommitted_bytes and not leader.has_room(raft, len(data)):
+        if raft.config.max_uncommitted_bytes and not leader.reserve_bytes(raft, len(data)):
             return None
         return leader.append(raft, data)
 

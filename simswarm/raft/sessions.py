@@ -10,7 +10,7 @@ the same number until it is answered. Time comes from the leaders' stamps on ent
 member's own clock, so all members expire the same sessions at the same entry.
 
 Invariants:
-    I1. The table depends only on the applied entries, so it belongs in every snapshot (`image`).
+    I1. The table depends only on the applied entries, so it belongs in every snapshot.
     I2. Its clock never goes back, whatever a new leader stamps.
     I3. A command of a session that has ended is refused, never applied again.
 
@@ -49,7 +49,7 @@ class Session(Value, frozen=True):
     reply: bytes = b""
 
 
-class SessionImage(Value, frozen=True):
+class SessionSnapshot(Value, frozen=True):
     """The whole table, for a snapshot."""
 
     clock: int
@@ -108,14 +108,14 @@ class SessionTable:
         assert number > known.number
         self._sessions[session] = Session(session, known.used, number, reply)
 
-    def image(self) -> SessionImage:
+    def snapshot(self) -> SessionSnapshot:
         """Return the current table, for a snapshot."""
-        return SessionImage(self._clock, tuple(self._sessions.values()))
+        return SessionSnapshot(self._clock, tuple(self._sessions.values()))
 
-    def load(self, image: SessionImage) -> None:
+    def load(self, snapshot: SessionSnapshot) -> None:
         """Replace the table by that of a snapshot."""
-        self._clock = image.clock
-        self._sessions = {session.id: session for session in image.sessions}
+        self._clock = snapshot.clock
+        self._sessions = {session.id: session for session in snapshot.sessions}
 
     def _advance(self, stamp: int) -> None:
         self._clock = max(self._clock, stamp)

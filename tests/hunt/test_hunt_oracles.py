@@ -142,15 +142,15 @@ def test_registers_that_do_something_else():
 
 
 def test_a_snapshot_without_sessions():
-    image = KVStateMachine.image
+    original = KVStateMachine.snapshot
 
     def wrong(self: KVStateMachine) -> bytes:
         sessions, self.sessions = self.sessions, KVStateMachine().sessions
-        data = image(self)
+        data = original(self)
         self.sessions = sessions
         return data
 
-    with planted(KVStateMachine, "image", wrong):
+    with planted(KVStateMachine, "snapshot", wrong):
         assert found_in(SNAPSHOTS) == "snapshots match the log"
 
 
@@ -593,5 +593,5 @@ def test_client_oracles_alone_see_what_clients_see():
     run = HuntRun(Finding(STALE), outcome, 0)
     (violation,) = [found for check in run.result["invariants"] for found in check["violations"]]
     assert round(violation["at"] * 1e9) == outcome.wrong_answer.end < outcome.at
-    with planted(KVStateMachine, "image", lambda self: b""):
+    with planted(KVStateMachine, "snapshot", lambda self: b""):
         assert play(QUIET, oracles="client").verdict == HELD

@@ -192,7 +192,7 @@ def a_client_is_told_when_it_is_done():
 def sessions_are_in_the_snapshot():
     table = SessionTable(100, 10)
     table.open(1, 0)
-    return len(table.image().sessions) == 1
+    return len(table.snapshot().sessions) == 1
 
 
 @rule("L12")

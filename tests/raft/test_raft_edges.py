@@ -426,7 +426,7 @@ def test_a_reply_is_kept_for_as_often_as_it_is_asked_for():
     table.record(4, 1, b"done")
     for stamp in (2, 3, 4):
         assert table.check(4, 1, stamp) == (Verdict.REPEATED, b"done")
-    assert table.image().sessions[0].id == 4
+    assert table.snapshot().sessions[0].id == 4
     with pytest.raises(AssertionError):
         table.record(4, 1, b"again")
 

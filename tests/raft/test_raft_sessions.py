@@ -128,9 +128,9 @@ def test_a_member_that_loads_a_snapshot_answers_as_if_it_had_applied_everything(
     play(first, entries[:cut])
     second = Counter()
     second.total = first.total
-    second.table.load(first.table.image())
+    second.table.load(first.table.snapshot())
     assert play(second, entries[cut:], cut + 1) == expected[cut:]
-    assert second.table.image() == whole.table.image()
+    assert second.table.snapshot() == whole.table.snapshot()
 
 
 @given(actions)

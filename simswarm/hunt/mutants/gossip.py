@@ -86,7 +86,7 @@ bug(
     "Q08",
     "peers forge tombstones with a later time for a node that leaves a network",
     caught_by=(rules.NEWEST,),
-    changes=f"{DB}._bury",
+    changes=f"{DB}._mark_deleted",
     rule="only its owner gives an entry a new time",
     report=f"{GITHUB}/moby/moby/issues/47728",
 )

@@ -20,7 +20,7 @@ from simswarm.raft.messages import NO_LEADER, ReadProbe, ReadProbeReply, ReadRep
 from simswarm.raft.raft import Raft
 from simswarm.raft.rawnode import RawNode
 from simswarm.raft.ready import NO_LEASE, PendingRead, ReadState
-from simswarm.raft.sessions import SessionImage, SessionTable
+from simswarm.raft.sessions import SessionSnapshot, SessionTable
 
 CLIENTS_SEE = (
     "reads see acknowledged writes",
@@ -52,9 +52,9 @@ bug(
     "L11",
     "sessions are not in the snapshot",
     caught_by=CLIENTS_SEE,
-    changes="raft.sessions.SessionTable.image",
+    changes="raft.sessions.SessionTable.snapshot",
     rule="THESIS 6.3: sessions are part of the replicated state",
-)(lambda original, table: SessionImage(original(table).clock, ()))
+)(lambda original, table: SessionSnapshot(original(table).clock, ()))
 
 
 @patched_bug(

@@ -260,7 +260,7 @@ bug(
     "O68",
     "managers get no tasks of global jobs",
     caught_by=("services have the desired tasks",),
-    changes="manager.orchestrator.jobs.takes_tasks",
+    changes="manager.orchestrator.jobs.is_ready_and_active",
     rule="a global job has a task on every node",
 )(lambda original, node: node.role is NodeRole.WORKER and bool(original(node)))
 

@@ -87,7 +87,7 @@ OperatorCommand = Callable[[Draft, DrawnService], Events]
 
 
 def _image(dice: Dice, service: DrawnService) -> str:
-    service.content["image"] = image = dice.one(("good:1", "good:2", *IMAGES))
+    service.content["image"] = image = dice.choice(("good:1", "good:2", *IMAGES))
     return f"--image {image}"
 
 
@@ -106,31 +106,31 @@ def _label(dice: Dice, service: DrawnService) -> str:
 def _constraint(dice: Dice, service: DrawnService) -> str:
     present = service.placement.get("constraints", [])
     if present and dice.one_in(2):
-        return f"--constraint-rm {dice.one(present)}"
-    added = dice.one(CONSTRAINTS)
+        return f"--constraint-rm {dice.choice(present)}"
+    added = dice.choice(CONSTRAINTS)
     service.placement["constraints"] = [*present, *([] if added in present else [added])]
     return f"--constraint-add {added}"
 
 
 def _reservation(dice: Dice, service: DrawnService) -> str:
     service.deploy["resources"] = {}
-    return dice.one(("--reserve-cpu 1", "--reserve-memory 1G", "--reserve-cpu 0"))
+    return dice.choice(("--reserve-cpu 1", "--reserve-memory 1G", "--reserve-cpu 0"))
 
 
 def _port(dice: Dice, service: DrawnService) -> str:
     number = 8100 + service.number
     service.content["ports"] = [{"mode": "host"}]
-    mode = dice.one(("host", "ingress"))
+    mode = dice.choice(("host", "ingress"))
     return f"--publish-add published={number},target=81,mode={mode}"
 
 
 def _mount(dice: Dice, service: DrawnService) -> str:
-    return f"--mount-add type=volume,source={dice.one(VOLUMES)},target=/more"
+    return f"--mount-add type=volume,source={dice.choice(VOLUMES)},target=/more"
 
 
 def _secret(dice: Dice, service: DrawnService) -> str:
     present = service.content.get("secrets", [])
-    name = dice.one(SECRETS)
+    name = dice.choice(SECRETS)
     service.content["secrets"] = [text for text in SECRETS if (text in present) != (text == name)]
     return f"--secret-{'rm' if name in present else 'add'} {name}"
 
@@ -142,13 +142,13 @@ def _network(dice: Dice, service: DrawnService) -> str:
 
 def _restart(dice: Dice, service: DrawnService) -> str:
     service.deploy["restart_policy"] = {"max_attempts": 1}
-    return dice.one(
+    return dice.choice(
         ("--restart-delay 1s", "--restart-max-attempts 2", "--restart-condition on-failure")
     )
 
 
 def _update_settings(dice: Dice, service: DrawnService) -> str:
-    return dice.one(
+    return dice.choice(
         ("--update-parallelism 2", "--update-delay 1s", "--update-order start-first",
          "--update-monitor 3s", "--update-max-failure-ratio 0.4")
     )  # fmt: skip
@@ -167,7 +167,7 @@ CHANGES = (
 
 
 def _update(draft: Draft, service: DrawnService) -> Events:
-    chosen = draft.dice.some(CHANGES, draft.dice.weighted(((1, 3), (2, 2), (3, 1))))
+    chosen = draft.dice.sample(CHANGES, draft.dice.weighted(((1, 3), (2, 2), (3, 1))))
     service.is_updated = True
     flags = dict.fromkeys(change(draft.dice, service) for change in chosen)
     return [(0, {"docker": f"service update {' '.join(flags)} {service.name}"})]
@@ -187,7 +187,7 @@ def _roll_back(draft: Draft, service: DrawnService) -> Events:
 
 def _exit(draft: Draft, service: DrawnService) -> Events:
     place = (
-        draft.dice.one(draft.nodes)
+        draft.dice.choice(draft.nodes)
         if service.mode.startswith("global")
         else draft.dice.number(1, 3)
     )
@@ -203,8 +203,8 @@ def _remove(draft: Draft, service: DrawnService) -> Events:
 def _create(draft: Draft, service: DrawnService) -> Events:
     """Return a command that creates a job, which a stack file can't describe."""
     dice = draft.dice
-    image = dice.one(("brief:1", "flaky:1"))
-    attempts = dice.one(("", "--restart-max-attempts 2 ", "--restart-delay 1s "))
+    image = dice.choice(("brief:1", "flaky:1"))
+    attempts = dice.choice(("", "--restart-max-attempts 2 ", "--restart-delay 1s "))
     total, at_once = dice.number(1, 7), dice.number(1, 3)
     counts = f"--replicas {total} --max-concurrent {at_once}"
     name = f"job{dice.number(1, 99)}"
@@ -215,13 +215,13 @@ def _create(draft: Draft, service: DrawnService) -> Events:
 def _cluster_volume(draft: Draft, _: DrawnService) -> Events:
     """Return a service with a cluster volume, which may be shared, drained and left."""
     dice, name = draft.dice, f"disk{draft.dice.number(1, 99)}"
-    scope = dice.one(("single", "multi"))
-    sharing = dice.one(("none", "onewriter", "all"))
+    scope = dice.choice(("single", "multi"))
+    sharing = dice.choice(("none", "onewriter", "all"))
     access = f"--driver csi --type mount --scope {scope} --sharing {sharing}"
-    mount = f"type=cluster,source={name},target=/disk{dice.one(('', ',readonly'))}"
+    mount = f"type=cluster,source={name},target=/disk{dice.choice(('', ',readonly'))}"
     service = f"store{dice.number(1, 99)}"
     create = f"service create --name {service} --replicas {dice.number(1, 3)} --mount {mount}"
-    later = dice.one(
+    later = dice.choice(
         (f"service rm {service}", f"volume update --availability drain {name}", "volume ls")
     )
     return [
@@ -235,28 +235,28 @@ def _cluster_volume(draft: Draft, _: DrawnService) -> Events:
 
 
 def _drain(draft: Draft, service: DrawnService) -> Events:
-    verb = draft.dice.one(("drain", "drain", "pause_node"))
+    verb = draft.dice.choice(("drain", "drain", "pause_node"))
     return [
-        (0, {verb: draft.dice.one(draft.nodes), "for": f"{draft.dice.number(1, MAX_SECONDS)}s"})
+        (0, {verb: draft.dice.choice(draft.nodes), "for": f"{draft.dice.number(1, MAX_SECONDS)}s"})
     ]
 
 
 def _relabel(draft: Draft, service: DrawnService) -> Events:
-    node = draft.dice.one(draft.nodes[draft.managers :: 2])
+    node = draft.dice.choice(draft.nodes[draft.managers :: 2])
     lose = {"label": {"target": node, "remove": "disk"}}
     regain = {"command": f"node update --label-add disk=ssd {node}", "retry": "1s"}
     return [(0, lose), (draft.dice.number(1, MAX_SECONDS), {"docker": regain})]
 
 
 def _new_role(draft: Draft, service: DrawnService) -> Events:
-    node = draft.dice.one(draft.nodes[draft.managers :])
+    node = draft.dice.choice(draft.nodes[draft.managers :])
     return [(0, {"promote": node}), (draft.dice.number(2, MAX_SECONDS), {"demote": node})]
 
 
 def _join_node(draft: Draft, service: DrawnService) -> Events:
     leave = (draft.dice.number(2, MAX_SECONDS), {"leave": "newcomer"})
     remove = (MAX_SECONDS + 1, {"docker": "node rm --force newcomer"})
-    return [(0, {"join": "newcomer"}), *draft.dice.one(((leave, remove), (remove,), ()))]
+    return [(0, {"join": "newcomer"}), *draft.dice.choice(((leave, remove), (remove,), ()))]
 
 
 COMMANDS: tuple[tuple[OperatorCommand, int], ...] = (
@@ -279,7 +279,7 @@ def _events(draft: Draft) -> Iterator[tuple[Instant, Data]]:
         once = [other for other in once if other is not command]
         # a service that must converge is mostly left alone
         others = [service for service in draft.services if service not in converging]
-        service = dice.one(others or draft.services)
+        service = dice.choice(others or draft.services)
         for delay, event in command(draft, service):
             yield at * STEP + delay * SECOND, event
         service.update_converges()

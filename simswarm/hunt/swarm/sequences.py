@@ -25,8 +25,8 @@ def _scale_down_unevenly(dice: Dice, service: DrawnService, nodes: Sequence[str]
         service.placement["max_replicas_per_node"] = 1
     service.is_scaled = True
     return [
-        (0, {"drain": dice.one(nodes), "for": f"{dice.number(3, 10)}s"}),
-        (dice.number(2, 6), {"scale": {service.name: count + dice.one((-1, -1, 2))}}),
+        (0, {"drain": dice.choice(nodes), "for": f"{dice.number(3, 10)}s"}),
+        (dice.number(2, 6), {"scale": {service.name: count + dice.choice((-1, -1, 2))}}),
         (12, {"scale": {service.name: count - 2}}),
     ]
 
@@ -34,22 +34,22 @@ def _scale_down_unevenly(dice: Dice, service: DrawnService, nodes: Sequence[str]
 def _fail_during_update(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
     service.deploy["replicas"] = 4
     service.deploy["update_config"] = {
-        "parallelism": dice.one((0, 2)),
+        "parallelism": dice.choice((0, 2)),
         "monitor": "12s",
-        "max_failure_ratio": dice.one((0.3, 0.6)),
-        "failure_action": dice.one(("pause", "rollback")),
+        "max_failure_ratio": dice.choice((0.3, 0.6)),
+        "failure_action": dice.choice(("pause", "rollback")),
     }
     service.is_updated = True
-    slots = dice.some((1, 2, 3, 4), dice.number(1, 3))
+    slots = dice.sample((1, 2, 3, 4), dice.number(1, 3))
     failures = [(dice.number(6, 12), _failure(service, slot)) for slot in slots]
     return [(0, _update(service, "--image good:2")), *failures]
 
 
 def _fail_repeatedly(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
     service.deploy["restart_policy"] = {
-        "delay": dice.one(("0s", "1s")),
+        "delay": dice.choice(("0s", "1s")),
         "max_attempts": dice.number(1, 2),
-        "window": dice.one(("2s", "4s", "8s")),
+        "window": dice.choice(("2s", "4s", "8s")),
     }
     return [(delay, _failure(service, 1)) for delay in range(0, LONGEST, dice.number(3, 7))]
 
@@ -59,7 +59,7 @@ def _change_ports(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Ev
     service.content["ports"] = [{"target": 80}, {"target": 90, "published": 8090}]
     service.is_updated = True
     changes = ("--publish-rm 90 --publish-add 8091:91", "--publish-add 92", "--publish-rm 90")
-    return [(dice.number(0, 10), _update(service, flag)) for flag in dice.some(changes, 2)]
+    return [(dice.number(0, 10), _update(service, flag)) for flag in dice.sample(changes, 2)]
 
 
 def _move_with_secrets(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
@@ -68,15 +68,15 @@ def _move_with_secrets(dice: Dice, service: DrawnService, nodes: Sequence[str]) 
     service.is_scaled = True
     return [
         (0, {"scale": {service.name: len(nodes)}}),
-        (dice.number(2, 10), {"drain": dice.one(nodes), "for": "3s"}),
+        (dice.number(2, 10), {"drain": dice.choice(nodes), "for": "3s"}),
     ]
 
 
 def _fail_over_during_drain(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
     """Make a new leader find tasks on a drained node."""
-    service.deploy = {"mode": dice.one(("global", "global-job", "replicated-job"))}
+    service.deploy = {"mode": dice.choice(("global", "global-job", "replicated-job"))}
     return [
-        (0, {"drain": dice.one(nodes), "for": f"{LONGEST}s"}),
+        (0, {"drain": dice.choice(nodes), "for": f"{LONGEST}s"}),
         (dice.number(1, 2), {"crash": "leader", "for": "2s"}),
     ]
 
@@ -102,6 +102,6 @@ SEQUENCES: tuple[Callable[[Dice, DrawnService, Sequence[str]], Events], ...] = (
 def draw_sequence(dice: Dice, nodes: Sequence[str]) -> tuple[DrawnService, Events]:
     """Draw the service `s0` and the events for it."""
     service = DrawnService(0, {"image": "good:1"}, {"replicas": dice.number(1, 2)})
-    events = dice.one(SEQUENCES)(dice, service, nodes)
+    events = dice.choice(SEQUENCES)(dice, service, nodes)
     service.update_converges()
     return service, events

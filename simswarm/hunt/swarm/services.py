@@ -111,7 +111,7 @@ Feature = Callable[[Dice, DrawnService], None]
 
 
 def _mode(dice: Dice, service: DrawnService) -> None:
-    service.deploy["mode"] = mode = dice.one(("global", "replicated-job", "global-job"))
+    service.deploy["mode"] = mode = dice.choice(("global", "replicated-job", "global-job"))
     if mode != "replicated-job":
         del service.deploy["replicas"]
     if service.is_job:
@@ -120,15 +120,17 @@ def _mode(dice: Dice, service: DrawnService) -> None:
 
 
 def _image(dice: Dice, service: DrawnService) -> None:
-    service.content["image"] = dice.one(("brief:1", "flaky:1", *(() if service.is_job else IMAGES)))
+    service.content["image"] = dice.choice(
+        ("brief:1", "flaky:1", *(() if service.is_job else IMAGES))
+    )
 
 
 def _constraints(dice: Dice, service: DrawnService) -> None:
-    service.placement["constraints"] = dice.some(CONSTRAINTS, dice.weighted(((1, 3), (2, 1))))
+    service.placement["constraints"] = dice.sample(CONSTRAINTS, dice.weighted(((1, 3), (2, 1))))
 
 
 def _preferences(dice: Dice, service: DrawnService) -> None:
-    keys = dice.some(("node.labels.zone", "node.labels.disk"), dice.number(1, 2))
+    keys = dice.sample(("node.labels.zone", "node.labels.disk"), dice.number(1, 2))
     service.placement["preferences"] = [{"spread": key} for key in keys]
 
 
@@ -152,16 +154,16 @@ def _resources(dice: Dice, service: DrawnService) -> None:
 
 
 def _restarts(dice: Dice, service: DrawnService) -> None:
-    condition = dice.one(("any", "none", "on-failure"))
-    policy: Data = {"delay": dice.one(("0s", "500ms", "2s", "4s")), "condition": condition}
+    condition = dice.choice(("any", "none", "on-failure"))
+    policy: Data = {"delay": dice.choice(("0s", "500ms", "2s", "4s")), "condition": condition}
     if dice.one_in(2):
         policy["max_attempts"] = dice.number(1, 3)
         if dice.one_in(2):
-            policy["window"] = dice.one(("3s", "8s"))
+            policy["window"] = dice.choice(("3s", "8s"))
     service.deploy["restart_policy"] = policy
     if (len(policy) > 2 or condition != "any") and not service.is_job:
         # such a policy has an effect only if containers end
-        service.content["image"] = dice.one(("flaky:1", "brief:1", service.content["image"]))
+        service.content["image"] = dice.choice(("flaky:1", "brief:1", service.content["image"]))
 
 
 def _updates(dice: Dice, service: DrawnService) -> None:
@@ -170,15 +172,15 @@ def _updates(dice: Dice, service: DrawnService) -> None:
     for key in ("update_config", "rollback_config"):
         service.deploy[key] = config = {
             "parallelism": dice.number(0, 3),
-            "delay": dice.one(("0s", "500ms", "2s")),
-            "monitor": dice.one(("500ms", "2s", "4s")),
-            "order": dice.one(("stop-first", "start-first")),
-            "failure_action": dice.one(("continue", "pause")),
+            "delay": dice.choice(("0s", "500ms", "2s")),
+            "monitor": dice.choice(("500ms", "2s", "4s")),
+            "order": dice.choice(("stop-first", "start-first")),
+            "failure_action": dice.choice(("continue", "pause")),
         }
         if key == "update_config" and dice.one_in(3):
             config["failure_action"] = "rollback"
         if dice.one_in(3):
-            config["max_failure_ratio"] = dice.one((0.3, 0.6))
+            config["max_failure_ratio"] = dice.choice((0.3, 0.6))
 
 
 def _ports(dice: Dice, service: DrawnService) -> None:
@@ -212,12 +214,12 @@ def _networks(dice: Dice, service: DrawnService) -> None:
 
 
 def _health(dice: Dice, service: DrawnService) -> None:
-    interval = dice.one(("500ms", "2s"))
+    interval = dice.choice(("500ms", "2s"))
     service.content["healthcheck"] = {"test": "true", "interval": interval, "retries": 2}
 
 
 def _grace(dice: Dice, service: DrawnService) -> None:
-    service.content["stop_grace_period"] = dice.one(("1s", "4s"))
+    service.content["stop_grace_period"] = dice.choice(("1s", "4s"))
 
 
 FEATURES: tuple[Feature, ...] = (

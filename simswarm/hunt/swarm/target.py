@@ -156,7 +156,7 @@ class Swarm:
         dice = Dice(Entropy(seed, "/hunt/services/faults"))
         # a machine that has lost its disk comes back as another node, without its labels
         drawn = [event for event in self._faults(scenario, WINDOW) if not _loses_disk(event)]
-        few = dice.some(drawn, dice.number(0, MOST_FAULTS))
+        few = dice.sample(drawn, dice.number(0, MOST_FAULTS))
         scenario = with_events(scenario, few, "fault")
         if _may_forget_demotion(scenario):
             return scenario.model_copy(update={"expect": (), "until": CALM + REST})

@@ -39,7 +39,7 @@ from simswarm.manager.orchestrator.reconciler import (
     Subject,
 )
 from simswarm.manager.orchestrator.tasks import free_numbers, is_job, is_valid_node, new_task
-from simswarm.manager.scheduler.nodeinfo import takes_tasks
+from simswarm.manager.scheduler.nodeinfo import is_ready_and_active
 from simswarm.manager.work_queue import Batch, Leadership
 from simswarm.model.constraints import satisfies
 from simswarm.model.objects import Node, Service, Task, TaskState
@@ -145,7 +145,7 @@ class JobsOrchestrator(ServiceOrchestrator):
                 continue
             if not is_valid_node(node):
                 invalid_nodes.append(node)
-            elif not takes_tasks(node) or node.id in on_nodes:
+            elif not is_ready_and_active(node) or node.id in on_nodes:
                 continue
             elif not self._create(batch, service, node_id=node.id):
                 return False

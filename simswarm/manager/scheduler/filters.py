@@ -14,7 +14,7 @@ from simswarm.manager.scheduler.nodeinfo import (
     Volumes,
     cluster_mounts,
     host_ports,
-    takes_tasks,
+    is_ready_and_active,
 )
 from simswarm.model.constraints import node_matches, parse
 from simswarm.model.objects import Task
@@ -54,7 +54,7 @@ class ReadyFilter(Filter):
     message = "{} not available for new tasks"
 
     def passes(self, info: NodeInfo) -> bool:
-        return takes_tasks(info.node)
+        return is_ready_and_active(info.node)
 
 
 class ResourceFilter(Filter):

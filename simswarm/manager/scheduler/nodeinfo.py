@@ -48,7 +48,7 @@ def service_version(task: Task) -> ServiceVersion:
     return task.service_id, task.spec_version or 0
 
 
-def takes_tasks(node: Node) -> bool:
+def is_ready_and_active(node: Node) -> bool:
     """True if the node is ready and its availability is active."""
     return node.status.state is _READY and node.spec.availability is _ACTIVE
 

@@ -24,7 +24,7 @@ from contextlib import suppress
 from simswarm.base.errors import NotFound
 from simswarm.base.time import Instant
 from simswarm.base.values import replace
-from simswarm.manager.scheduler.nodeinfo import NodeInfo, Volumes, takes_tasks
+from simswarm.manager.scheduler.nodeinfo import NodeInfo, Volumes, is_ready_and_active
 from simswarm.model.objects import Node, Task, TaskState, Volume
 from simswarm.store import Change, Created, Deleted, Store
 
@@ -77,7 +77,7 @@ class NodesByLoad:
     def update(self, info: NodeInfo) -> None:
         """Add a node, or update it after a change of the node or its tasks."""
         id, load = info.node.id, info.active
-        if not takes_tasks(info.node):
+        if not is_ready_and_active(info.node):
             self.remove(id)
         elif self._load_of.get(id) != load:
             self.remove(id)
@@ -96,7 +96,7 @@ class NodesByLoad:
         """Compare with an index built from scratch (I1)."""
         expected: dict[int, dict[str, NodeInfo]] = {}
         for info in nodes:
-            if takes_tasks(info.node):
+            if is_ready_and_active(info.node):
                 expected.setdefault(info.active, {})[info.node.id] = info
         assert self._nodes == expected
 

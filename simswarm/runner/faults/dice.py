@@ -35,11 +35,11 @@ class Dice:
         """Draw a number from this range."""
         return self._entropy.integer(low, high)
 
-    def one(self, options: Sequence[T]) -> T:
+    def choice(self, options: Sequence[T]) -> T:
         """Draw one of these."""
         return self._entropy.choice(options)
 
-    def some(self, options: Sequence[T], count: int) -> list[T]:
+    def sample(self, options: Sequence[T], count: int) -> list[T]:
         """Draw this number of elements; keep their order."""
         places = list(range(len(options)))
         self._entropy.shuffle(places)
@@ -48,7 +48,7 @@ class Dice:
     def subset(self, options: Sequence[T]) -> list[T]:
         """Draw each of these with probability 1/2, but at least one; keep their order."""
         chosen = [option for option in options if self._entropy.integer(0, 1)]
-        return chosen or [self.one(options)]
+        return chosen or [self.choice(options)]
 
     def weighted(self, options: Sequence[tuple[T, int]]) -> T:
         """Draw one of these, with a probability proportional to its weight."""

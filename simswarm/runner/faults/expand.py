@@ -77,14 +77,14 @@ def draw_faults(
     max_faulty = budget.minority if nemesis.keep_quorum else scenario.cluster.managers
     scope = Scope(scenario, max_faulty, leader=leader)
     kinds = dice.fork("kinds").subset(tuple(dict.fromkeys(nemesis.pick)))
-    weights = [(kind, dice.fork(f"rate/{kind}").one(WEIGHTS)) for kind in kinds]
+    weights = [(kind, dice.fork(f"rate/{kind}").choice(WEIGHTS)) for kind in kinds]
     forms = {kind: dice.fork(f"forms/{kind}").subset(FORMS[kind]) for kind in kinds}
 
     def draw_fault(dice: Dice, slot: TimeSlot) -> list[Event]:
         """Draw one fault; return no events if the budget refuses every attempt."""
         for attempt in range(MAX_ATTEMPTS):
             fault_dice = dice.fork(f"try{attempt}")
-            drawn = fault_dice.one(forms[fault_dice.weighted(weights)])(fault_dice, scope, slot)
+            drawn = fault_dice.choice(forms[fault_dice.weighted(weights)])(fault_dice, scope, slot)
             events = [Event.model_validate(raw) for raw in drawn]
             if events and budget.spend(events):
                 return events

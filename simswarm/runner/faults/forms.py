@@ -61,16 +61,16 @@ class Scope:
     def pick_node(self, dice: Dice) -> str:
         """Draw a manager or a worker, with equal chance."""
         if not self.workers or (self.max_faulty and dice.one_in(2)):
-            return dice.one(self._targets)
-        return dice.one(self.workers)
+            return dice.choice(self._targets)
+        return dice.choice(self.workers)
 
     def pick_nodes(self, dice: Dice) -> tuple[str, ...]:
         """Draw one node, or sometimes several."""
         if not dice.one_in(4):
             return (self.pick_node(dice),)
         count = dice.number(0, self.max_faulty)
-        managers = dice.some(self.managers, count)
-        workers = dice.some(self.workers, dice.number(0, (len(self.workers) + 1) // 2))
+        managers = dice.sample(self.managers, count)
+        workers = dice.sample(self.workers, dice.number(0, (len(self.workers) + 1) // 2))
         return (*managers, *workers) or (self.pick_node(dice),)
 
 
@@ -116,7 +116,7 @@ def zone_power_loss(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]
     """Cut the power of a whole zone."""
     if not scope.zones:
         return []
-    names = scope.zones[dice.one(tuple(scope.zones))]
+    names = scope.zones[dice.choice(tuple(scope.zones))]
     return [_event(slot, crash={"target": _one(names), "lose": "unsynced"})]
 
 
@@ -145,7 +145,7 @@ def split(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     if not scope.max_faulty or len(scope.managers) < 2:
         return []
     limit = min(scope.max_faulty, len(scope.managers) - 1)
-    apart = tuple(dice.some(scope.managers, dice.number(1, limit)))
+    apart = tuple(dice.sample(scope.managers, dice.number(1, limit)))
     workers = tuple(name for name in scope.workers if dice.one_in(2))
     return [_event(slot, partition=[[*apart, *workers]])]
 
@@ -154,7 +154,7 @@ def isolate_zone(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Cut a zone off."""
     if len(scope.zones) < 2:
         return []
-    names = scope.zones[dice.one(tuple(scope.zones))]
+    names = scope.zones[dice.choice(tuple(scope.zones))]
     return [_event(slot, partition=[list(names)])]
 
 
@@ -172,8 +172,8 @@ def bridge_only(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     limit = min(scope.max_faulty, len(scope.managers) - 2)
     if limit < 1:
         return []
-    apart = dice.some(scope.managers, dice.number(1, limit))
-    bridge = dice.one([name for name in scope.managers if name not in apart])
+    apart = dice.sample(scope.managers, dice.number(1, limit))
+    bridge = dice.choice([name for name in scope.managers if name not in apart])
     others = [name for name in scope.managers if name not in (*apart, bridge)]
     link = {"from": _one(tuple(apart)), "to": _one(tuple(others)), "loss": "100%"}
     return [_event(slot, link=link)]
@@ -181,7 +181,7 @@ def bridge_only(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
 
 def noise(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Make links lose, delay, duplicate or reorder messages, or limit their bandwidth."""
-    link: EventData = {"from": dice.one(("managers", "all", scope.pick_node(dice))), "to": "all"}
+    link: EventData = {"from": dice.choice(("managers", "all", scope.pick_node(dice))), "to": "all"}
     for part in dice.subset(("loss", "latency", "duplicate", "reorder", "bursts", "bandwidth")):
         match part:
             case "bandwidth":
@@ -226,7 +226,7 @@ def gray_failure(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Let a node's heartbeats pass, but not its data."""
     name = scope.pick_node(dice)
     kinds = "UpdateTaskStatus" if name in scope.workers else "AppendEntries"
-    how: EventData = dice.one(({"mtu": 200}, {"drop": kinds}))
+    how: EventData = dice.choice(({"mtu": 200}, {"drop": kinds}))
     return [_event(slot, link={"from": name, "to": "all", **how})]
 
 
@@ -247,7 +247,7 @@ def full_disk(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
 def failing_disk(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Make writes fail: the node stops, and starts again when they succeed."""
     name = scope.pick_node(dice)
-    error = dice.one(("100%", "10%", "1%"))
+    error = dice.choice(("100%", "10%", "1%"))
     return [_event(slot, disk={"target": name, "error": error})]
 
 
@@ -255,7 +255,7 @@ def damaged_disk(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Corrupt a manager's log and restart it: it can't start again."""
     if not scope.max_faulty:
         return []
-    name = dice.one(scope.managers)
+    name = dice.choice(scope.managers)
     damage = {"at": format_duration(slot.at), "disk": {"target": name, "corrupt": "1%"}}
     crash = _event(slot, crash={"target": name, "lose": "nothing"})
     return [damage, crash]
@@ -268,14 +268,14 @@ def lost_disk(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
 
 def jump(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Set a wall clock forward or back."""
-    sign = dice.one(("", "-"))
+    sign = dice.choice(("", "-"))
     clock = {"target": scope.pick_node(dice), "jump": sign + dice.time(SECOND, HOUR)}
     return [_event(slot, clock=clock)]
 
 
 def drift(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Make a monotonic clock too fast or too slow."""
-    sign = dice.one(("", "-"))
+    sign = dice.choice(("", "-"))
     clock = {"target": scope.pick_node(dice), "drift": f"{sign}{dice.magnitude(100, 300_000)}ppm"}
     return [_event(slot, clock=clock)]
 
@@ -293,7 +293,7 @@ def rescale(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Scale a service, and restore its replicas afterwards."""
     if not scope.services:
         return []
-    name = dice.one(tuple(scope.services))
+    name = dice.choice(tuple(scope.services))
     replicas = scope.services[name]
     there = {"at": format_duration(slot.at), "scale": {name: dice.number(0, 2 * replicas + 1)}}
     back = {"at": format_duration(slot.end), "scale": {name: replicas}}
@@ -304,13 +304,13 @@ def force_update(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Replace all tasks of a service (`docker service update --force`)."""
     if not scope.services:
         return []
-    update = {"service": dice.one(tuple(scope.services)), "force": True}
+    update = {"service": dice.choice(tuple(scope.services)), "force": True}
     return [{"at": format_duration(slot.at), "update": update}]
 
 
 def drain_node(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Drain a node, and activate it again."""
-    return [_event(slot, drain=dice.one((*scope.managers, *scope.workers)))]
+    return [_event(slot, drain=dice.choice((*scope.managers, *scope.workers)))]
 
 
 def restart_node(dice: Dice, scope: Scope, slot: TimeSlot) -> list[EventData]:
