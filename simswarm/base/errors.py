@@ -3,6 +3,8 @@
     InvalidSpec, ProposalTooLarge        the user corrects the request
     Unavailable, NotLeader, NoQuorum     the client retries
     Conflict, NotFound, NoHistory        the caller reads the current state first
+    PermissionDenied                     the user gets the permission first
+    FailedPrecondition                   the user changes the state of the swarm first
     RemoteProtocolError                  the receiver drops the message and counts it
     StorageCorrupt                       an operator repairs or replaces the node
     ScenarioError                        the author corrects the scenario file

@@ -88,7 +88,7 @@ class TasksAreSpreadEvenly(HistoryInvariant):
     """A task goes to the node, or the group of nodes, with the fewest tasks of its service."""
 
     rule = "tasks are spread evenly"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)

@@ -31,7 +31,7 @@ _ASSIGNED, _RUNNING, _COMPLETE = TaskState.ASSIGNED, TaskState.RUNNING, TaskStat
 """Looking up an enum's member is slow before Python 3.12."""
 
 
-def earliest_timeout(duration: Duration) -> Duration:
+def wait_of_fast_clock(duration: Duration) -> Duration:
     """Return the shortest time after which a leader's timer of this duration can fire: in hunts,
     clocks run up to 30 % too fast."""
     return duration * 3 // 4
@@ -57,7 +57,7 @@ def occupies_node(task: Task) -> bool:
     return task.node_id != "" and _ASSIGNED <= task.status.state <= _RUNNING
 
 
-def keeps_tasks(node: Node | None) -> bool:
+def is_up_and_undrained(node: Node | None) -> bool:
     """Return True if the node exists and is neither down nor drained, so that its tasks stay."""
     return (
         node is not None
@@ -163,7 +163,7 @@ class CommittedHistory:
             case Node():
                 before = self.nodes.get(item.id)
                 self.earlier[item.id] = before, now
-                if keeps_tasks(item) and not keeps_tasks(before):
+                if is_up_and_undrained(item) and not is_up_and_undrained(before):
                     self._available_since[item.id] = now
                     self._available_since_wall[item.id] = item.meta.updated_at
                 _put_or_delete(self.nodes, item.id, item, gone=gone)
@@ -199,11 +199,11 @@ class CommittedHistory:
             _index(self._by_node, old.node_id, task.id, gone=True)
             _index(self._by_node, task.node_id, task.id, gone=False)
 
-    def is_steady(self, node_id: str) -> bool:
+    def was_up_for_a_while(self, node_id: str) -> bool:
         """Return True if a node has kept its tasks for some time, so that no decision can rest on
         another state."""
         back = self._available_since.get(node_id, 0)
-        return keeps_tasks(self.nodes.get(node_id)) and not self.is_recent(back)
+        return is_up_and_undrained(self.nodes.get(node_id)) and not self.is_recent(back)
 
     def has_stayed(self, task: Task) -> bool:
         """Return True if the task's node has kept its tasks since the task was created. Otherwise
@@ -271,7 +271,7 @@ class HistoryInvariant(Invariant):
 
     rule: ClassVar[str]
     """The invariant's name."""
-    follows: ClassVar[tuple[type, ...] | None] = None
+    watched_kinds: ClassVar[tuple[type, ...] | None] = None
     """`on_committed` gets only entries that change an object of these kinds; None: all entries."""
 
     def __init__(self, history: CommittedHistory) -> None:

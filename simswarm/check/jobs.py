@@ -37,7 +37,7 @@ class JobsStayWithinLimits(HistoryInvariant):
     no more of them at once than allowed. Failed tasks are shut down."""
 
     rule = "jobs stay within their limits"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def __init__(self, history: CommittedHistory, most_wins: Callable[[], int]) -> None:
         """`most_wins` returns the highest number of elections that a single manager has won."""

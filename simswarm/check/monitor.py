@@ -403,7 +403,7 @@ class Monitor:
             self._followers[kinds] = [
                 invariant
                 for invariant in (*self.tasks, self.secrecy)
-                if invariant.follows is None or not kinds.isdisjoint(invariant.follows)
+                if invariant.watched_kinds is None or not kinds.isdisjoint(invariant.watched_kinds)
             ]
         for invariant in self._followers[kinds]:
             notify(invariant, invariant.on_committed, changes, index)

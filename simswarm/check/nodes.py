@@ -12,8 +12,8 @@ database. Secrets of cluster volumes may stay on every node that has had the vol
 isn't checked.
 
 Invariants:
-    I1. O(1) for each started container and each message with assignments, unless a node remembers
-        more tasks than the store has for it.
+    I1. A started container costs O(1); a message with assignments at most a look at the tasks and
+        secrets of its node.
 
 Source: swarmkit agent/task.go, agent/worker.go, agent/storage.go, dispatcher/assignments.go;
 swarmkit PR 639, PR 2938; moby/moby#53632: the orchestrator of jobs outlived its leadership.
@@ -40,7 +40,7 @@ class ContainersStartOnce(HistoryInvariant):
     """A task's container is started at most once."""
 
     rule = "containers start only once"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
@@ -97,7 +97,7 @@ class SecretsOnlyWhereNeeded(HistoryInvariant):
     """Nodes hold only secrets and configs that their tasks use."""
 
     rule = "secrets only where needed"
-    follows = (Task, Volume)
+    watched_kinds = (Task, Volume)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
@@ -140,7 +140,7 @@ class SecretsOnlyWhereNeeded(HistoryInvariant):
 
 
 class OnlyLeaderRunsControlLoops(HistoryInvariant):
-    """After a manager has lost leadership, only observers watch its store."""
+    """After a manager has lost leadership, no control loop watches its store."""
 
     rule = "only the leader runs control loops"
 

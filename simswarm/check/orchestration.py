@@ -26,11 +26,11 @@ from simswarm.check.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
-    earliest_timeout,
     is_desired,
-    keeps_tasks,
+    is_up_and_undrained,
     occupies_node,
     slot_of,
+    wait_of_fast_clock,
 )
 from simswarm.check.placement import first_unmet
 from simswarm.check.tasks import describe
@@ -57,7 +57,7 @@ class TasksKeepNodeAndSpec(HistoryInvariant):
     """A task starts as NEW for an existing service, and keeps its node and spec."""
 
     rule = "tasks never change node or spec"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for task, old, is_deleted in self._history.task_changes:
@@ -110,7 +110,7 @@ class RunningTasksAreNotDeleted(HistoryInvariant):
     its node would seem to have room."""
 
     rule = "running tasks are not deleted"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
@@ -168,7 +168,7 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
     the most crowded nodes: first those that don't run yet, then those with the highest slots."""
 
     rule = "scale-down prefers unassigned tasks"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
@@ -230,7 +230,7 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
     loses its tasks. Unfinished tasks of a removed node are orphaned at once."""
 
     rule = "unavailable nodes lose their tasks"
-    follows = (Node,)
+    watched_kinds = (Node,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Schedule a check for each node that has changed."""
@@ -277,7 +277,7 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
             self.checked += 1
             unmet = first_unmet(service.spec.task.placement.constraints, node)
             why = f"doesn't meet {unmet}" if unmet is not None else ""
-            if not keeps_tasks(node):
+            if not is_up_and_undrained(node):
                 # Swarm's orchestrator of jobs ignores changes of nodes
                 why = "is down or drained" if service.job is None else ""
             if why:
@@ -288,7 +288,7 @@ class HistoryLimitIsRespected(HistoryInvariant):
     """A slot keeps no more ended tasks than the history limit allows."""
 
     rule = "task history limit is respected"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         cluster = self._history.cluster
@@ -323,7 +323,7 @@ class DownNodesMissedHeartbeats(HistoryInvariant):
     enough."""
 
     rule = "down nodes missed their heartbeats"
-    follows = (Node,)
+    watched_kinds = (Node,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
@@ -339,7 +339,7 @@ class DownNodesMissedHeartbeats(HistoryInvariant):
             period = 5 * SECOND
             if history.cluster is not None:
                 period = history.cluster.spec.dispatcher_heartbeat
-            missed = earliest_timeout(MISSED_HEARTBEATS * max(period - EPSILON, period // 2))
+            missed = wait_of_fast_clock(MISSED_HEARTBEATS * max(period - EPSILON, period // 2))
             # a leader from before the beginning of the run may have missed heartbeats then
             if history.led_since and history.now - history.led_since < missed:
                 led = (history.now - history.led_since) / 1e9

@@ -53,7 +53,7 @@ class NodeResources(HistoryInvariant):
     """The reservations on a node don't exceed its resources."""
 
     rule = "node resources are not exceeded"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for task in self._history.assigned:
@@ -78,7 +78,7 @@ class ConstraintsHold(HistoryInvariant):
     """A task is assigned only to a node that meets its placement constraints."""
 
     rule = "placement constraints are met"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         history = self._history
@@ -142,7 +142,7 @@ class TasksGoToEligibleNodes(HistoryInvariant):
     ports."""
 
     rule = "tasks go only to eligible nodes"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Check every assignment against the state before it, also within the same entry."""

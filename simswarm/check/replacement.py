@@ -8,7 +8,9 @@ A replacement is created in the same entry that shuts its predecessor down. A ne
 the delay but no longer waits for the old task's end, as in swarmkit.
 
 Invariants:
-    I1. Work is O(changed), with a look at one slot for each task that is new or shut down.
+    I1. A task that is new or shut down costs a look at its slot. Only a changed node, a rejected
+        task and the start of an update cost more: a look at all waiting replacements, at the node's
+        tasks, and at the service's.
 
 Source: swarmkit manager/orchestrator/restart/restart.go, update/updater.go.
 Not here: the number of tasks in a slot (`tasks.py`), parallelism of updates (`updates.py`).
@@ -26,10 +28,10 @@ from simswarm.check.committed_history import (
     CommittedHistory,
     HistoryInvariant,
     SlotKey,
-    earliest_timeout,
     is_desired,
-    keeps_tasks,
+    is_up_and_undrained,
     slot_of,
+    wait_of_fast_clock,
 )
 from simswarm.check.placement import first_unmet
 from simswarm.check.tasks import describe
@@ -92,9 +94,10 @@ def is_lost(history: CommittedHistory, task: Task) -> bool:
 
 
 def _delay(history: CommittedHistory, old: Task) -> Duration:
-    """Return the restart delay after the end of a task; 0 if it didn't end by itself."""
+    """Return the restart delay after the end of a task: 0 if its node is drained, or if the task
+    was stopped on a node that is still up."""
     node = history.nodes.get(old.node_id)
-    lost = bool(old.node_id) and not keeps_tasks(node)
+    lost = bool(old.node_id) and not is_up_and_undrained(node)
     drained = node is not None and node.spec.availability == Availability.DRAIN
     if drained or not (lost or old.status.state > TaskState.RUNNING):
         return 0
@@ -122,7 +125,7 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
     """A replacement starts after the restart delay, when its predecessor has stopped."""
 
     rule = "replacements do not start early"
-    follows = (Task, Node)
+    watched_kinds = (Task, Node)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
@@ -176,12 +179,12 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
         self.checked += 1
         # clocks may jump and commits take time, so all measurements must agree
         begun, delay = replacement.new.meta.created_at, replacement.delay
-        if not same_leader:  # a new one uses the waiting task and its last change
+        if not same_leader:  # a new leader counts the waiting task's delay from its last status
             begun = min(begun, task.status.applied_at or task.status.timestamp)
             delay = min(delay, restart_delay(task))
         waited = max(history.now - replacement.since, task.meta.updated_at - begun)
         service = history.services.get(task.service_id)
-        if service is not None and not is_updating(service) and waited < earliest_timeout(delay):
+        if service is not None and not is_updating(service) and waited < wait_of_fast_clock(delay):
             message = f"starts {waited / 1e9:.1f} s into its restart delay of {delay / 1e9:g} s"
             self.fail(f"{describe(task)} {message}")
         if not same_leader:
@@ -189,7 +192,7 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
         runs_on = bool(replacement.awaited) and all(
             self._still_runs(old) for old in replacement.awaited
         )
-        if waited < earliest_timeout(TIME_LIMIT) and runs_on:
+        if waited < wait_of_fast_clock(TIME_LIMIT) and runs_on:
             self.fail(f"{describe(task)} starts while its predecessor is still running")
 
     def _still_runs(self, old: Task) -> bool:
@@ -235,7 +238,7 @@ class RestartsFollowPolicy(HistoryInvariant):
         known, times = self._restarts.get(key, (version, []))
         if known != version:
             times = []
-        if old.spec_version == version:
+        if old.spec_version == version:  # the first task of a version isn't a restart
             ended = old.status.applied_at or old.status.timestamp
             window = policy.window or 0
             counted = [at for at in times if not window or ended - window < at < ended]
@@ -243,7 +246,6 @@ class RestartsFollowPolicy(HistoryInvariant):
                 message = f"is restart {len(counted) + 1} of its slot"
                 message += f" (max_attempts {policy.max_attempts})"
                 self.fail(f"{describe(new)} {message}")
-            # else it is the first task of its version, which a new leader doesn't count
             times = [*times, new.meta.created_at]
         self._restarts[key] = (version, times)
 
@@ -323,8 +325,9 @@ def _should_restart(ended: Task) -> bool:
 
 
 class NoReplacementWithoutReason(HistoryInvariant):
-    """A healthy task is replaced only if its spec has changed, beyond its placement. Managers
-    reject a task only if its node or volume has become unsuitable."""
+    """A healthy task is replaced only if its spec or ports have changed, or if its node doesn't
+    meet new constraints. Managers reject a task only if its node or volume has become
+    unsuitable."""
 
     rule = "tasks are not replaced without reason"
 
@@ -362,7 +365,7 @@ class NoReplacementWithoutReason(HistoryInvariant):
         there = [other for other in history.all_tasks_on(node.id) if is_desired(other)]
         wanted, has = [other.spec.reservations for other in there], node.description.resources
         if any(other.generic for other in there):
-            return  # Docker 20.10 rejects the tasks whose named resources are still there
+            return  # Docker 20.10 rejects tasks with named resources that the node still has
         self.checked += 1
         if (
             sum(reserved.nano_cpus for reserved in wanted) <= has.nano_cpus
@@ -395,15 +398,14 @@ class NoReplacementWithoutReason(HistoryInvariant):
         if old.job_iteration != new.job_iteration:
             return  # a changed job starts a new iteration
         node = history.nodes.get(old.node_id)
-        if node is None or not history.is_steady(old.node_id):
+        if node is None or not history.was_up_for_a_while(old.node_id):
             return
         began = self._began.get(new.service_id)
         if began is not None and (
             old.meta.created_at >= began or old.id in self._unassigned[new.service_id]
         ):
             # An updater uses the slots as they were when it began. So it replaces again what others
-            # have replaced since (start-first), or a task without a node then, which might have got
-            # an unsuitable one.
+            # have replaced since (start-first), and tasks that had no node when it began.
             return
         self.checked += 1
         placement = new.spec.placement

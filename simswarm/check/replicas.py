@@ -29,7 +29,7 @@ from simswarm.check.committed_history import (
     HistoryInvariant,
     SlotKey,
     is_desired,
-    keeps_tasks,
+    is_up_and_undrained,
     occupies_node,
     slot_of,
     wait_of_slow_clock,
@@ -103,7 +103,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
                     else:
                         self._deleted[slot_of(item)] = None
             elif type(item) is Service or type(item) is Node:
-                if type(item) is Node and keeps_tasks(item):
+                if type(item) is Node and is_up_and_undrained(item):
                     self._inherited.pop(item.id, None)
                 elif type(item) is Service:
                     self._follow(item, gone=type(change) is Deleted)
@@ -137,7 +137,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         self._inherited = {
             id: None
             for id, node in history.nodes.items()
-            if not keeps_tasks(node) and not keeps_tasks(history.earlier[id][0])
+            if not is_up_and_undrained(node) and not is_up_and_undrained(history.earlier[id][0])
         }
 
     def on_deadline(self, key: str) -> None:
@@ -202,7 +202,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
             elif (
                 occupies_node(present)
                 and (is_old or node.id in self._inherited)
-                and not keeps_tasks(node)
+                and not is_up_and_undrained(node)
             ):
                 self.fail(f"{describe(present)} stays on {node.name}, which is down or drained")
 
@@ -211,7 +211,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         history = self._history
         if (
             not _always_restarts(service.spec.task)
-            or not keeps_tasks(node)
+            or not is_up_and_undrained(node)
             or node.spec.availability != Availability.ACTIVE
             or first_unmet(service.spec.task.placement.constraints, node) is not None
             or any(history.deadlines.expects(self, other.id) for other in (service, node))
@@ -247,7 +247,7 @@ class DelayedTasksAreStarted(HistoryInvariant):
     """A delayed task starts when nothing prevents it any more."""
 
     rule = "delayed tasks are started"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)

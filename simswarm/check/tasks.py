@@ -45,7 +45,7 @@ class StatesOnlyMoveForward(HistoryInvariant):
     """The state and the desired state of a task never go back."""
 
     rule = "task states only move forward"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for task, old, _ in self._history.task_changes:
@@ -68,7 +68,7 @@ class OneLiveTaskPerSlot(HistoryInvariant):
     from an update that finds a task which a change of the node has created meanwhile."""
 
     rule = "one live task per slot"
-    follows = (Task,)
+    watched_kinds = (Task,)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)

@@ -28,10 +28,10 @@ from simswarm.base.time import SECOND, Duration, Instant
 from simswarm.check.committed_history import (
     CommittedHistory,
     HistoryInvariant,
-    earliest_timeout,
     is_desired,
-    keeps_tasks,
+    is_up_and_undrained,
     slot_of,
+    wait_of_fast_clock,
 )
 from simswarm.check.replacement import is_updating
 from simswarm.check.tasks import describe
@@ -93,7 +93,7 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
     """The states of an update follow one another in a valid order."""
 
     rule = "update states change in a valid order"
-    follows = (Service,)
+    watched_kinds = (Service,)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         for change in self._history.other_changes:
@@ -199,7 +199,7 @@ class UpdatesTolerateFailures(HistoryInvariant):
                 for task in tasks
                 if task.desired_state <= TaskState.RUNNING
                 and task.status.state <= TaskState.RUNNING
-                and (not task.node_id or keeps_tasks(history.nodes.get(task.node_id)))
+                and (not task.node_id or is_up_and_undrained(history.nodes.get(task.node_id)))
                 and task.spec.container != wanted.container
             }
         )
@@ -254,7 +254,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
         self._check_order(task, service, config)
         run.under_way[task.id] = None
         self.checked += 1
-        since = self._history.now - earliest_timeout(config.delay)
+        since = self._history.now - wait_of_fast_clock(config.delay)
         run.delayed = [at for at in run.delayed if at > since]
         at_once = len(run.under_way) + len(run.delayed)
         if config.parallelism and at_once > config.parallelism:
@@ -281,7 +281,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
             len(old_tasks) == 1
             and old_tasks[0].status.state <= TaskState.RUNNING
             and old_tasks[0].spec_version != new.spec_version
-            and history.is_steady(old_tasks[0].node_id)
+            and history.was_up_for_a_while(old_tasks[0].node_id)
             and history.has_stayed(old_tasks[0])
             # when its node changes, a global service's outdated task is replaced at once
             and (new.slot > 0 or not history.has_just_changed(old_tasks[0].node_id))
@@ -320,7 +320,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
             period = DEFAULT_MONITOR if monitor is None else monitor
             self.checked += 1
             watched = self._history.now - run.last
-            if watched < earliest_timeout(period):
+            if watched < wait_of_fast_clock(period):
                 message = f"is complete after {watched / 1e9:.1f} s of monitoring"
                 message += f" instead of {period / 1e9:g} s"
                 self.fail(f"update of {service.spec.name} {message}")
@@ -339,11 +339,13 @@ class UpdatesRespectParallelism(HistoryInvariant):
             return
         now, mode = self._history.now, service.spec.mode
         monitor = DEFAULT_MONITOR if config.monitor is None else config.monitor
-        begun = now - earliest_timeout(monitor if config.delay < monitor else config.delay + SECOND)
+        begun = now - wait_of_fast_clock(
+            monitor if config.delay < monitor else config.delay + SECOND
+        )
         counted = [
             ended
             for since, ended in failed
-            if max(ended, begun) - since < earliest_timeout(monitor) and now - ended > SECOND
+            if max(ended, begun) - since < wait_of_fast_clock(monitor) and now - ended > SECOND
         ]
         slots = mode.replicas if isinstance(mode, Replicated) else len(self._history.nodes)
         if len(counted) > slots * (config.max_failure_ratio + 0.001):

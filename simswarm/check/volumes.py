@@ -41,7 +41,7 @@ class VolumesOnlyWhereNeeded(HistoryInvariant):
     allowed."""
 
     rule = "volumes only where needed"
-    follows = (Task, Volume)
+    watched_kinds = (Task, Volume)
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)

@@ -92,7 +92,10 @@ class PlanChooser:
         return self.pick(*kinds)
 
     def crash_event(self) -> str:
-        """Draw an event at which a member crashes."""
+        """Draw an event at which a member crashes, such as a snapshot being begun or stored.
+
+        `effect` (after a number of messages and writes) is left out: it has a generator of its own.
+        """
         snapshots = ("snapshot", "stored")  # listed again below, so that they are twice as likely
         excluded = ["effect", *(() if self.plan.snapshot_every else snapshots)]
         excluded += () if self.plan.spares else ("config",)

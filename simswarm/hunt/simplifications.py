@@ -109,7 +109,7 @@ def _simplify_seed(shrinker: PlanShrinker) -> None:
 
 def _with_members(plan: Plan, members: int) -> Plan:
     """Reduce a plan to fewer members, if its faults name none of the others."""
-    smaller = replace(plan, members=members, core=0, core_first=0)
+    smaller = replace(plan, members=members, core=0, core_first=0)  # all are healed in the end
     gone = [name for name in plan.names if name not in smaller.names]
     kept = [fault for fault in plan.faults if not any(name in gone for name in targets(fault))]
     return replace(smaller, faults=tuple(kept)) if len(kept) == len(plan.faults) else plan

@@ -18,7 +18,8 @@ from simswarm.base.values import Labels, Value
 Path = tuple[str | int, ...]
 """A place in a stack file: `("services", "web", "ports", 0)`."""
 Purpose = Literal["deploy", "config", "config without variables"]
-"""The command for which files are read: `stack deploy`, or `stack config`."""
+"""The command for which files are read: `stack deploy`, `stack config`, or `stack config
+--skip-interpolation`."""
 IgnoredKeys = tuple[tuple[str, Any], ...]
 """Keys with their values that only `docker stack config` shows."""
 Environment = tuple[tuple[str, str | None], ...]
@@ -90,7 +91,7 @@ class Resources(Value, frozen=True):
     """Limits or reservations of a task."""
 
     cpus: str = ""
-    """As written: the conversion refuses what is no number."""
+    """As written: the conversion refuses values that aren't numbers."""
     memory: int = 0
     pids: int = 0
     generic_resources: tuple[GenericResource | None, ...] = ()

@@ -5,7 +5,7 @@
     one append, then wait for an    many appends under way,
     answer or a heartbeat's answer  `next` runs ahead of `match`
 
-              what it needs next is compacted      acknowledged: the logs meet
+              what it needs next is compacted      acknowledged: it can continue with the log
     PROBE ────────────────────────> SNAPSHOT ─────────────────────────────> REPLICATE
                                     nothing more until it is told that the snapshot arrived or
                                     failed, or until a timeout

@@ -4,8 +4,8 @@
     again                simswarm run .simswarm/failures/test_web-3e1d.swarm.yaml
     look                 simswarm replay .simswarm/failures/test_web-3e1d.swrun
 
-Every run in a test is registered here (`remember`). The newest one is the one that failed, because
-hypothesis runs its smallest example last.
+Every run in a test is registered here. The newest one is the one that failed, because hypothesis
+runs its smallest example last.
 
 Invariants:
     I1. The saved scenario is complete: it needs neither the test nor its seed.
@@ -30,14 +30,14 @@ _LONGEST_NAME = 60
 class Source(Protocol):
     """A run in a test that can be written as a scenario."""
 
-    def scenario_text(self, name: str, beside: Path) -> str:
+    def scenario_text(self, name: str, folder: Path) -> str:
         """Return a scenario that repeats the run, for a file in the folder `beside`."""
 
 
 _remembered: list[Source] = []
 
 
-def remember(source: Source) -> None:
+def save_if_test_fails(source: Source) -> None:
     """Register a run of the present test."""
     _remembered[:] = [source]
 

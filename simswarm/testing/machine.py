@@ -35,7 +35,7 @@ from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import MILLISECOND, format_duration
 from simswarm.model.objects import TaskState
 from simswarm.runner.cluster import NotConverged
-from simswarm.testing.failures import remember
+from simswarm.testing.failures import save_if_test_fails
 from simswarm.testing.recorded import RecordedCluster
 from simswarm.testing.workload import IMAGES
 
@@ -78,7 +78,7 @@ class SwarmMachine(RuleBasedStateMachine):
     def form(self, seed: int) -> None:
         """Start a swarm."""
         self.swarm = RecordedCluster(self.managers, self.workers, seed, **self.settings_of_cluster)
-        remember(self)
+        save_if_test_fails(self)
 
     @property
     def nodes(self) -> list[str]:
@@ -271,9 +271,9 @@ class SwarmMachine(RuleBasedStateMachine):
 
     # ── failures ─────────────────────────────────────────────────────────────────────────────
 
-    def scenario_text(self, name: str = "falsifying", beside: Path | None = None) -> str:
+    def scenario_text(self, name: str = "falsifying", folder: Path | None = None) -> str:
         """Return the events so far as a scenario."""
-        return self.swarm.scenario(name, expect=self._expect, beside=beside)
+        return self.swarm.scenario(name, expect=self._expect, beside=folder)
 
     @contextmanager
     def _reproducible(self) -> Iterator[None]:

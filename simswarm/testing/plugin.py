@@ -112,14 +112,14 @@ def new_swarm(pytestconfig: pytest.Config) -> Callable[..., RecordedCluster]:
     forced_seed: int | None = pytestconfig.getoption("simswarm_seed")
 
     def make(*args: Any, **settings: Any) -> RecordedCluster:
-        from simswarm.testing.failures import remember
+        from simswarm.testing.failures import save_if_test_fails
         from simswarm.testing.recorded import RecordedCluster
 
         if forced_seed is not None:
             settings["seed"] = forced_seed
             args = args[:2]
         made = RecordedCluster(*args, **settings)
-        remember(made)
+        save_if_test_fails(made)
         return made
 
     return make

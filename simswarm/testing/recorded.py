@@ -150,9 +150,9 @@ class RecordedCluster(Cluster):
         parts["until"] = format_duration(self._runner.world.t // MICROSECOND * MICROSECOND)
         return as_file(parts)
 
-    def scenario_text(self, name: str, beside: Path) -> str:
+    def scenario_text(self, name: str, folder: Path) -> str:
         """Return the scenario of a failed test (`failures.py`)."""
-        return self.scenario(name, beside=beside)
+        return self.scenario(name, beside=folder)
 
     def replay(self, text: str) -> tuple[Run, bool]:
         """Run a scenario of this swarm, and return True if it reached exactly the same state."""

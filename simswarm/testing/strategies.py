@@ -9,11 +9,11 @@ choice first. Leaving one fault out doesn't move the others, and a failure shrin
 of events. At the end all faults are undone, and the swarm must converge.
 
 Invariants:
-    I1. Every generated scenario can run, and its text is complete.
+    I1. Every generated scenario can run, and its text alone repeats the run.
 
 Source: swarm testing (Groce et al., 2012): the kinds of faults are drawn first. Not here: services
-and changes to them (`workload.py`), the time limit for convergence (`bound.py`), swarms that are
-controlled rule by rule (`machine.py`).
+and changes to them (`workload.py`), the time limit for convergence (`bound.py`), Hypothesis's
+stateful tests (`machine.py`).
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import as_file
 from simswarm.scenario.model import Scenario
 from simswarm.testing.bound import settling_bound
-from simswarm.testing.failures import remember
+from simswarm.testing.failures import save_if_test_fails
 from simswarm.testing.workload import (
     SPANS,
     Chooser,
@@ -42,10 +42,10 @@ from simswarm.testing.workload import (
     Event,
     Kind,
     draw_services,
+    final_updates,
     images,
     long_running,
     operation,
-    repairs,
 )
 
 SLOT = 500
@@ -72,7 +72,7 @@ class Drawn:
         """The scenario's events."""
         return list(self.parts.get("events", ()))
 
-    def scenario_text(self, name: str, beside: Path) -> str:
+    def scenario_text(self, name: str, folder: Path) -> str:
         """Return the scenario of a failed test (`failures.py`)."""
         return as_file({"simswarm": 1, **self.parts, "name": name})
 
@@ -208,7 +208,7 @@ def scenarios(
     last: list[Event] = []
     if operations and long_running(services):
         done = _draw_events(choose, (partial(operation, services=services),), 4)
-        last = repairs(services, done)
+        last = final_updates(services, done)
         events += done
     parts: dict[str, Any] = {
         "name": "drawn",
@@ -262,11 +262,11 @@ def simulate(
         AssertionError: an invariant or expectation did not hold; the message says which.
     """
     if isinstance(scenario, Drawn):
-        remember(scenario)
+        save_if_test_fails(scenario)
         done = run(scenario.text, seed)
     else:
         done = run(scenario, seed)
-        remember(_FinishedRun(done))
+        save_if_test_fails(_FinishedRun(done))
     if check:
         wrong = broken(done)
         assert not wrong, "\n".join([f"verdict: {done.verdict}", *wrong])
@@ -279,7 +279,7 @@ class _FinishedRun:
     def __init__(self, done: Run) -> None:
         self._done = done
 
-    def scenario_text(self, name: str, beside: Path) -> str:
+    def scenario_text(self, name: str, folder: Path) -> str:
         """Return the scenario of a failed test (`failures.py`)."""
         return self._done.lock()
 

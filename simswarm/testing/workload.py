@@ -99,7 +99,7 @@ def operation(choose: Chooser, services: Services) -> Event:
     return {"update": {"service": name, "force": True}}
 
 
-def repairs(services: Services, events: Sequence[Event]) -> list[Event]:
+def final_updates(services: Services, events: Sequence[Event]) -> list[Event]:
     """Return an operator's last commands: services that were changed get a good image by a forced
     update, as soon as the swarm accepts commands. (Swarm's scheduler drops tasks that were pending
     when their service changed, and a paused update waits for an operator.)"""

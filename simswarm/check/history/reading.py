@@ -1,6 +1,6 @@
 """Reads histories of client operations, the input of the linearizability checker, from NDJSON.
 
-Each line is one operation. Every mistake is reported with its line, its column and a hint.
+Each line is one operation. Its first mistake is reported with line, column and a hint.
 
     {"client": 1, "op": "write", "key": "x", "input": 3, "output": null, "start": 0.1, "end": 0.4}
 
@@ -50,7 +50,7 @@ def read(lines: Iterable[bytes], name: str) -> list[Line]:
     """Return the operations of a file; blank lines are skipped.
 
     Raises:
-        BadHistory: with all mistakes, up to `SHOWN`.
+        BadHistory: with the first mistake of each line, for up to `SHOWN` lines.
     """
     operations: list[Line] = []
     errors: list[str] = []

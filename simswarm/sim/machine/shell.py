@@ -23,7 +23,7 @@ from simswarm.base.engine import ContainerConfig, ContainerFile
 from simswarm.base.time import HOUR, MINUTE, SECOND, Duration
 
 COMMAND_LIMIT = 10_000
-"""A process is followed for this many commands, so that an endless loop needs bounded memory."""
+"""At most this many commands of a process are interpreted, so that an endless loop ends."""
 TEXT_LIMIT = 8192
 DEPTH_LIMIT = 16
 FOREVER: Duration = 100_000 * HOUR

@@ -13,7 +13,7 @@ from simswarm.sim.traffic.requests import NO_ROUTE, REFUSED, UNKNOWN_HOST, Reque
 
 
 def find_route(entry: str, tables: NodeNetworks, request: Request, entropy: Entropy) -> Route:
-    """Return the route that the entry node chooses; it has no `node` if an entry is missing."""
+    """Return the route that the entry node chooses; it has no `node` if a lookup fails."""
     if request.via == "host":
         return Route(node=entry if request.port else "")
     if request.via == "ingress":
@@ -28,7 +28,7 @@ def find_peer(entry: str, tables: NodeNetworks, route: Route) -> Route:
     """Add the node that has a route's address, if the entry node knows it."""
     overlay = tables.overlays.get(route.network)
     host = None if overlay is None or not route.address else overlay.host_of(route.address)
-    return route if host is None else route._replace(node=host or entry)
+    return route if host is None else route._replace(node=host or entry)  # "": on this node
 
 
 def routing_error(route: Route) -> str:
