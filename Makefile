@@ -3,26 +3,35 @@ PYTHON ?= python3
 VENV   := .venv
 BIN    := $(VENV)/bin
 PIP    := $(BIN)/python -m pip --disable-pip-version-check --quiet
+# Each worker gets tests that follow each other, so few fixtures of modules are built twice.
+PARALLEL := $(BIN)/python -m pytest -n 2 --dist worksteal
 
-.PHONY: demo test test-long soak lint docs coverage mutation fuzz bench figures release lock clean
+.PHONY: demo test test-quick test-long determinism soak lint docs coverage mutation fuzz bench \
+  figures release lock clean
 
 demo: $(VENV)/.demo
 	$(BIN)/simswarm demo
 
-test: $(VENV)/.test lint
-	$(BIN)/python -m pytest -n 2 -m "not slow" -rs --ignore=tests/live
-	$(BIN)/python -m pytest -m "not slow" -rs tests/live  # real time: alone on the machine
+# Live tests run in real time, so nothing else runs beside them. Other steps share the two cores.
+test: $(VENV)/.test
+	$(MAKE) --jobs 2 lint test-quick
+	$(BIN)/python -m pytest -m "not slow" -rs tests/live
+
+test-quick: $(VENV)/.test
+	$(PARALLEL) -m "not slow" -rs --ignore=tests/live
 
 test-long: $(VENV)/.test
-	$(BIN)/python -m pytest -n 2 --dist worksteal -m "slow and not soak" -rs --durations 10 \
-	  --ignore=tests/live --ignore=tests/hunt  # the zoo: python -m benchmarks.detection
-	$(BIN)/python -m pytest -m "slow and not soak" -rs tests/live
+	$(PARALLEL) -m "slow and not soak" -rs --durations 10 --ignore=tests/live
+	$(BIN)/python -m pytest -m "slow and not soak" -rs --durations 5 tests/live
+	$(MAKE) --jobs 2 determinism docs coverage
+
+determinism: $(VENV)/.test
 	$(BIN)/python -m tests.determinism
-	$(MAKE) coverage
 
 # Long random searches. Each call draws other examples; what it finds becomes a test.
 soak: $(VENV)/.test
-	SIMSWARM_LONG=1 $(BIN)/python -m pytest -n 2 --dist worksteal -m soak --durations 0
+	SIMSWARM_LONG=1 $(PARALLEL) -m soak --durations 0 --ignore=tests/live
+	SIMSWARM_LONG=1 $(BIN)/python -m pytest -m soak --durations 0 tests/live
 	SIMSWARM_LONG=1 $(BIN)/python -m tests.determinism
 
 lint: $(VENV)/.test

@@ -3,6 +3,7 @@ alike; the long one (SIMSWARM_LONG=1, `make soak`) draws other examples in every
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 
@@ -11,6 +12,9 @@ from hypothesis import HealthCheck, settings
 
 # a suite started in the background inherits an ignored SIGINT, and so would every process it starts
 signal.signal(signal.SIGINT, signal.default_int_handler)
+
+# With Python's default of 700, garbage collection takes a fifth of the time before the first test.
+gc.set_threshold(50_000)
 
 _SLOW = [HealthCheck.too_slow, HealthCheck.data_too_large]
 settings.register_profile(
@@ -26,3 +30,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
     """Mark searches as slow tests too, so that `not slow` leaves them out."""
     if item.get_closest_marker("soak"):
         item.add_marker("slow")
+
+
+def pytest_collection_finish() -> None:
+    """Keep the imported modules and the collected tests out of later searches for garbage."""
+    gc.freeze()

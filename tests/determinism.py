@@ -1,20 +1,24 @@
 """Same scenario and seed, same digest: whatever the hashes, Python, process or trace level.
 
-    python -m tests.determinism              the whole matrix (part of the longer suite)
-    python -m tests.determinism digests …    one process's digests, as JSON (what the matrix calls)
+    python -m tests.determinism              the matrix (part of the longer suite)
+    python -m tests.determinism JOB FILE…    one process's digests, as JSON (what the matrix calls)
 
-For every shipped scenario: PYTHONHASHSEED 0, 1 and random; every supported Python that is on this
-machine (in a virtual environment of its own, kept in .venvs/); many runs in one process or a
-process each; both trace levels; a replay with `--verify`; forks with nothing injected, stopped at
-random moments and continued. Another seed must give another digest. Two processes run at a time.
+Every shipped scenario is run once, for a baseline and a bundle. Then it is run with the full trace,
+stopped at random moments and continued as a fork with nothing injected; and its bundle is replayed
+with `--verify`. Each of the two has its own PYTHONHASHSEED, the scenarios in reverse order, and
+another supported Python if this machine has one (in a virtual environment, kept in .venvs/).
+Every seventh scenario is also run and replayed in a process of its own, and must give another
+digest with another seed. Two processes run at a time.
 
-Each process changes several of these conditions at once. With SIMSWARM_LONG=1 (`make soak`) each is
-also changed alone, which shows the cause of a difference.
+With SIMSWARM_LONG=1 (`make soak`) every scenario gets every comparison and more forks, and each
+condition is also changed alone, which shows the cause of a difference.
 """
 
 from __future__ import annotations
 
 import argparse
+import gc
+import io
 import json
 import os
 import random
@@ -24,14 +28,24 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import redirect_stdout
 from pathlib import Path
+
+from simswarm.base.time import SECOND
+from simswarm.cli.app import run as simswarm
+from simswarm.runner.fork import forked
+from simswarm.runner.results.bundle import Bundle
+from simswarm.runner.runner import ScenarioRunner, play
+from simswarm.scenario.loading.load import load_scenario
 
 ROOT = Path(__file__).resolve().parents[1]
 VERSIONS = ("3.11", "3.12", "3.13")
 IS_LONG = bool(os.environ.get("SIMSWARM_LONG"))
 FORKS = 20 if IS_LONG else 4
-"""Forks of each scenario; `make soak` runs the larger number."""
+"""Moments at which each scenario is stopped."""
+SAMPLE_STEP = 1 if IS_LONG else 7
 PROCESSES = 2
+Digests = dict[str, str]
 
 
 def shipped() -> list[str]:
@@ -39,63 +53,68 @@ def shipped() -> list[str]:
     return sorted(str(path.relative_to(ROOT)) for path in (ROOT / "scenarios").rglob("*.yaml"))
 
 
-def digests(
-    files: list[str], seed: int | None, level: str, fork_shares: list[float]
-) -> dict[str, str]:
-    """Return the digest of each file, or `refused` if it can't run yet.
-
-    `fork_shares` are the parts of the run (0 to 1) after which it is forked. If a fork has another
-    digest than its run, the result is that digest and the share.
-    """
-    from simswarm.base.errors import ScenarioError
-    from simswarm.runner.fork import forked
-    from simswarm.runner.runner import ScenarioRunner, play
-    from simswarm.scenario.loading.load import load_scenario
-
-    found = {}
-    for file in files:
-        try:
-            scenario = load_scenario(ROOT / file, {"x-trace": level}, runnable=True)
-        except ScenarioError:
-            found[file] = "refused"
-            continue
-        run = play(scenario, seed=seed)
-        found[file] = run.digest
-        for share in fork_shares:
-            moment = int(run.result["simulated_seconds"] * share * 1e9)
-            runner = ScenarioRunner(forked(scenario, moment, []), seed=seed)
-            runner.form()
-            runner.advance(moment)
-            runner.play()
-            digest = runner.finish().digest
-            if digest != run.digest:
-                found[file] = f"{digest} after a fork at {share:.1%}"
-    return found
+def bundle_of(file: str, folder: Path) -> Path:
+    """Return the path of the baseline's bundle of a scenario."""
+    return folder / f"{file.replace(os.sep, '-')}.swrun"
 
 
-def elsewhere(python: str, hash_seed: str, files: list[str], *options: str) -> dict[str, str]:
-    """The digests that a process of its own finds."""
-    words = [python, "-m", "tests.determinism", "digests", *files, *options]
+def saved(file: str, options: argparse.Namespace) -> str:
+    """Run a scenario and save its bundle; return the digest."""
+    run = play(load_scenario(ROOT / file, {"x-trace": options.level}, runnable=True))
+    run.save(bundle_of(file, options.bundles))
+    return run.digest
+
+
+def played(file: str, options: argparse.Namespace) -> str:
+    """Run a scenario with a stop after each share (0 to 1) of its length; return the digest."""
+    scenario = load_scenario(ROOT / file, {"x-trace": options.level}, runnable=True)
+    length = Bundle(bundle_of(file, options.bundles)).result["simulated_seconds"] * SECOND
+    moments = sorted(int(length * share) for share in options.fork_shares)
+    for moment in moments:
+        scenario = forked(scenario, moment, [])
+    runner = ScenarioRunner(scenario, seed=options.seed)
+    runner.form()
+    for moment in moments:
+        runner.advance(moment)
+    runner.play()
+    return runner.finish().digest
+
+
+def replayed(file: str, options: argparse.Namespace) -> str:
+    """Replay the baseline's bundle with `--verify`; return the digest."""
+    with redirect_stdout(io.StringIO()) as output:
+        code = simswarm(["-q", "replay", str(bundle_of(file, options.bundles)), "--verify"])
+    return _verified(code, output.getvalue())
+
+
+def alone(file: str, _: argparse.Namespace) -> str:
+    """Run a scenario and replay its bundle, each in a process of its own; return the digest."""
+    run = [sys.executable, "-m", "simswarm", "-q"]
+    with tempfile.TemporaryDirectory() as folder:
+        subprocess.run([*run, "run", file, "--out", folder], capture_output=True, check=False)
+        bundle = next(Path(folder).glob("*.swrun"))
+        words = [*run, "replay", str(bundle), "--verify"]
+        done = subprocess.run(words, capture_output=True, text=True, check=False)
+    return _verified(done.returncode, done.stdout)
+
+
+def _verified(code: int, output: str) -> str:
+    """Return the digest that `replay --verify` found identical, or else its code and output."""
+    return output.split()[-1] if code == 0 and "identical" in output else f"exit {code}: {output}"
+
+
+JOBS = {job.__name__: job for job in (saved, played, replayed, alone)}
+
+
+def elsewhere(python: str, hash_seed: str, *arguments: str) -> Digests:
+    """Return the digests that a job finds in a process of its own."""
+    words = [python, "-m", "tests.determinism", *arguments]
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(ROOT)}
     done = subprocess.run(words, cwd=ROOT, env=environment, capture_output=True, check=False)
     if done.returncode:
         sys.exit(f"{' '.join(words)}\n{done.stderr.decode()}")
-    found: dict[str, str] = json.loads(done.stdout)
+    found: Digests = json.loads(done.stdout)
     return found
-
-
-def is_replayed(file: str, digest: str) -> bool:
-    """Run a scenario in a process of its own; return True if `replay --verify` finds its bundle
-    identical, with this digest."""
-    run = [sys.executable, "-m", "simswarm", "-q"]
-    with tempfile.TemporaryDirectory() as folder:
-        subprocess.run([*run, "run", file, "--out", folder], cwd=ROOT,
-                       capture_output=True, check=False)  # fmt: skip
-        bundle = next(Path(folder).glob("*.swrun"))
-        done = subprocess.run([*run, "replay", str(bundle), "--verify"], cwd=ROOT,
-                              capture_output=True, check=False)  # fmt: skip
-    output = (done.stdout + done.stderr).decode()
-    return done.returncode != 5 and "identical" in output and digest in output
 
 
 def pythons() -> Iterator[tuple[str, str]]:
@@ -136,69 +155,62 @@ def _interpreter(version: str) -> str | None:
 class Matrix:
     """Comparisons with one baseline, counted."""
 
-    def __init__(self, processes: ThreadPoolExecutor) -> None:
+    def __init__(self, processes: ThreadPoolExecutor, bundles: str) -> None:
         self.processes = processes
-        self.files = shipped()
-        self.baseline = elsewhere(sys.executable, "0", self.files)
+        self.bundles = bundles
+        self.baseline: Digests = {}
         self.passed = self.failed = 0
-        running = [file for file in self.files if self.baseline[file] != "refused"]
-        print(f"{len(running)} of {len(self.files)} scenarios can run")
-        self.files = running
 
-    def start(self, python: str, hash_seed: str, *options: str) -> Future[dict[str, str]]:
+    def start(
+        self, python: str, hash_seed: str, job: str, files: list[str], *options: str
+    ) -> Future[Digests]:
         """Find digests in a process of its own, as soon as another one has ended."""
-        return self.processes.submit(elsewhere, python, hash_seed, self.files, *options)
+        arguments = (job, *files, "--bundles", self.bundles, *options)
+        return self.processes.submit(elsewhere, python, hash_seed, *arguments)
 
-    def compare(self, what: str, found: Future[dict[str, str]], *, equal: bool = True) -> None:
+    def compare(self, what: str, found: Future[Digests], *, equal: bool = True) -> None:
         """Count the digests that are the baseline's; if not `equal`, those that are not."""
-        compared = 0
         for file, digest in found.result().items():
-            held = (digest == self.baseline[file]) is equal
-            self._count(held, f"{what}: {file} ({digest})")
-            compared += 1
-        print(f"{what}: {compared} compared", flush=True)
-
-    def replay(self) -> None:
-        """Replay a bundle of each scenario with --verify."""
-        results = self.processes.map(is_replayed, self.files, map(self.baseline.get, self.files))
-        for file, identical in zip(self.files, results, strict=True):
-            self._count(identical, f"replay: {file}")
-        print(f"replay --verify: {len(self.files)} compared", flush=True)
-
-    def _count(self, held: bool, what: str) -> None:
-        if held:
-            self.passed += 1
-        else:
-            self.failed += 1
-            print(f"DIFFERS  {what}", flush=True)
+            if (digest == self.baseline[file]) is equal:
+                self.passed += 1
+            else:
+                self.failed += 1
+                print(f"DIFFERS  {what}: {file} ({digest})", flush=True)
+        print(f"{what}: {len(found.result())} compared", flush=True)
 
 
-def matrix() -> int:
-    """Compare everything with everything; return 0 if all held."""
-    with ThreadPoolExecutor(PROCESSES) as processes:
-        table = Matrix(processes)
-        mine = sys.executable
+def matrix(files: list[str]) -> int:
+    """Make all comparisons; return 0 if all held."""
+    mine, backwards, sample = sys.executable, files[::-1], files[::SAMPLE_STEP]
+    moments = random.Random(1)
+    shares = [f"{moments.random():.6f}" for _ in range(FORKS)]
+    with tempfile.TemporaryDirectory() as bundles, ThreadPoolExecutor(PROCESSES) as processes:
+        table = Matrix(processes, bundles)
+        baseline = table.start(mine, "0", "saved", files)
         versions = dict(pythons())
+        same = {"a process each": table.start(mine, "random", "alone", sample)}
+        table.baseline = baseline.result()
         others = [*versions.items(), ("as here", mine), ("as here", mine)]
-        moments = random.Random(1)
-        shares = [f"{moments.random():.6f}" for _ in range(FORKS)]
-        same = {}
-        for number, (hash_seed, level) in enumerate((("1", "full"), ("random", "normal"))):
-            version, python = others[number]
-            forks = shares[number::2]
-            what = (
-                f"Python {version}, PYTHONHASHSEED {hash_seed}, {level} trace, {len(forks)} forks"
-            )
-            same[what] = table.start(python, hash_seed, "--level", level, "--fork-shares", *forks)
+        version, python = others[0]
+        same[f"Python {version}, PYTHONHASHSEED 1, full trace, {FORKS} forks"] = table.start(
+            python, "1", "played", backwards, "--level", "full", "--fork-shares", *shares
+        )
+        version, python = others[1]
+        same[f"Python {version}, PYTHONHASHSEED random, replay --verify"] = table.start(
+            python, "random", "replayed", backwards
+        )
         if IS_LONG:
-            same["PYTHONHASHSEED 1"] = table.start(mine, "1")
-            same["full trace"] = table.start(mine, "0", "--level", "full")
-            same |= {f"Python {name}": table.start(path, "0") for name, path in versions.items()}
-        other = table.start(mine, "0", "--seed", "987654")
+            same["PYTHONHASHSEED 1"] = table.start(mine, "1", "played", files)
+            same["full trace"] = table.start(mine, "0", "played", files, "--level", "full")
+            for version, python in versions.items():
+                same[f"Python {version}"] = table.start(python, "0", "played", files)
+            for share in shares:
+                forks = ("--fork-shares", share)
+                same[f"a fork at {share}"] = table.start(mine, "0", "played", files, *forks)
+        other = table.start(mine, "0", "played", sample, "--seed", "987654")
         for what, found in same.items():
             table.compare(what, found)
         table.compare("another seed", other, equal=False)
-        table.replay()
     print(f"{table.passed} passed, {table.failed} failed")
     return 1 if table.failed or not table.passed else 0
 
@@ -206,15 +218,18 @@ def matrix() -> int:
 def main() -> int:
     """The command line."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("command", nargs="?", choices=("matrix", "digests"), default="matrix")
-    parser.add_argument("files", nargs="*")
+    parser.add_argument("job", nargs="?", choices=("matrix", *JOBS), default="matrix")
+    parser.add_argument("files", nargs="*", help="all shipped scenarios by default")
+    parser.add_argument("--bundles", type=Path, help="the folder of the baseline's bundles")
     parser.add_argument("--seed", type=int)
     parser.add_argument("--level", default="normal")
     parser.add_argument("--fork-shares", type=float, nargs="*", default=[])
-    chosen = parser.parse_args()
-    if chosen.command == "matrix":
-        return matrix()
-    print(json.dumps(digests(chosen.files, chosen.seed, chosen.level, chosen.fork_shares)))
+    options = parser.parse_args()
+    files = options.files or shipped()
+    if options.job == "matrix":
+        return matrix(files)
+    gc.set_threshold(200_000)  # as the command line does
+    print(json.dumps({file: JOBS[options.job](file, options) for file in files}))
     return 0
 
 

@@ -79,6 +79,7 @@ def test_a_bad_file_is_answered_with_its_problems(cli, here):
     assert problem["hint"] == "did you mean 'workers'?"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     [
@@ -131,6 +132,7 @@ def test_verbose_says_how_often_invariants_were_looked_at(cli):
     assert "election safety: held, checked" in out
 
 
+@pytest.mark.slow
 def test_ctrl_c_keeps_what_was_run(here):
     going = started(here, "run", "tiny.yaml", "--until", "2000h", stderr=subprocess.PIPE)
     assert any("simulated" in str(line) for line in going.stderr), "it says how far it is"

@@ -25,6 +25,7 @@ def took(body: str) -> int:
     return round(found["measured"] * 1e9)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("events", "expectation"),
     [

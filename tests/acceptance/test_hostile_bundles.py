@@ -73,10 +73,12 @@ def test_a_zip_bomb_is_not_unpacked(codes):
     assert set(codes(views__0099=b"0" * 100_000_000).values()) == {2}
 
 
+@pytest.mark.slow
 def test_a_foreign_part_is_left_alone(codes):
     assert set(codes(evil=b"0" * 100_000_000).values()) <= {0, 1, 3}
 
 
+@pytest.mark.slow
 def test_a_trace_that_is_one_endless_line_is_damaged(codes):
     ends = codes(**{"trace.ndjson.gz": gzip.compress(b"0" * 100_000_000)})
     assert ends["trace"] == ends["plot"] == ends["diff"] == 2
@@ -131,14 +133,16 @@ def test_a_part_that_is_there_twice_is_refused(good, tmp_path, capsys):
     assert "a part is there twice" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    "lock", [b"/etc/hostname", b"simswarm: 1\nstack: /etc/hostname\n", b"\xff", b"", b"[" * 5000]
+    "lock", [b"/etc/hostname", b"simswarm: 1\nstack: /etc/hostname\n", b"\xff", b"", b"[\n" * 5000]
 )
 def test_a_locked_scenario_reads_no_other_file(codes, lock, capsys):
     ends = codes(**{"scenario.lock.yaml": lock})
     assert ends["replay"] == ends["replay --to 2s"] == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "line",
     [
@@ -151,6 +155,7 @@ def test_records_that_are_none_end_in_2_or_are_shown(codes, line):
     assert set(codes(**{"trace.ndjson.gz": gzip.compress(line + b"\n")}).values()) <= {0, 1, 2, 3}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", [None, 5, [1], {"a": 1}])
 def test_results_of_another_shape_are_no_bug(codes, good, value):
     result = parts_of(good, "result.json")
@@ -162,6 +167,7 @@ def test_results_of_another_shape_are_no_bug(codes, good, value):
         ), field
 
 
+@pytest.mark.slow
 def test_flipped_bytes_never_end_in_a_bug(codes, good):
     rng = random.Random(1)
     whole = good.read_bytes()

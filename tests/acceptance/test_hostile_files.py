@@ -58,6 +58,7 @@ def test_no_file_that_is_opened_is_executed(trap, good, ends, tmp_path):
         assert ends("compare", tmp_path / name, good) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trap", ["yaml", "key", "pickle", "python"])
 def test_no_part_of_a_bundle_is_executed(trap, good, ends, tmp_path):
     hostile = traps(tmp_path / "mark")[trap]

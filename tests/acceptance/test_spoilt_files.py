@@ -90,6 +90,7 @@ def spoilt_lines(draw: st.DrawFn, lines: list[bytes]) -> bytes:
     return b"\n".join(lines) + b"\n"
 
 
+@pytest.mark.slow
 @FAST
 @given(data=st.data())
 def test_any_bundle_is_read_or_refused(parts, tmp_path, capsys, data):

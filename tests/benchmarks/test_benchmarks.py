@@ -22,6 +22,7 @@ def figures(name="c", **changes):
     return Figures(name, **(plain | changes))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [case.name for case in CASES])
 def test_every_case_runs_in_small(name):
     case = find(name).tiny()
@@ -36,6 +37,7 @@ def test_every_case_runs_in_small(name):
     assert (found.checked > 0) == case.watched
 
 
+@pytest.mark.slow
 def test_invariants_change_nothing_in_what_is_measured():
     assert measure(find("writes-25").tiny()).digest == measure(find("writes-25-bare").tiny()).digest
 
@@ -46,6 +48,7 @@ def test_a_violated_invariant_gives_no_result(monkeypatch):
         measure(find("idle-5").tiny())
 
 
+@pytest.mark.slow
 def test_a_case_runs_in_a_process_of_its_own_with_a_profile():
     found = run(find("writes-25"), tiny=True, profile=True)
     assert found.name == "writes-25"

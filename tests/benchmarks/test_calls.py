@@ -5,11 +5,14 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
+
 from benchmarks.calls import CASES, calls_per_event, regressions
 from benchmarks.running import ROOT
 from simswarm.raft import RawNode
 
 
+@pytest.mark.slow
 def test_calls_per_event_stay_within_the_committed_figures():
     command = [sys.executable, "-m", "benchmarks.calls"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)

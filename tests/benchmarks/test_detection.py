@@ -110,6 +110,7 @@ def test_the_control_hunts_the_correct_code(journal):
     assert (line["runs"], line["alarms"], line["verdicts"]["held"]) == (5, [], 5)
 
 
+@pytest.mark.slow
 def test_a_catalogue_has_its_own_page_with_a_budget_in_hunts(journal, tmp_path):
     journal.add(search("O10", runs=60, seed=7, invariant="running tasks are not deleted"))
     journal.add(search("O12", runs=61, seed=7, invariant="running tasks are not deleted"))

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from benchmarks.scale import TINY, growth, measure, page
 
 
+@pytest.mark.slow
 def test_all_phases_are_measured_and_their_growth_reported():
     small, large = (measure(*size) for size in TINY)
     names = [phase.name for phase in small.phases]

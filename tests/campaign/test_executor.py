@@ -90,6 +90,7 @@ def small_sweep(folder: Path) -> Sweep:
     return Sweep(plan(scenario, range(1, 9)), folder)
 
 
+@pytest.mark.slow
 def test_a_sweep_on_a_cluster_gives_the_rows_of_one_here(cluster, tmp_path):
     local, far = small_sweep(tmp_path / "local"), small_sweep(tmp_path / "far")
     with ThreadPoolExecutor(1) as pool:
@@ -103,6 +104,7 @@ def test_a_sweep_on_a_cluster_gives_the_rows_of_one_here(cluster, tmp_path):
     assert kept[0] == kept[1]
 
 
+@pytest.mark.slow
 def test_both_workers_get_jobs(cluster):
     with open_workers("dask", cluster.address, None) as workers:
         futures = [workers.submit(where) for _ in range(20)]

@@ -26,6 +26,7 @@ def effects(text: str) -> dict[str, Effect]:
     return {effect.input.path: effect for effect in found}
 
 
+@pytest.mark.slow
 def test_inputs_are_ranked_and_the_values_found_that_change_verdicts() -> None:
     found = effects(FILE)
     assert set(list(found)[:2]) == {'images["web:1"].pull', 'images["web:1"].start'}
@@ -37,6 +38,7 @@ def test_inputs_are_ranked_and_the_values_found_that_change_verdicts() -> None:
     assert found["cluster.network.latency"].input.guessed
 
 
+@pytest.mark.slow
 def test_verdict_that_fails_now_says_when_it_would_hold() -> None:
     found = effects(FILE.replace("pull: 1s", "pull: 4s"))
     [flip] = found['images["web:1"].pull'].flips

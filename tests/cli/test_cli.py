@@ -202,12 +202,14 @@ def test_an_interrupt_ends_in_130(cli, monkeypatch):
     assert (code, err) == (130, "interrupted\n")
 
 
+@pytest.mark.slow
 def test_verify_runs_again_in_a_second_process(cli):
     code, _, err = cli("run", "tiny.yaml", "--verify")
     assert code == 0
     assert "identical in a second process: sha256:" in err
 
 
+@pytest.mark.slow
 def test_a_run_that_is_not_the_same_again_ends_in_5_and_names_the_step(cli, monkeypatch):
     honest = determinism.ask_new_process
 
@@ -366,6 +368,7 @@ def test_predict_waits_between_an_event_and_its_consequence(cli, monkeypatch):
     assert "no leader for" in after.splitlines()[0]
 
 
+@pytest.mark.slow
 def test_the_program_tells_about_itself(cli):
     assert cli("--version")[1].startswith("simswarm 0.")
     assert "engine" in cli("--version")[1]
@@ -478,6 +481,7 @@ def test_wrong_variables_of_the_command_line_are_refused(cli, flags, message):
     assert message in err
 
 
+@pytest.mark.slow
 def test_a_sweep_names_failed_seeds_with_a_command_that_repeats_them(here, capsys):
     grid = "sweep: {seeds: 3..4, grid: {cluster.workers: [2]}, measure: [converged]}\n"
     (here / "late.yaml").write_text(SCENARIO.replace("14s", "1s") + grid)
@@ -550,6 +554,7 @@ def test_ctrl_c_keeps_bundle_and_trace_in_every_phase(
     assert (here / "t.ndjson").read_bytes().splitlines() == list(bundle.lines())
 
 
+@pytest.mark.slow
 def test_a_sweep_loads_no_library_that_it_does_not_use(here):
     words = ["sweep", "tiny.yaml", "--seeds", "1..1", "-j", "1", "--out", "o"]
     command = [sys.executable, "-X", "importtime", "-m", "simswarm", *words]

@@ -56,6 +56,7 @@ def file(tmp_path, monkeypatch):
     return str(path)
 
 
+@pytest.mark.slow
 def test_a_hunts_file_runs_like_any_scenario_and_tells_its_story(capsys, file):
     assert run(["run", file, "--verify"]) == 0
     out, told = capsys.readouterr()
@@ -103,6 +104,7 @@ def test_flags_and_commands_without_meaning_for_a_hunt_are_refused(words, file, 
     assert "hunt" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_what_is_found_is_told_with_what_is_necessary(capsys, tmp_path):
     assert run(["hunt", "--mutant", "R02", "-j", "1", "--out", str(tmp_path)]) == 1
     out, told = capsys.readouterr()
@@ -133,6 +135,7 @@ def stopped_after(seeds: int):
     return run
 
 
+@pytest.mark.slow
 def test_nothing_found_is_lost_when_making_it_small_is_stopped(capsys, tmp_path):
     words = ["--mutant", "R02", "-j", "1", "--out", str(tmp_path)]
     with pytest.MonkeyPatch.context() as patch:
@@ -231,6 +234,7 @@ def test_help_names_every_profile(capsys):
     assert {*PROFILES, *SWARM_MUTANTS} <= set(words)
 
 
+@pytest.mark.slow
 def test_a_counterexample_comes_with_its_steps_and_a_page(capsys, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     assert run(["hunt", "--mutant", "R02", "--jobs", "1"]) == 1

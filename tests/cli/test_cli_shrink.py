@@ -37,6 +37,7 @@ def folder(tmp_path, monkeypatch):
     return tmp_path
 
 
+@pytest.mark.slow
 def test_a_failed_run_becomes_the_smallest_scenario_that_fails_alike(capsys):
     assert run(["run", "late.yaml", "-q"]) == 1
     capsys.readouterr()
@@ -65,6 +66,7 @@ def test_what_was_made_small_fails_alike_100_times_out_of_100_and_elsewhere(caps
         assert json.loads(done.stdout)["digest"] == digest
 
 
+@pytest.mark.slow
 def test_the_scenario_itself_goes_to_stdout(capsys, folder):
     assert run(["run", "late.yaml", "-q"]) == 1
     capsys.readouterr()
@@ -104,6 +106,7 @@ def test_a_hunts_bundle_that_held_has_nothing_to_make_smaller(capsys, folder):
     assert "it passed" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_whole_swarm_is_hunted_by_its_file(capsys):
     words = ["hunt", "late.yaml", "--set", "events.off.at=100s", "-j", "1", "--format", "json"]
     code = run([*words, "--seeds", "60", "--profile", "process", "-q"])

@@ -58,6 +58,7 @@ def simswarm(line: str, missing: tuple[str, ...], folder: Path) -> subprocess.Co
     return python(COMMAND.format(words=line.split()), missing, folder)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", ["run web.yaml", "check web.yaml", "hunt --seeds 1 -j 1"])
 def test_simulated_runs_need_no_extra(line, tmp_path):
     (tmp_path / "web.yaml").write_text(SCENARIO)
@@ -65,6 +66,7 @@ def test_simulated_runs_need_no_extra(line, tmp_path):
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "package", "extra"),
     [

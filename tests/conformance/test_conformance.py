@@ -47,6 +47,7 @@ def both(tmp_path_factory: pytest.TempPathFactory) -> tuple[Played, Played]:
     return simulated, live
 
 
+@pytest.mark.slow
 def test_every_object_goes_through_the_same_states(both: tuple[Played, Played]) -> None:
     simulated, live = both
     assert sorted(live.sequences) == sorted(simulated.sequences)
@@ -58,6 +59,7 @@ def test_every_object_goes_through_the_same_states(both: tuple[Played, Played]) 
     assert differing == {}
 
 
+@pytest.mark.slow
 def test_clients_get_the_same_answers(both: tuple[Played, Played]) -> None:
     simulated, live = both
     assert live.answers == simulated.answers
@@ -65,10 +67,12 @@ def test_clients_get_the_same_answers(both: tuple[Played, Played]) -> None:
     assert live.answers["create on a worker"] == "CallFailedunavailable"
 
 
+@pytest.mark.slow
 def test_a_cancelled_call_gets_no_answer(both: tuple[Played, Played]) -> None:
     assert [played.answers["create ghost"] for played in both] == ["none", "none"]
 
 
+@pytest.mark.slow
 def test_an_fsync_error_halts_the_node_and_nothing_else(both: tuple[Played, Played]) -> None:
     for played in both:
         ((_, reason),) = played.sequences["crash m3"]
@@ -77,6 +81,7 @@ def test_an_fsync_error_halts_the_node_and_nothing_else(both: tuple[Played, Play
         assert sorted(halted) == ["crash m1", "crash m3", "crash w2"]
 
 
+@pytest.mark.slow
 def test_an_image_pull_of_two_minutes_is_waited_for(both: tuple[Played, Played]) -> None:
     for played in both:
         (preparing,) = played.times("task.state", service="slow", to="preparing")
@@ -84,6 +89,7 @@ def test_an_image_pull_of_two_minutes_is_waited_for(both: tuple[Played, Played])
         assert 120 * SECOND <= running - preparing < 123 * SECOND
 
 
+@pytest.mark.slow
 def test_timers_fire_at_the_same_times(both: tuple[Played, Played]) -> None:
     """Not only the same states: what a timer makes happen, happens when it does in simulation."""
     simulated, live = both
@@ -96,6 +102,7 @@ def test_timers_fire_at_the_same_times(both: tuple[Played, Played]) -> None:
             assert abs(one - other) < SECOND, (kind, one, other)
 
 
+@pytest.mark.slow
 def test_the_script_covers_what_it_says(both: tuple[Played, Played]) -> None:
     """The comparison is not of two empty traces."""
     found: Sequences = both[0].sequences

@@ -41,6 +41,7 @@ def test_a_bad_case_does_not_stop_the_others():
     assert "no such" in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", ["nonsense", "[]", '{"case": 1}', '{"case": 1, "input": 3}'])
 def test_a_malformed_line_is_reported_with_its_number(line):
     done = run("naming", "\n" + line + "\n")
@@ -67,6 +68,7 @@ def test_invalid_tokens_are_refused(text):
         parse_token(text)
 
 
+@pytest.mark.slow
 def test_the_former_name_of_the_module_gives_the_same_answers():
     lines = (VECTORS / "naming.jsonl").read_text()
     command = [sys.executable, "-m", "simswarm.door", "naming"]

@@ -20,6 +20,7 @@ RECORDED = [json.loads(line) for line in lzma.decompress(FILE.read_bytes()).spli
 PARTS = 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
 def test_lines_have_the_outcomes_of_the_real_client(part):
     wrong = {}

@@ -48,6 +48,7 @@ def carried_out(swarm: simswarm.Cluster, line: str) -> Done:
         return Done(getattr(error, "output", ""), str(error))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [1, 2, 3, 4, 5, 6])
 def test_the_same_words_as_docker(
     number: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -144,6 +144,7 @@ def said(read, text) -> str:
         return str(refusal)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("read", READERS)
 @given(text=st.one_of(st.text(max_size=12), st.text("0123456789.:-/=,ksmgb", max_size=12)))
 def test_any_text_is_read_or_refused(read, text):

@@ -54,6 +54,7 @@ def test_unsafe_and_wrong_options_are_refused(options, text, capsys):
     assert text in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_the_socket_of_a_running_server_is_left_alone(server):
     command = [sys.executable, "-m", "simswarm", "serve", "--socket", server.folder / "docker.sock"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120)
@@ -61,6 +62,7 @@ def test_the_socket_of_a_running_server_is_left_alone(server):
     assert server.get("/_ping") == b"OK"
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("openssl"), reason="needs openssl")
 def test_tls_requires_a_certificate_of_the_client(tmp_path):
     cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"

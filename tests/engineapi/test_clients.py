@@ -23,6 +23,7 @@ def sh(server, client):
     return output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stack", STACKS, ids=lambda path: path.stem)
 def test_a_stack_converges_survives_a_second_deploy_and_is_removed(server, sh, stack):
     networks = sh("docker network ls -q")
@@ -74,6 +75,7 @@ def test_run_needs_an_attachable_network(server, sh, client):
     assert sh("docker ps -aq; docker network rm shut open") == "shut\nopen\n"
 
 
+@pytest.mark.slow
 def test_docker_py_creates_swarms_again_and_again(tmp_path):
     with (
         served("--no-swarm", "--record", tmp_path / "session.yaml") as server,
@@ -112,6 +114,7 @@ def test_docker_py_creates_swarms_again_and_again(tmp_path):
     assert len(started) == 6
 
 
+@pytest.mark.slow
 def test_a_node_that_has_left_forgets_its_unlock_key():
     with served("--no-swarm") as server:
         for autolock in (True, False):
@@ -124,6 +127,7 @@ def test_a_node_that_has_left_forgets_its_unlock_key():
             server.post("/swarm/leave?force=1")
 
 
+@pytest.mark.slow
 def test_a_copy_of_a_swarm_runs_the_same_services(client, tmp_path, monkeypatch, capsys):
     with served("--set", "cluster.zones=[a, b]", "--set", "cluster.nodes.w2.cpus=1.5") as server:
         server.inject(drain="w3")
@@ -162,6 +166,7 @@ def test_a_copy_of_a_swarm_runs_the_same_services(client, tmp_path, monkeypatch,
     assert (node.cpus, node.labels["zone"]) == (1_500_000_000, "b")
 
 
+@pytest.mark.slow
 def test_init_writes_an_example_that_passes_and_overwrites_nothing(tmp_path):
     assert run(["init", str(tmp_path)]) == 0
     assert simswarm.run(tmp_path / "scenario.yaml").verdict == "pass"

@@ -52,6 +52,7 @@ def test_yaml_1_1_reads_the_same_words(folder):
     assert service["deploy"]["labels"]["on"] == "off"
 
 
+@pytest.mark.slow
 def test_a_served_copy_has_the_same_arguments_and_volume_names(folder):
     with served(folder / "scenario.yaml") as server:
         server.advance("30s")

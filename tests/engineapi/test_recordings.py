@@ -71,6 +71,7 @@ def test_the_simulation_gets_every_setting_that_answers_show():
         assert without_empty(stored) == without_empty(body)
 
 
+@pytest.mark.slow
 def test_the_recorded_operations_cause_the_recorded_events(server, client):
     streams = {record["id"]: record for record in records() if record["id"] in gaps.STREAMS}
     for line in streams["events-001"]["note"].partition(": ")[2].split(" ; "):

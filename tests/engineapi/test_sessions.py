@@ -26,6 +26,7 @@ def test_at_max_time_stands_still_until_a_client_polls(server):
     assert server.get("/simswarm/status")["time"] == pytest.approx(before + 0.5)
 
 
+@pytest.mark.slow
 def test_time_never_runs_ahead_of_its_factor():
     with served(speed="20x") as server:
         start, first = time.monotonic(), server.get("/simswarm/status")["time"]
@@ -106,6 +107,7 @@ def test_a_fork_starts_equal_and_goes_its_own_way(server):
     assert server.send("GET", "/services/forked").status == 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("speed", ["max", "5"])
 def test_a_session_with_concurrent_requests_replays_to_the_same_digest(tmp_path, speed):
     file = tmp_path / "session.yaml"
@@ -135,6 +137,7 @@ def test_a_session_with_concurrent_requests_replays_to_the_same_digest(tmp_path,
     assert file.stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.slow
 def test_injected_events_with_every_trigger_fire_and_replay(tmp_path):
     file = tmp_path / "session.yaml"
     with served("--set", "cluster.managers=1", "--record", file) as server:
@@ -196,6 +199,7 @@ def test_a_session_with_random_faults_replays():
         assert simswarm.run(session.recording()).digest == session.world.digest
 
 
+@pytest.mark.slow
 def test_a_node_that_is_down_keeps_its_id_and_the_records_of_its_tasks():
     with served() as server:
         server.create("web", replicas=6)

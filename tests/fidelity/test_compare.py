@@ -49,6 +49,7 @@ def wrong(found: Comparison) -> set[str]:
     return {f"{row.name.subject}: {row.name.what}" for row in found.differences}
 
 
+@pytest.mark.slow
 def test_recorded_and_simulated_worker_crash_are_the_same(simulated: list[History]) -> None:
     found = compare(read_recording(RECORDING), simulated, simulated[0])
     assert wrong(found) == set()
@@ -57,6 +58,7 @@ def test_recorded_and_simulated_worker_crash_are_the_same(simulated: list[Histor
     assert kinds == {"count", "order", "timer", "work"}
 
 
+@pytest.mark.slow
 def test_names_of_nodes_slots_and_images_do_not_matter(
     simulated: list[History], tmp_path: Path
 ) -> None:
@@ -141,6 +143,7 @@ PLANTED = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("plant", "caught"), PLANTED, ids=lambda one: getattr(one, "__name__", ""))
 def test_planted_difference_in_a_recording_is_caught(
     simulated: list[History],
@@ -151,6 +154,7 @@ def test_planted_difference_in_a_recording_is_caught(
     assert caught in wrong(compare(read_recording(rewritten(tmp_path, plant)), simulated))
 
 
+@pytest.mark.slow
 def test_step_that_only_one_side_has_is_reported(simulated: list[History], tmp_path: Path) -> None:
     path = rewritten(tmp_path, lambda records: [one for one in records if one["kind"] != "fault"])
     found = compare(read_recording(path), simulated)
@@ -158,11 +162,13 @@ def test_step_that_only_one_side_has_is_reported(simulated: list[History], tmp_p
     assert not found.same
 
 
+@pytest.mark.slow
 def test_other_settings_of_the_swarm_are_caught() -> None:
     found = compare(read_recording(RECORDING), played(cluster__dispatcher_heartbeat="2s"))
     assert "swarm: down after 'crash'" in wrong(found)
 
 
+@pytest.mark.slow
 def test_given_run_that_differs_from_every_seed_is_caught(simulated: list[History]) -> None:
     given = simulated[0]
     tasks = tuple(task for task in given.tasks if (task.service, task.slot) != ("web", "2"))

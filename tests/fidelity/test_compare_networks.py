@@ -65,11 +65,13 @@ def lost_member(record):
         yield record | {"t": 30, "members": record["members"][1:]}
 
 
+@pytest.mark.slow
 def test_recorded_and_simulated_names_are_the_same(simulated):
     found = compare(read_recording(RECORDING), simulated, simulated[0])
     assert (found.differences, found.steps) == ([], ())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "fact"),
     [
@@ -94,6 +96,7 @@ def test_a_scenario_without_gossip_and_requests_is_not_the_same():
     ]
 
 
+@pytest.mark.slow
 def test_failed_requests_are_counted_as_in_the_summary_of_the_recording():
     runs = read_recording(RECORDINGS / "nb-names-update.jsonl.gz")
     rows = [row for row in compare(runs, runs[:1]).rows if row.name.what == "failed requests"]
@@ -101,6 +104,7 @@ def test_failed_requests_are_counted_as_in_the_summary_of_the_recording():
     assert runs[0].networks.requests["u1"].rate == pytest.approx(6 / 0.15, rel=0.02)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "verb"), [({"crash": "w1"}, "crash"), ({"partition": [["w1"]]}, "cut off")]
 )

@@ -105,6 +105,7 @@ def test_the_runs_contain_the_intended_events() -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [SHORT, *(slow(name) for name in RUNS if name != SHORT)])
 def test_a_run_follows_the_specification(name: str, judge: Judge) -> None:
     events = events_of(name)
@@ -221,6 +222,7 @@ def forgotten_promise(events: list[Event]) -> int:
     return at
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "lie",
     [

@@ -31,6 +31,7 @@ sys.exit(fuzzing.fuzz("docker", 600, Path(sys.argv[1]), at_most=1))
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["scenario", "docker"])
 def test_what_fuzzing_begins_with_is_no_finding(name):
     target, beginnings = TARGETS[name]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 
 from simswarm.check.history import Register, check
@@ -12,6 +13,7 @@ from tests.history.test_linearizability import append, cas, read, write
 MANY = settings(max_examples=max(250, settings().max_examples))
 
 
+@pytest.mark.slow
 @MANY
 @given(random_histories(ties=False))
 def test_no_failing_window_is_shorter_than_the_one_shown(history):
@@ -19,6 +21,7 @@ def test_no_failing_window_is_shorter_than_the_one_shown(history):
     assert (window and len(window.operations)) == shortest_window(history)
 
 
+@pytest.mark.slow
 @MANY
 @given(random_histories(ops=("read", "cas"), ties=False))
 def test_no_failing_window_of_swaps_is_shorter_than_the_one_shown(history):
@@ -26,6 +29,7 @@ def test_no_failing_window_of_swaps_is_shorter_than_the_one_shown(history):
     assert (window and len(window.operations)) == shortest_window(history)
 
 
+@pytest.mark.slow
 @MANY
 @given(random_histories(of="list", ops=("read", "append", "write"), ties=False))
 def test_no_failing_window_of_a_list_is_shorter_than_the_one_shown(history):
@@ -33,6 +37,7 @@ def test_no_failing_window_of_a_list_is_shorter_than_the_one_shown(history):
     assert (window and len(window.operations)) == shortest_window(history, [])
 
 
+@pytest.mark.slow
 @MANY
 @given(random_histories(of="text", ops=("read", "append", "cas"), ties=False))
 def test_the_window_of_a_text_with_swaps_fails_by_definition(history):
@@ -42,6 +47,7 @@ def test_the_window_of_a_text_with_swaps_fails_by_definition(history):
         assert window_fails(history, begin_of(history, window.operations), end, "")
 
 
+@pytest.mark.slow
 @MANY
 @given(random_histories(of="text", ops=("read", "append", "write"), ties=False))
 def test_no_failing_window_of_a_text_is_shorter_than_the_one_shown(history):
@@ -49,6 +55,7 @@ def test_no_failing_window_of_a_text_is_shorter_than_the_one_shown(history):
     assert (window and len(window.operations)) == shortest_window(history, "")
 
 
+@pytest.mark.slow
 @MANY
 @given(random_histories(ties=False))
 def test_the_window_shown_fails_by_definition_and_is_contiguous(history):
@@ -65,6 +72,7 @@ def test_the_window_shown_fails_by_definition_and_is_contiguous(history):
     assert tuple(history[number] for number in window.around_numbers) == window.around
 
 
+@pytest.mark.slow
 @given(good_histories(size=25))
 def test_a_fault_between_good_times_is_cut_out(history):
     last = max(one.end or one.start for one in history) + 1

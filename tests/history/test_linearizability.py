@@ -42,36 +42,42 @@ def within(one, other):
 # by definition
 
 
+@pytest.mark.slow
 @MANY
 @given(random_histories())
 def test_any_history_of_a_register_is_judged_by_definition(history):
     assert bool(check(history)) == linearizable(history)
 
 
+@pytest.mark.slow
 @MANY
 @given(random_histories(of="text"))
 def test_any_history_of_a_text_is_judged_by_definition(history):
     assert bool(check(history, Register(""))) == linearizable(history, "")
 
 
+@pytest.mark.slow
 @MANY
 @given(random_histories(of="text", ops=("read", "append")))
 def test_any_history_of_a_text_that_only_grows_is_judged_by_definition(history):
     assert bool(check(history, Register(""))) == linearizable(history, "")
 
 
+@pytest.mark.slow
 @MANY
 @given(random_histories(of="list"))
 def test_any_history_of_a_list_is_judged_by_definition(history):
     assert bool(check(history, Register([]))) == linearizable(history, [])
 
 
+@pytest.mark.slow
 @MANY
 @given(random_histories(keys=("x", "y", "z")))
 def test_any_history_of_several_keys_is_judged_by_definition(history):
     assert bool(check(history)) == linearizable(history)
 
 
+@pytest.mark.slow
 @MANY
 @given(good_histories(), st.data())
 def test_a_history_with_one_answer_changed_is_judged_by_definition(history, data):
@@ -87,26 +93,31 @@ def test_a_history_with_one_answer_changed_is_judged_by_definition(history, data
 # what a register did
 
 
+@pytest.mark.slow
 @given(good_histories(size=30, keys=("x", "y")))
 def test_what_a_register_did_is_linearizable(history):
     assert check(history)
 
 
+@pytest.mark.slow
 @given(good_histories(size=30, keys=("x", "y"), of="text"))
 def test_what_a_text_did_is_linearizable(history):
     assert check(history, Register(""))
 
 
+@pytest.mark.slow
 @given(good_histories(size=30, of="text", ops=("read", "append")))
 def test_what_a_text_that_only_grows_did_is_linearizable(history):
     assert check(history, Register(""))
 
 
+@pytest.mark.slow
 @given(good_histories(size=30, of="list"))
 def test_what_a_list_did_is_linearizable(history):
     assert check(history, Register([]))
 
 
+@pytest.mark.slow
 @MANY
 @given(good_histories(of="text"), st.data())
 def test_a_history_of_a_text_with_one_answer_changed_is_judged_by_definition(history, data):
@@ -117,6 +128,7 @@ def test_a_history_of_a_text_with_one_answer_changed_is_judged_by_definition(his
     assert bool(check(history, Register(""))) == linearizable(history, "")
 
 
+@pytest.mark.slow
 @given(good_histories(size=25, unique=True), st.data())
 def test_a_read_of_an_unwritten_value_is_reported(history, data):
     reads = [place for place, one in enumerate(history) if one.op == "read" and one.end is not None]
@@ -132,6 +144,7 @@ def test_a_read_of_an_unwritten_value_is_reported(history, data):
     assert all(within(one, history[place]) for one in shown)
 
 
+@pytest.mark.slow
 @given(good_histories(size=25), st.integers(0, 3))
 def test_a_stale_read_at_the_end_is_caught(history, value):
     last = max(one.end or one.start for one in history)
@@ -150,6 +163,7 @@ def test_a_stale_read_at_the_end_is_caught(history, value):
 # what holds of all histories
 
 
+@pytest.mark.slow
 @given(random_histories(size=12, keys=("x", "y", "z")))
 def test_a_history_is_linearizable_if_and_only_if_each_key_is(history):
     keys = sorted({one.key for one in history})
@@ -157,6 +171,7 @@ def test_a_history_is_linearizable_if_and_only_if_each_key_is(history):
     assert bool(check(history)) == all(alone)
 
 
+@pytest.mark.slow
 @given(random_histories(size=10), st.randoms(use_true_random=False))
 def test_the_order_of_the_lines_means_nothing(history, chance):
     shuffled = list(history)
@@ -164,6 +179,7 @@ def test_the_order_of_the_lines_means_nothing(history, chance):
     assert check(shuffled).result == check(history).result
 
 
+@pytest.mark.slow
 @given(random_histories(size=10), st.integers(0, 9))
 def test_a_second_copy_of_a_read_changes_nothing(history, place):
     one = history[place % len(history)]
@@ -171,6 +187,7 @@ def test_a_second_copy_of_a_read_changes_nothing(history, place):
         assert check([*history, one]).result == check(history).result
 
 
+@pytest.mark.slow
 @given(good_histories(size=30), st.integers(0, 29))
 def test_forgetting_an_outcome_never_turns_a_good_history_bad(history, place):
     place %= len(history)
@@ -178,6 +195,7 @@ def test_forgetting_an_outcome_never_turns_a_good_history_bad(history, place):
     assert check(history)
 
 
+@pytest.mark.slow
 @given(random_histories(size=10, ties=False), st.integers(2, 5))
 def test_only_the_order_of_times_counts(history, factor):
     stretched = [
@@ -337,6 +355,7 @@ def test_steps_left_by_easy_keys_go_to_hard_ones():
     assert check([*history, *easy], steps=enough + 100).result == "not linearizable"
 
 
+@pytest.mark.slow
 @given(random_histories(size=8), st.integers(1, 40))
 def test_a_step_limit_never_reverses_a_verdict(history, steps):
     boxed = check(history, steps=steps).result

@@ -26,22 +26,25 @@ def kill_at_every_effect(settings, node, lose, step=1):
         count += step
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lose", ["nothing", "unsynced"])
 def test_one_member_alone_is_killed_at_every_effect(lose):
     assert kill_at_every_effect(PLAIN | {"members": 1}, "m1", lose) > 60
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lose", ["nothing", "unsynced"])
 def test_one_member_with_snapshots_and_seals_is_killed_at_every_effect(lose):
     assert kill_at_every_effect(SEALED, "m1", lose) > 80
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("node", ["m1", "m3"])
 def test_a_member_of_three_is_killed_at_every_effect(node):
     assert kill_at_every_effect(WITH_SNAPSHOTS, node, "unsynced", step=3) > 100
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("lose", ["nothing", "unsynced"])
 @pytest.mark.parametrize("node", ["m1", "m2", "m3"])
 def test_every_member_of_three_is_killed_at_every_effect(node, lose):
@@ -55,6 +58,7 @@ def test_the_loop_meets_a_planted_bug(mutant, bug):
         kill_at_every_effect(PLAIN, "m1", "unsynced")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["error", "full"])
 def test_a_disk_fails_at_every_moment_of_a_short_run(fault):
     for at in range(0, 700, 20):

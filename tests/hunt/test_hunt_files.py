@@ -57,6 +57,7 @@ def canonical(fault):
     return fault
 
 
+@pytest.mark.slow
 @settings(max_examples=80)
 @given(st.sampled_from(sorted(PROFILES)).flatmap(hunt_plans), st.text(max_size=20))
 def test_what_is_written_reads_back_as_the_same_plan(plan, title):
@@ -65,6 +66,7 @@ def test_what_is_written_reads_back_as_the_same_plan(plan, title):
     assert read(write(finding)) == replace(finding, plan=replace(plan, faults=faults))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", sorted(PROFILES))
 def test_a_file_plays_like_the_plan_it_was_written_from(profile):
     for seed in (1, 2, 3):
@@ -74,6 +76,7 @@ def test_a_file_plays_like_the_plan_it_was_written_from(profile):
         assert (run.digest, run.outcome.verdict) == (played.digest, played.verdict)
 
 
+@pytest.mark.slow
 def test_a_file_is_a_scenario_of_the_public_format():
     for seed in range(40):
         text = write(Finding(plan_of(seed, "swarm")))
@@ -105,6 +108,7 @@ def test_what_an_event_says_is_said_as_one():
     assert read(text).plan.faults == faults
 
 
+@pytest.mark.slow
 def test_every_kind_of_fault_is_written_as_an_event():
     kinds = set()
     for seed in range(12):
@@ -287,6 +291,7 @@ def test_a_hunt_ends_by_itself():
         simswarm.run(f"{HEAD}x-hunt: {{}}\n", until="3s")
 
 
+@pytest.mark.slow
 def test_a_fresh_process_with_other_hashes_plays_the_same():
     run = simswarm.run(write(Finding(plan_of(11, "swarm"))))
     assert difference(run) == ""

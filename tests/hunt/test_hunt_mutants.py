@@ -35,7 +35,7 @@ def test_a_planted_bug_is_found_by_the_invariant_it_breaks(id):
     assert failure[1] in MUTANTS[id].caught_by
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("id", SLOW)
 def test_every_planted_bug_is_found_in_time(id):
     assert found_within(id, 8000) is not None
@@ -62,6 +62,7 @@ def test_an_unknown_mutant_is_refused_with_what_there_is():
         mutant("X99")
 
 
+@pytest.mark.slow
 def test_what_is_left_still_fails_and_each_fault_is_necessary():
     seed, invariant, _ = found_within("R02", 400)
     caught = Managers("swarm", "R02").shrink(seed)
@@ -78,6 +79,7 @@ def test_what_is_left_still_fails_and_each_fault_is_necessary():
             assert play(replace(small, faults=rest)).invariant != invariant
 
 
+@pytest.mark.slow
 def test_shrinking_keeps_to_its_budget():
     with planted("R18"):
         plans = (plan_of(seed, "swarm") for seed in range(100))

@@ -260,6 +260,7 @@ def test_commits_without_a_majority():
         assert found_in(QUIET) == "committed entries are durable"
 
 
+@pytest.mark.slow
 def test_entries_of_earlier_terms_are_counted():
     def wrong(raft: Raft) -> None:
         if raft.log.commit_to(quorum.committed_index([seen.match for seen in raft.voting])):

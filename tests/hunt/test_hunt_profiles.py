@@ -55,21 +55,23 @@ def batch() -> Counter[str]:
     return total
 
 
+@pytest.mark.slow
 def test_the_right_code_shows_nothing_and_no_kind_of_fault_is_left_out(batch):
     assert [kind for kind in FAULT_KINDS if not batch[kind]] == []
 
 
+@pytest.mark.slow
 def test_members_go_through_everything_that_must_happen_sometimes(batch):
     assert [probe for probe in PROBES if not batch[probe] and probe not in RARE] == []
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("profile", sorted(PROFILES))
 def test_the_right_code_shows_nothing_in_many_hunts(profile):
     counted(profile, range(100_000, 101_000))
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_the_default_profile_reaches_everything_by_itself():
     seen, _ = counted("swarm", range(50_000, 53_000))
     assert [name for name in (*PROBES, *FAULT_KINDS) if not seen[name]] == []

@@ -15,6 +15,7 @@ from simswarm.hunt.run import HELD, NOT_RECOVERABLE, UNKNOWN, play
 RIGHT = (HELD, NOT_RECOVERABLE, UNKNOWN)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", ["swarm", "network", "disk", "churn"])
 def test_the_right_code_shows_nothing(profile):
     for seed in range(15):
@@ -58,6 +59,7 @@ def test_equal_plans_give_equal_digests_and_the_trace_changes_nothing():
     assert play(plan).digest == play(plan, keep_trace=True).digest
 
 
+@pytest.mark.slow
 def test_a_hunt_is_the_same_in_another_process_with_another_hash_seed():
     code = (
         "from simswarm.hunt.draw import plan_of\nfrom simswarm.hunt.run import play\n"

@@ -54,6 +54,7 @@ def test_chunks_cover_exactly_what_is_left(tmp_path):
     assert seeds == [5, 6, 7, 8, 13, 14, 15, 16, 17, 18, 19, 20]
 
 
+@pytest.mark.slow
 def test_what_was_stopped_goes_on_where_it_was(tmp_path):
     first = Search(Managers("calm"), 1, 30, folder=tmp_path)
     order = Chunk(first.target, 1, 10)
@@ -251,7 +252,7 @@ def test_a_catch_is_a_file_that_shows_it_again():
 REPLAYED = ("R07", "D03", "E04", "R02")
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("mutant", REPLAYED)
 def test_a_shrunk_counterexample_reproduces_100_times_out_of_100(mutant):
     from simswarm.hunt.verify import run_in_new_process

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import dataclasses
 
+import pytest
+
 import simswarm
 from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.hunt.swarm.operating import CALM, draw_scenario
@@ -31,6 +33,7 @@ def test_what_is_drawn_is_read_as_its_file_would_be():
         assert load_data(data) == load_scenario(as_file(data), runnable=True)
 
 
+@pytest.mark.slow
 def test_hunts_of_swarms_hash_nothing_and_find_the_same():
     hunted = control_plane()
     [(_, outcome)] = hunted.outcomes([1])
@@ -99,6 +102,7 @@ def test_most_hunts_in_the_control_plane_draw_the_same_services_for_the_same_see
     assert hunted.scenario(3) == again.scenario(3) != hunted.scenario(4)
 
 
+@pytest.mark.slow
 def test_a_planted_bug_is_found_among_drawn_services_and_shown_again_by_its_file():
     hunted = control_plane(**{"x-mutant": "O44"})
     seeds = (seed for seed in range(1, 60) if seed % OWN)

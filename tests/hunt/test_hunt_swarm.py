@@ -46,6 +46,7 @@ def target(text: str = TWO, **settings: object) -> Swarm:
 # ── drawing ──────────────────────────────────────────────────────────────────────────────────
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(st.sampled_from(sorted(PROFILES)), st.integers(0, 1 << 32), st.booleans())
 def test_every_event_drawn_can_be_run_and_ends_within_its_window(profile, seed, keep_quorum):
@@ -82,6 +83,7 @@ def test_faults_end_long_before_a_given_end():
 # ── text ─────────────────────────────────────────────────────────────────────────────────────
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", sorted((ROOT / "scenarios").rglob("*.yaml")), ids=lambda p: p.stem)
 def test_a_written_scenario_reads_back_as_the_same_one(path):
     try:
@@ -144,14 +146,18 @@ def first_failure(hunted: Swarm) -> int:
     return next(seed for seed, outcome in hunted.outcomes(range(1, 200)) if outcome.violated)
 
 
-def test_a_failure_is_found_made_small_and_shown_again_by_its_file():
-    hunted = target()
+@pytest.fixture(scope="module")
+def shrunk():
+    """The first failure of `TWO`: as found, made small, and the texts on the way."""
+    hunted, texts = target(), []
     seed = first_failure(hunted)
-    texts = []
-    small, found = (
-        hunted.shrink(seed, lambda text, _: texts.append(text)),
-        hunted.counterexample(seed),
-    )
+    small = hunted.shrink(seed, lambda text, _: texts.append(text))
+    return hunted.counterexample(seed), small, texts
+
+
+@pytest.mark.slow
+def test_a_failure_is_found_made_small_and_shown_again_by_its_file(shrunk):
+    found, small, texts = shrunk
     assert small.invariant == found.invariant
     assert len(small.faults) < small.original_count == len(found.faults)
     assert all(small.necessary)
@@ -169,6 +175,7 @@ def test_a_failure_is_found_made_small_and_shown_again_by_its_file():
     assert not outcome.fails_like(Failure("expectation", small.invariant))
 
 
+@pytest.mark.slow
 def test_a_nemesis_is_part_of_what_is_made_small():
     text = TWO.replace(
         "events:",
@@ -186,11 +193,13 @@ events:""",
     assert simswarm.run(text, seed=seed).digest == hunted.counterexample(seed).digest
 
 
-def test_a_quorum_is_kept_on_the_way_down():
-    small = target().shrink(first_failure(target()))
+@pytest.mark.slow
+def test_a_quorum_is_kept_on_the_way_down(shrunk):
+    _, small, _ = shrunk
     assert keeps_quorum(load_scenario(small.text))
 
 
+@pytest.mark.slow
 def test_shrinking_keeps_to_its_budget():
     hunted = target()
     scenario = hunted.scenario(first_failure(hunted))
@@ -245,7 +254,7 @@ def test_what_comes_after_a_broken_invariant_is_cut_off(monkeypatch):
     assert (smaller.expect, smaller.stack) == ((), ())
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("name", ["leader-crash", "rolling-update", "worker-crash"])
 def test_hunts_in_shipped_scenarios_give_files_that_reproduce(name):
     from simswarm.scenario.shipped import find_scenario

@@ -6,12 +6,15 @@ import inspect
 import re
 from pathlib import Path
 
+import pytest
+
 from simswarm import lab
 from simswarm.lab.students.glue import Glue
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs/lab.md").read_text()
 
 
+@pytest.mark.slow
 def test_the_tutorial_runs(capsys):
     names: dict[str, object] = {}
     blocks = re.findall(r"^```python\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)

@@ -66,6 +66,7 @@ def test_a_class_behaves_the_same_as_a_program():
             assert lab.play(program, plan) == lab.play(lab_raft.MyRaft, plan)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("node"), reason="needs node")
 def test_the_documented_program_holds_only_if_it_reads_its_log(tmp_path):
     right, wrong = tmp_path / "right.js", tmp_path / "wrong.js"
@@ -153,6 +154,7 @@ class Babbler:
         pass
 
 
+@pytest.mark.slow
 def test_nonsense_gets_a_verdict_a_report_and_a_page():
     for seed in range(40):
         report = lab.hunt(
@@ -298,6 +300,7 @@ CHEATS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cheat", CHEATS)
 def test_a_cheat_gets_no_points(grade, cheat):
     source, reason = CHEATS[cheat]
@@ -306,6 +309,7 @@ def test_a_cheat_gets_no_points(grade, cheat):
     assert re.search(reason, results["tests"][0]["output"])
 
 
+@pytest.mark.slow
 def test_a_hand_in_reaches_nothing_outside_its_sandbox(isolation, grade, tmp_path, monkeypatch):
     monkeypatch.setenv("SALT", "pepper")
     Path("other.py").write_text(SERVICE)

@@ -25,6 +25,7 @@ def report_of(mistake):
     return lab.hunt(raft_with(mistake), members=MISTAKES[mistake].members, seeds=100, budget=0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mistake", MISTAKES)
 def test_a_mistake_is_found_by_a_plan_that_the_correct_raft_survives(mistake):
     report = report_of(mistake)
@@ -33,6 +34,7 @@ def test_a_mistake_is_found_by_a_plan_that_the_correct_raft_survives(mistake):
     assert len(str(report).splitlines()) < 220
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mistake", "evidence"),
     [
@@ -50,6 +52,7 @@ def test_the_report_shows_the_faulty_step(mistake, evidence):
     assert re.search(evidence, str(report_of(mistake)))
 
 
+@pytest.mark.slow
 def test_the_page_has_the_violation_and_the_messages(tmp_path):
     report = report_of("an old vote counts")
     page = report.save_page(tmp_path / "found.html").read_text()
@@ -67,10 +70,12 @@ def test_a_report_without_findings_says_what_was_exercised(tmp_path):
 
 
 @pytest.mark.slow
-def test_the_correct_raft_raises_no_alarm_in_a_thousand_runs():
-    lab.hunt(MyRaft, seeds=1000).check()
+@pytest.mark.parametrize("seeds", [200, pytest.param(1000, marks=pytest.mark.soak)])
+def test_the_correct_raft_raises_no_alarm(seeds):
+    lab.hunt(MyRaft, seeds=seeds).check()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(len(SEQUENCES)))
 def test_recording_leaves_the_run_alone_and_pairs_every_message(seed):
     plan = plan_for_seed(seed, PlanOptions())

@@ -117,6 +117,7 @@ def test_one_member_that_saves_before_it_answers_survives():
     report.check()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("node", [Forgetful, Hasty])
 def test_what_was_acknowledged_and_not_on_the_disk_is_missed(node):
     mixed = [seed for seed in range(300, 600) if seed % 6 >= 2]  # staged plans are small already
@@ -255,6 +256,7 @@ def test_a_log_that_begins_behind_a_snapshot_is_followed():
     assert broken.invariant == "log matching"
 
 
+@pytest.mark.slow
 def test_a_node_that_draws_its_own_chance_is_told_apart():
     count = itertools.count()
 
@@ -299,6 +301,7 @@ def test_plans_are_a_strategy_of_hypothesis(plan):
     assert not outcome.violated, outcome.message
 
 
+@pytest.mark.slow
 @given(lab.plans(members=4))
 @settings(max_examples=100)
 def test_plans_fit_the_members_they_are_asked_for(plan):

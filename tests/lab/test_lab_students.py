@@ -30,6 +30,7 @@ def reports():
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STUDENTS)
 def test_a_students_mistake_is_found(reports, name):
     report = reports[name]
@@ -37,11 +38,13 @@ def test_a_students_mistake_is_found(reports, name):
     assert report.runs <= 100
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STUDENTS)
 def test_a_students_mistake_is_found_in_the_first_hundred_seeds(name):
     assert lab.hunt(glued(VERSIONS[name]), seeds=100, budget=0).invariant in MISTAKES[name]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STUDENTS)
 def test_what_is_found_is_made_small_and_each_fault_that_is_left_is_necessary(reports, name):
     counterexample = reports[name].counterexample
@@ -50,6 +53,7 @@ def test_what_is_found_is_made_small_and_each_fault_that_is_left_is_necessary(re
     assert counterexample.necessary == (True,) * len(counterexample.plan.faults)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STUDENTS)
 def test_the_smallest_plan_shows_the_same_run_again(reports, name):
     counterexample = reports[name].counterexample
@@ -58,12 +62,14 @@ def test_the_smallest_plan_shows_the_same_run_again(reports, name):
     assert again.message == counterexample.outcome.message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STUDENTS)
 def test_the_correction_is_what_the_smallest_plan_needed(reports, name):
     outcome = lab.play(glued(VERSIONS[f"{name}-corrected"]), reports[name].counterexample.plan)
     assert outcome.verdict == "held", outcome.message
 
 
+@pytest.mark.slow
 def test_the_corrected_raft_survives():
     report = lab.hunt(glued(VERSIONS["ada-corrected"]), seeds=100)
     assert report.held, str(report)
@@ -72,12 +78,14 @@ def test_the_corrected_raft_survives():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seeds", [200, pytest.param(1000, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("members", [3, 5])
-def test_the_corrected_raft_survives_much_more(members):
-    report = lab.hunt(glued(VERSIONS["ada-corrected"]), members=members, seeds=1000)
+def test_the_corrected_raft_survives_much_more(members, seeds):
+    report = lab.hunt(glued(VERSIONS["ada-corrected"]), members=members, seeds=seeds)
     assert report.held, str(report)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["ben", "cleo"])
 def test_a_mistake_is_found_by_what_clients_see_alone(name):
     class Hidden(glued(VERSIONS[name])):
@@ -114,6 +122,7 @@ def test_the_glue_has_fifty_lines_of_code():
     assert len(code) <= 50
 
 
+@pytest.mark.slow
 def test_another_process_with_another_hash_seed_finds_the_same():
     code = (
         "from simswarm import lab; from simswarm.lab.students import VERSIONS, glued;"

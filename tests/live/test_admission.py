@@ -344,6 +344,7 @@ def wait_for(world: LiveWorld, name: str, state: NodeState) -> None:
     raise AssertionError(f"{name} is never {state.name}")
 
 
+@pytest.mark.slow
 def test_nodes_that_restart_are_back_while_an_outsider_holds_all_connections(
     tmp_path: Path,
 ) -> None:

@@ -201,6 +201,7 @@ def test_an_exit_code_is_reported_and_a_command_that_is_not_there_is_a_failed_st
     run(script())
 
 
+@pytest.mark.slow
 def test_a_start_with_a_health_check_ends_when_it_is_healthy_or_unhealthy(
     run: Any, engine: Any, images: dict[str, str], swarm: str
 ) -> None:
@@ -303,6 +304,7 @@ def test_a_cancelled_wait_for_health_gives_no_result_and_frees_the_lane(
     run(script())
 
 
+@pytest.mark.slow
 def test_what_a_container_printed_is_read_in_order_and_followed_to_its_end(
     run: Any, engine: Any, images: dict[str, str], swarm: str
 ) -> None:

@@ -90,6 +90,7 @@ def swarms(client: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Re
     swarms.close()
 
 
+@pytest.mark.slow
 def test_the_recorded_flags_are_those_of_the_client(client: str) -> None:
     assert list(real_client.described(client)) == real_client.COMMANDS.read_text().splitlines()
 

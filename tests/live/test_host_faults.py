@@ -146,6 +146,7 @@ def test_a_node_that_is_stopped_ends_in_good_order(tmp_path: Path, order: Order)
     assert process.returncode == STOPPED, said
 
 
+@pytest.mark.slow
 def test_a_run_whose_trace_ends_early_has_no_verdict(live_run: Any) -> None:
     run = live_run(BREAKS)
     run_pid = run.pid("w1")
@@ -210,6 +211,7 @@ def test_the_observed_time_waits_for_a_node_that_writes_nothing(tmp_path: Path) 
     reader.close()
 
 
+@pytest.mark.slow
 def test_a_node_of_a_swarm_that_is_up_is_started_again_unless_it_was_stopped(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Any
 ) -> None:

@@ -6,6 +6,8 @@ import json
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from simswarm.base.time import SECOND
 from simswarm.check import orchestration
 from simswarm.check.orchestration import UnavailableNodesLoseTheirTasks
@@ -20,6 +22,7 @@ events: [{at: 500ms, drain: w1}]
 """
 
 
+@pytest.mark.slow
 def test_a_drained_node_is_judged_though_nothing_else_happens(
     tmp_path: Path, monkeypatch: Any, capsys: Any
 ) -> None:

@@ -72,6 +72,7 @@ def play_until(runner: LiveRunner, condition) -> None:
         runner.advance(runner.end + 200 * MILLISECOND)
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_requests_reach_containers_by_port_and_by_name(start, engine):
     ports = free_ports()

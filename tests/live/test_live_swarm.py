@@ -113,6 +113,7 @@ expect: [{converged: {within: 60s}}]
 """
 
 
+@pytest.mark.slow
 def test_a_scenario_runs_on_a_swarm_that_is_up_and_leaves_it_up(here: Path, capsys: Any) -> None:
     assert simswarm(["live", "up", "--engine", "none"]) == 0
     words = ["live", "run", "--engine", "none", "--format", "json"]
@@ -143,6 +144,7 @@ expect: [{converged: {after: logs, within: 60s}}]
 """
 
 
+@pytest.mark.slow
 def test_logs_of_a_live_service_come_from_all_its_nodes(here: Path, capsys: Any) -> None:
     file = write(here, LOGS)
     assert simswarm(["live", "run", file, "--engine", "none", "--trace", "t.ndjson"]) == 0
@@ -153,6 +155,7 @@ def test_logs_of_a_live_service_come_from_all_its_nodes(here: Path, capsys: Any)
     assert lines == [f"web.0@{node}    | started" for node in ("m1", "w1", "w2")]
 
 
+@pytest.mark.slow
 def test_pauses_partitions_and_links_do_what_they_do_in_simulation(here: Path, capsys: Any) -> None:
     file = write(here, FAULTS)
     assert play(load_scenario(file)).verdict == "pass"
@@ -218,6 +221,7 @@ def test_the_last_manager_goes_on_alone(here: Path, capsys: Any) -> None:
     assert_nothing_left(here)
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_six_replicas_survive_the_leader_and_a_worker_with_the_verdicts_of_the_simulation(
     here: Path, engine: Any, images: dict[str, str], capsys: Any
@@ -268,6 +272,7 @@ def test_what_a_killed_supervisor_left_goes_away_with_down(here: Path, capsys: A
     assert_nothing_left(here)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 @pytest.mark.live
 def test_an_interrupted_run_leaves_nothing_behind(

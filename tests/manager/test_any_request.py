@@ -45,6 +45,7 @@ class Client:
         return self.answered[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", members(Request), ids=lambda kind: kind.__name__)
 @settings(max_examples=40)
 @given(data=st.data())
@@ -69,6 +70,7 @@ PLAUSIBLE = st.builds(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(PLAUSIBLE, max_size=4))
 def test_any_service_is_made_or_refused(specs):
     client = Client()

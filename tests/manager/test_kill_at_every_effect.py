@@ -47,6 +47,8 @@ class Anomaly(Trio):
         self.n = n
         self.effects = self.writes = 0
         self.met = False
+        self.pending: list[Write] = []
+        """The writes that were not yet on the disk when the manager was killed."""
         self.acknowledged: list[str] = []
         self.safety = RaftSafety(lambda: self.now)
         self.durability = DurableBeforeAcknowledged(lambda: self.now)
@@ -104,7 +106,8 @@ class Anomaly(Trio):
         if self.n % 2:
             self._one(host, effect)
         kept = CRASHES[self.variant]
-        for write in host.unsynced:
+        self.pending = list(host.unsynced)
+        for write in self.pending:
             if kept(write):
                 self._store(host, write)
         self.crash(host.name)
@@ -244,6 +247,7 @@ def test_without_an_anomaly_the_script_does_all_that_it_is_meant_to():
     assert 300 < anomaly.effects < ENOUGH
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", CRASHES)
 def test_a_manager_killed_at_some_effects_loses_nothing(variant):
     start = 1 + list(CRASHES).index(variant)
@@ -251,6 +255,7 @@ def test_a_manager_killed_at_some_effects_loses_nothing(variant):
     assert any(met)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", WRITES)
 def test_a_write_that_fails_somewhere_loses_nothing(variant):
     start = 1 + WRITES.index(variant)
@@ -258,9 +263,31 @@ def test_a_write_that_fails_somewhere_loses_nothing(variant):
     assert any(met)
 
 
+def kill_in_every_way(n: int) -> bool:
+    """Kill at the n-th effect, once for each different choice of writes that `CRASHES` keep.
+
+    Return False if the script has fewer effects.
+    """
+    first = happen("nothing pending is kept", n)
+    variants = {tuple(map(kept, first.pending)): name for name, kept in CRASHES.items()}
+    for choice, variant in variants.items():
+        if any(choice):
+            assert happen(variant, n).met
+    return first.met
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("variant", [*CRASHES, *WRITES])
-def test_whatever_effect_a_manager_is_killed_at_nothing_acknowledged_is_lost(variant):
+@pytest.mark.parametrize("start", [1, 2, 3, 4])
+def test_whatever_effect_a_manager_is_killed_at_nothing_acknowledged_is_lost(start):
+    n = start
+    while kill_in_every_way(n):
+        n += 4
+    assert n > 300
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("variant", WRITES)
+def test_whatever_write_fails_nothing_acknowledged_is_lost(variant):
     n = 1
     while happen(variant, n).met:
         n += 1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -138,6 +139,7 @@ class Watcher:
             self.chaos.applied_there(changes, index)
 
 
+@pytest.mark.slow
 @settings(max_examples=160)
 @given(st.integers(0, 1000), logs, st.lists(actions, max_size=40))
 def test_mgr13_nothing_acknowledged_is_lost_and_all_managers_end_equal(seed, raft, script):

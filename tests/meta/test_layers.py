@@ -31,6 +31,7 @@ def test_all_contracts_are_kept():
     assert result.returncode == 0, result.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("file", "line", "named"),
     [
@@ -60,6 +61,7 @@ IO = [
 ]  # fmt: skip
 
 
+@pytest.mark.slow
 def test_every_module_that_does_io_is_reported_with_file_and_line(copy):
     path = copy / "simswarm/manager/routing.py"
     text = path.read_text()

@@ -366,6 +366,7 @@ def broken(run: Run) -> list[str]:
     return names + [one.name for one in run.expectations if one.verdict == "fail"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("id", CONTROL_PLANE_MUTANTS)
 def test_a_planted_bug_is_caught_by_the_invariant_it_breaks(id):
     assert broken(simswarm.run(SHOWN[id])) == [], "the right code"

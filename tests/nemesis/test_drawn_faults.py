@@ -129,6 +129,7 @@ def instants(scenario: Scenario) -> list[int]:
 # ── what is drawn ────────────────────────────────────────────────────────────────────────────
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(scenarios, st.integers(0, 2**32))
 def test_a_majority_is_always_up_and_connected(scenario, seed):
@@ -179,6 +180,7 @@ def test_a_drawn_nemesis_is_drawn_once(scenario, seed):
     assert expand(drawn, seed + 1) is drawn
 
 
+@pytest.mark.slow
 def test_another_seed_draws_other_faults_and_in_time_every_form():
     scenario = scenario_of(every="1s")
     found = [expand(scenario, seed).events for seed in range(40)]
@@ -257,6 +259,7 @@ def text(managers: int, quorum: str = "true") -> str:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("managers", [3, 5])
 def test_swarms_get_over_every_nemesis_that_leaves_them_a_quorum(managers):
     for seed in range(1, 7):

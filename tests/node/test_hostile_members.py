@@ -10,6 +10,7 @@ from functools import cache
 from typing import Any
 
 import msgspec
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -113,6 +114,7 @@ FAST = settings(
 OF_WORKERS, OF_MANAGERS = kinds(Access.ANYONE, Access.MEMBER), kinds(Access.MANAGER)
 
 
+@pytest.mark.slow
 @FAST
 @given(st.lists(hostile(OF_WORKERS), min_size=1, max_size=8))
 def test_a_hostile_worker_harms_no_manager(frames):
@@ -122,6 +124,7 @@ def test_a_hostile_worker_harms_no_manager(frames):
     assert not any(machine.halted for machine in swarm.machines.values())
 
 
+@pytest.mark.slow
 @FAST
 @given(st.lists(hostile(OF_MANAGERS), min_size=1, max_size=8))
 def test_a_hostile_manager_makes_no_worker_stumble(frames):

@@ -63,6 +63,7 @@ def test_names_of_a_lost_node_vanish_when_gossip_declares_it_dead(swarm):
     assert len(names(swarm, "w1", "tasks.web")) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["02-worker-crash", "04-drain"])
 def test_gossip_changes_nothing_in_the_control_plane(name):
     runs = [

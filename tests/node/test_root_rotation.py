@@ -232,6 +232,7 @@ def test_what_is_unlocked_for_good_needs_no_key():
 # ── keys of the network ──────────────────────────────────────────────────────────────────────────
 
 
+@pytest.mark.slow
 def test_mgr25_network_keys_change_every_twelve_hours():
     world = swarm(1)
     first = cluster(world).network_keys

@@ -49,6 +49,7 @@ def calm(swarm: Swarm) -> None:
             swarm.boot(machine.name)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(12))
 def test_swarm_recovers_from_anything_once_it_is_left_alone(seed):
     swarm = Swarm(managers=3, workers=3, seed=seed)

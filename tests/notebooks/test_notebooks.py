@@ -36,6 +36,7 @@ def test_a_notebook_runs_to_its_end(path, tmp_path):
     assert any("<iframe" in output.get("data", {}).get("text/html", "") for output in outputs)
 
 
+@pytest.mark.slow
 def test_the_commands_of_the_lesson_print_what_it_says(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.stdin", io.StringIO())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -157,6 +158,7 @@ class Swarm:
         self.agents(4 * 130)
 
 
+@pytest.mark.slow
 @given(troubles)
 def test_the_loops_end_where_the_specs_say(steps):
     swarm = Swarm()

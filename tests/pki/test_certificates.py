@@ -269,6 +269,7 @@ for config, identity in prepare_swarm(configs, Entropy(SEED), 1767225600 * 10**9
 """
 
 
+@pytest.mark.slow
 def test_the_same_seed_makes_the_same_bytes_and_another_seed_none_of_them():
     made = []
     for seed, hashes in ((1, "0"), (1, "7"), (2, "0")):

@@ -16,6 +16,7 @@ from tests.raft.observer import Violated
 SHORT = 30_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(12))
 def test_whoever_has_a_lease_reads_nothing_old(seed):
     run(seed, SHORT)
@@ -28,7 +29,9 @@ def test_leases_are_held_and_leaders_change_enough_to_mean_something():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("ten", range(20))
+@pytest.mark.parametrize(
+    "ten", [*range(4), *(pytest.param(ten, marks=pytest.mark.soak) for ten in range(4, 20))]
+)
 def test_hundreds_of_groups_read_nothing_old(ten):
     for seed in range(100 + 10 * ten, 110 + 10 * ten):
         run(seed)
@@ -95,6 +98,7 @@ CASES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mutant", "ticks"), CASES)
 def test_a_wrong_lease_is_caught(mutant, ticks, monkeypatch):
     mutant(monkeypatch)

@@ -21,6 +21,7 @@ def test_no_order_of_events_breaks_safety(size, pre_vote, events):
         getattr(storm, event)(number)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(40))
 def test_a_group_in_a_storm_is_safe_and_agrees_once_left_alone(seed):
     storm = rage(seed)

@@ -254,6 +254,7 @@ CASES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mutant", "names"), CASES)
 def test_the_observer_catches(mutant, names, monkeypatch):
     monkeypatch.setattr(RawNode, "check_invariants", lambda node: None)

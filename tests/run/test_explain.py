@@ -22,6 +22,7 @@ services:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["k-placement-pref", "q-unschedulable"])
 def test_every_placement_explained_is_the_one_that_was_made(name: str) -> None:
     scenario = load_scenario(FIDELITY / f"{name}.yaml", runnable=True)
@@ -142,6 +143,7 @@ networks: {proxy: {external: true}}
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("before", "after", "count"),
     [

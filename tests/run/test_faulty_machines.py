@@ -210,6 +210,7 @@ wrongs = st.one_of(
 nodes = st.lists(st.sampled_from(("m1", "m2", "m3")), min_size=1, unique=True).map(tuple)
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(st.lists(st.tuples(wrongs, nodes), max_size=8), st.randoms(use_true_random=False))
 def test_when_all_faults_are_over_machines_are_as_they_were_set_up(faults, order):

@@ -45,6 +45,7 @@ def peak_of(work: Callable[[], object]) -> int:
         tracemalloc.stop()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "written"),
     [("plot --out figure", "figure.csv"), ("view --save page.html", "page.html")],

@@ -58,6 +58,7 @@ def planned(folder, old: str, new: str, **options):
 DB = "image: 'db:1', volumes: ['data:/d']"
 
 
+@pytest.mark.slow
 def test_a_task_that_can_leave_its_data_is_named_with_every_seed(tmp_path):
     plans = [planned(tmp_path, DB, DB.replace(":1", ":2"), seed=seed) for seed in range(1, 5)]
     assert {plan.data_left_behind[0][:11] for plan in plans} == {"db has move", "db may move"}
@@ -129,6 +130,7 @@ def test_an_object_of_the_stack_can_become_external_under_its_full_name(tmp_path
 GPU = "{discrete_resource_spec: {kind: gpu, value: 1}}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("keys", "running"),
     [

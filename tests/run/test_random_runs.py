@@ -128,5 +128,5 @@ QUICK = settings(max_examples=20, deadline=None, suppress_health_check=[HealthCh
 # what it finds `simswarm shrink` makes small
 LONG = settings(QUICK, max_examples=500, phases=(Phase.generate,))
 
-test_whatever_happens_no_invariant_breaks = QUICK(DRAWN(check))
+test_whatever_happens_no_invariant_breaks = pytest.mark.slow(QUICK(DRAWN(check)))
 test_whatever_happens_no_invariant_breaks_at_length = pytest.mark.soak(LONG(DRAWN(check)))

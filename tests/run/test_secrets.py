@@ -63,6 +63,7 @@ def test_a_secret_is_where_its_tasks_are_and_goes_with_them(files):
     assert len(run.trace.records("config.delivered")) == 2
 
 
+@pytest.mark.slow
 def test_nobody_finds_the_payload_in_a_bundle_and_the_run_can_be_repeated(files, tmp_path):
     run = simswarm.run(files, set=NODES)
     bundle = tmp_path / "x.swrun"

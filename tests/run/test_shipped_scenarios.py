@@ -1,24 +1,11 @@
-"""The scenarios that come along hold what they say, and say where they come from."""
+"""The scenarios that come along are numbered in order, and say where they come from."""
 
 from __future__ import annotations
 
 import re
 
-import pytest
-
-import simswarm
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.scenario.shipped import shipped_folder, shipped_scenarios
-
-SHIPPED = shipped_scenarios()
-
-
-@pytest.mark.parametrize("name", SHIPPED)
-def test_all_that_is_expected_holds(name):
-    run = simswarm.run(SHIPPED[name])
-    wrong = [e for e in run.result["expectations"] if e["verdict"] != "pass"]
-    assert run.verdict == "pass", wrong
-    assert run.result["expectations"]
+from simswarm.scenario.shipped import shipped_folder
 
 
 def test_lessons_are_numbered_without_gaps_and_ask_one_question():

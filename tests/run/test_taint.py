@@ -53,6 +53,7 @@ class Taps:
     def on_crash(self, host: Any) -> None: ...
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 7))
 def test_a_secret_is_found_nowhere_else(seed: int, tmp_path: Any) -> None:
     runner = ScenarioRunner(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -161,6 +162,7 @@ def test_firing_order_is_time_then_file(seconds):
     assert [(at, int(text)) for at, text in play.run(10)] == expected
 
 
+@pytest.mark.slow
 def test_a_long_chain_prolongs_a_run_to_its_end():
     links = [note("x", after=f"e{number} + 1s", id=f"e{number + 1}") for number in range(1_500)]
     play = Play(*links, note("x", at="1s", id="e0"))

@@ -40,6 +40,7 @@ def latencies(text: str) -> list[int | None]:
     return [None if link.cut else link.delay() // 1_000_000 for link in links]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("topology", "actions", "expected"),
     [
@@ -184,6 +185,7 @@ def test_a_file_and_its_bundle_are_plotted_alike(tmp_path):
         ]
 
 
+@pytest.mark.slow
 def test_networkx_is_not_imported_without_links():
     code = (
         "import sys, simswarm; simswarm.Cluster(1, 1, zones=['a', 'b']).crash('b');"

@@ -141,6 +141,7 @@ expect: [{{update: {{service: web, state: completed, after: update}}}}]
 CHECK = "{test: [CMD, check], interval: 500ms, start_period: 10s}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("order", "checked", "least", "most"),
     [
@@ -344,6 +345,7 @@ def test_a_careful_update_breaks_kept_connections_and_loses_no_request():
     assert causes == {"the container has ended"}
 
 
+@pytest.mark.slow
 def test_a_careful_update_loses_requests_without_the_wait_for_gossip(monkeypatch):
     faster = {"traffic.0.rate": "150/s"}
     assert failures(run(CAREFUL, **faster), 25) == []

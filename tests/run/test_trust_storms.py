@@ -101,6 +101,7 @@ QUICK = settings(max_examples=6, deadline=None, suppress_health_check=[HealthChe
 LONG = settings(QUICK, max_examples=40)
 
 
+@pytest.mark.slow
 @QUICK
 @DRAWN
 def test_nobody_is_locked_out_or_has_too_much(seed, events):

@@ -37,11 +37,13 @@ def small(*lines: str, **fields):
     return load_scenario(SMALL + "\n".join(lines) + "\n", fields or None, runnable=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SHIPPED)
 def test_a_shipped_scenario_holds_and_names_no_unknown(name):
     run = simswarm.run(name)
     failed = [(outcome.name, outcome.message) for outcome in run.expectations]
     assert run.verdict == "pass", failed
+    assert run.result["expectations"]
     assert all(invariant.holds for invariant in run.invariants)
     assert len(run.invariants) >= 10
     assert all(outcome.line for outcome in run.expectations)
@@ -63,6 +65,7 @@ def test_the_trace_level_changes_neither_digest():
     assert len(full.records) > 2 * len(normal.records)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SHIPPED)
 def test_a_locked_scenario_is_the_same_run(name):
     run = simswarm.run(name, seed=3)
@@ -72,6 +75,7 @@ def test_a_locked_scenario_is_the_same_run(name):
     assert again.verdict == run.verdict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at", [0.5, 20.2, 33.3, 70.0])
 def test_a_fork_without_an_event_is_the_same_run(at):
     scenario = load_scenario(SHIPPED["leader-crash"])

@@ -142,6 +142,7 @@ def test_targets_read_back(value):
     assert targets.targets(targets.write_targets(value)) == value
 
 
+@pytest.mark.slow
 @given(st.lists(st.lists(TARGETS, min_size=1, max_size=3).map(tuple), min_size=1).map(tuple))
 def test_groups_read_back(value):
     assert targets.groups(targets.write_groups(value)) == value

@@ -74,6 +74,7 @@ def judge(text: str) -> None:
         assert load_scenario(lock(loaded)) == loaded
 
 
+@pytest.mark.slow
 @given(st.text(max_size=200))
 @example("a: &a [*a, *a]")
 @example("%YAML 1.1\n---\n")
@@ -92,6 +93,7 @@ def test_any_bytes_are_judged(tmp_path_factory, content):
     assert all(problem.code in CODES for problem in check(path))
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(st.data())
 def test_spoilt_texts_are_judged(data):
@@ -133,6 +135,7 @@ def as_text(tree: Any) -> str:
     return json.dumps(tree, allow_nan=True, ensure_ascii=False) + "\n"
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(spoilt_trees())
 def test_spoilt_trees_are_judged(tree):

@@ -63,6 +63,7 @@ def test_a_condition_holds(source, holds):
     assert Condition(source).evaluate(SNAPSHOT) is holds
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_and_or_not_are_those_of_logic(data):
     atoms = {"nodes.m1.up": True, "nodes.w1.up": False, "nodes.w9.up == true": False}

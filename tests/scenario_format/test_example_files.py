@@ -44,6 +44,7 @@ def test_its_lock_reads_back_as_the_same_scenario_without_other_files(path, tmp_
     assert lock(again) == lock(scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ALL, ids=lambda path: path.stem)
 def test_it_and_its_lock_fit_the_json_schema(path):
     validator = jsonschema.Draft202012Validator(json_schema())

@@ -142,6 +142,7 @@ PLAIN = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(st.dictionaries(PLAIN.filter(bool), PLAIN, max_size=4))
 @example({"a": "9" * 401})
 def test_a_locked_scenario_keeps_every_text(labels):

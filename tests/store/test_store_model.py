@@ -211,6 +211,7 @@ def expected_changes(before: Model, after: Model, log: list) -> list:
     return told
 
 
+@pytest.mark.slow
 @settings(suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(transactions, min_size=1, max_size=12), st.lists(selectors, max_size=6))
 def test_a_store_is_what_the_naive_model_says(script, questions):

@@ -13,6 +13,7 @@ CODE = re.findall(r"^```python (\w+)\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL
 FILES = re.findall(r"^```yaml\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
 
 
+@pytest.mark.slow
 def test_every_snippet_of_the_page_does_what_the_page_says(pytester):
     for number, (verdict, code) in enumerate(CODE):
         (pytester.path / f"test_{verdict}_{number}.py").write_text(code)

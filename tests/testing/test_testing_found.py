@@ -21,6 +21,7 @@ until: 10m6s
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [3, 1, 2, 4, 5])
 def test_an_assignment_that_a_relaying_manager_lost_is_sent_again(seed):
     run = simswarm.run(RELAYED_ASSIGNMENT_LOST, seed=seed)

@@ -50,6 +50,7 @@ def events(text):
     return [line for line in text.splitlines() if line.startswith("- {at:")]
 
 
+@pytest.mark.slow
 def test_a_correct_swarm_passes():
     run_state_machine_as_test(SwarmMachine, settings=QUICK)
 
@@ -76,6 +77,7 @@ def test_a_forced_update_replaces_tasks_that_swarm_forgets():
     assert "force: true" in machine.scenario_text()
 
 
+@pytest.mark.slow
 def test_an_orchestrator_that_replaces_nothing_is_found_and_shrunk(monkeypatch):
     monkeypatch.setattr(replicated, "is_ended_or_lost", lambda task, node: False)
     error, text = failure(Tiny, settings(QUICK, max_examples=200))
@@ -99,6 +101,7 @@ def test_candidates_that_count_themselves_several_times_are_caught(monkeypatch):
     assert len(events(text)) <= 2
 
 
+@pytest.mark.slow
 def test_the_machine_does_the_same_again(monkeypatch):
     seen = []
 
@@ -116,6 +119,7 @@ def test_the_machine_does_the_same_again(monkeypatch):
     assert len({text for text, _ in seen}) > 5
 
 
+@pytest.mark.slow
 def test_scenarios_of_the_machine_reproduce_its_swarms():
     kept = []
 
@@ -129,6 +133,7 @@ def test_scenarios_of_the_machine_reproduce_its_swarms():
     assert all(kept)
 
 
+@pytest.mark.slow
 def test_rules_and_invariants_can_be_added():
     class Promising(Tiny):
         @rule()

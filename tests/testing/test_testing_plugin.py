@@ -158,19 +158,23 @@ def test_tests_without_a_swarm_import_nothing_heavy():
     assert done.stdout.split() == ["simswarm", "simswarm.testing", "simswarm.testing.plugin"]
 
 
+@pytest.mark.slow
 def test_every_test_has_its_expected_result(house):
     assert "7 failed, 9 passed, 1 deselected, 1 xfailed" in house.text
 
 
+@pytest.mark.slow
 def test_the_marker_configures_the_fixture(house):
     for name in ("test_nearest", "test_seeds[seed3]", "test_seeds[seed5]", "test_plain"):
         assert f"test_marked.py::{name} PASSED" in house.text
 
 
+@pytest.mark.slow
 def test_runs_are_not_shared_between_tests(house):
     assert "falsifying" not in house.section("test_without")
 
 
+@pytest.mark.slow
 def test_a_failure_says_what_it_was_how_to_repeat_it_and_how_to_look(house):
     path, again, look = house.three("test_web")
     assert "crash: {target: leader}" in (house.folder / path).read_text()
@@ -184,17 +188,20 @@ def test_a_failure_says_what_it_was_how_to_repeat_it_and_how_to_look(house):
     assert f"simswarm: 5 failed runs saved in {house.folder}" in house.text
 
 
+@pytest.mark.slow
 def test_a_violated_invariant_fails_the_test(house):
     told = house.section("test_nothing")
     assert "the swarm violated an invariant" in told
     assert "durable before acknowledged: " in told
 
 
+@pytest.mark.slow
 def test_the_smallest_example_of_a_property_is_saved(house):
     path, _, _ = house.three("test_few")
     assert "--replicas 4 nginx" in (house.folder / path).read_text()
 
 
+@pytest.mark.slow
 def test_the_report_lists_everything_that_did_not_hold(house):
     bad, wrong = house.section("bad[seed4]"), house.section("wrong")
     assert "fail  a new leader: " in bad
@@ -204,6 +211,7 @@ def test_the_report_lists_everything_that_did_not_hold(house):
     assert "Traceback" not in bad + wrong
 
 
+@pytest.mark.slow
 def test_a_failed_scenario_is_its_own_falsifying_one(house):
     path, again, look = house.three("bad[seed4]")
     assert path == "bad.swarm.yaml"
@@ -212,6 +220,7 @@ def test_a_failed_scenario_is_its_own_falsifying_one(house):
     assert "identical" in shell(house.folder, look + " --verify").stdout
 
 
+@pytest.mark.slow
 def test_a_scenario_file_contains_settings_for_pytest(house):
     for seed in (1, 2, 3):
         assert f"many.swarm.yaml::many[seed{seed}] PASSED" in house.text
@@ -219,12 +228,14 @@ def test_a_scenario_file_contains_settings_for_pytest(house):
     assert "long.swarm.yaml" not in house.text
 
 
+@pytest.mark.slow
 def test_hunts_are_scenario_files_too(house):
     assert "calm.swarm.yaml::calm PASSED" in house.text
     assert house.section("found").startswith("fail  ")
     assert house.three("found")[1] == "simswarm run found.swarm.yaml"
 
 
+@pytest.mark.slow
 def test_one_seed_for_all(tmp_path):
     (tmp_path / "test_seeds.py").write_text(
         """
@@ -242,6 +253,7 @@ def test_seeds(swarm, new_swarm):
     assert len(list(tmp_path.glob("kept/*.swrun"))) == 2
 
 
+@pytest.mark.slow
 def test_the_plugin_works_where_tests_run_in_several_processes(tmp_path):
     (tmp_path / "test_steered.py").write_text(STEERED.replace("workers=1", "workers=1, seeds=3"))
     scenario(tmp_path, within="1s")
@@ -252,6 +264,7 @@ def test_the_plugin_works_where_tests_run_in_several_processes(tmp_path):
     assert f"simswarm: 4 failed runs saved in {tmp_path}" in done.stdout
 
 
+@pytest.mark.slow
 def test_no_run_is_saved_with_save_none(tmp_path):
     (tmp_path / "test_steered.py").write_text(STEERED)
     done = run(tmp_path, "--simswarm-save=none")

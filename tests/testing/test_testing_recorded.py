@@ -38,6 +38,7 @@ def busy(swarm):
     swarm.advance(until="converged")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_the_scenario_of_a_recorded_swarm_reaches_the_same_state(seed):
     swarm = RecordedCluster(managers=3, workers=2, seed=seed)

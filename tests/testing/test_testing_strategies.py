@@ -13,6 +13,7 @@ from simswarm.testing import faults, scenarios, simulate
 QUIET = settings(database=None, derandomize=True, deadline=None, max_examples=300)
 
 
+@pytest.mark.slow
 @given(scenarios(managers=[1, 3, 5], workers=[0, 2]))
 @settings(max_examples=40, deadline=None)
 def test_generated_scenarios_run_and_converge(scenario):
@@ -20,6 +21,7 @@ def test_generated_scenarios_run_and_converge(scenario):
     assert run.verdict == "pass"
 
 
+@pytest.mark.slow
 @given(st.data())
 @settings(max_examples=15, deadline=None)
 def test_the_text_of_a_generated_scenario_is_complete(data):
@@ -28,6 +30,7 @@ def test_the_text_of_a_generated_scenario_is_complete(data):
     assert repr(scenario) == "\n" + scenario.text
 
 
+@pytest.mark.slow
 def test_the_simplest_scenario_has_no_events():
     smallest = find(scenarios(managers=[3, 5]), lambda _: True, settings=QUIET)
     assert smallest.events == []
@@ -35,6 +38,7 @@ def test_the_simplest_scenario_has_no_events():
     assert "stack" not in smallest.parts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", faults.all, ids=lambda kind: kind.__name__)
 def test_each_kind_of_fault_is_drawn_alone_and_shrinks_to_one(kind):
     drawn = scenarios(faults=[kind], operations=False)
@@ -52,6 +56,7 @@ def test_faults_alone_are_lists_of_events(events):
     assert all("crash" in event or "pause" in event for event in events)
 
 
+@pytest.mark.slow
 def test_a_violated_invariant_fails_the_simulation(monkeypatch):
     monkeypatch.setattr(Raft, "send_durable", Raft.send)
     calm = find(scenarios(), lambda _: True, settings=QUIET)

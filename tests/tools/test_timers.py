@@ -7,6 +7,7 @@ import pytest
 from tools.timers import TIMERS, judge, run_chunk, split_share, unknown_down
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", range(len(TIMERS)))
 def test_timer_follows_its_rule(number: int) -> None:
     assert judge(run_chunk(number, range(1, 13)), TIMERS[number])["follows"]

@@ -36,6 +36,7 @@ def cases(part: int = 0, of: int = 1) -> list[Any]:
     return recorded("stack_files")[part::of]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
 def test_stacks_are_deployed_as_recorded(part):
     wrong = {}

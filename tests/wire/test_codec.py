@@ -35,6 +35,7 @@ def test_there_are_as_many_tags_as_messages():
     assert len({tag(message) for message in MESSAGES}) == len(MESSAGES) >= 40
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: message.__name__)
 @settings(max_examples=20, suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large])
 @given(st.data())
