@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from benchmarks import swarms
 from benchmarks.scale import TINY, growth, measure, page
 from simswarm.model.objects import Node, NodeState
 
 
+@pytest.mark.slow
 def test_all_phases_are_measured_and_their_growth_reported():
     small, large = (measure(*size) for size in TINY)
     names = [phase.name for phase in small.phases]

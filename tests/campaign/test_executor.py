@@ -102,6 +102,7 @@ def test_jobs_collect_garbage_seldom_and_leave_the_workers_settings_alone():
         gc.set_threshold(*before)
 
 
+@pytest.mark.slow
 def test_a_sweep_on_a_cluster_gives_the_rows_of_one_here(cluster, tmp_path):
     local, far = small_sweep(tmp_path / "local"), small_sweep(tmp_path / "far")
     with ThreadPoolExecutor(1) as pool:
@@ -115,6 +116,7 @@ def test_a_sweep_on_a_cluster_gives_the_rows_of_one_here(cluster, tmp_path):
     assert kept[0] == kept[1]
 
 
+@pytest.mark.slow
 def test_both_workers_get_jobs(cluster):
     with open_workers("dask", cluster.address, None) as workers:
         futures = [workers.submit(where) for _ in range(20)]

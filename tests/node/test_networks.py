@@ -75,6 +75,7 @@ def test_code_of_gossip_runs_only_if_it_is_on(gossip):
         assert any(part in file for file in files) == gossip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["02-worker-crash", "04-drain"])
 def test_gossip_changes_nothing_in_the_control_plane(name):
     runs = [
