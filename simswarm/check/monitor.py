@@ -71,6 +71,9 @@ class Monitor:
     gossip: tuple[Invariant, ...] = ()
     """The invariants of a `GossipMonitor`, if nodes gossip."""
 
+    _swarm = ""
+    """The id of the swarm that `stream` follows."""
+
     on_new_swarm: Callable[[], None] | None = None
     """Called when `stream` turns to a new swarm, because all managers have left the old one."""
 
@@ -136,11 +139,9 @@ class Monitor:
         self.secrecy = nodes.SecretsOnlyWhereNeeded(history)
         self.trust = Trust(history)
         self.released = AddressesAreReleased(given)
-        self._followers: dict[frozenset[type], list[HistoryInvariant]] = {}
+        self._interested: dict[frozenset[type], list[HistoryInvariant]] = {}
         """The invariants that follow changes of these kinds of objects."""
         self.stream.on_each(self.on_applied)
-        self._swarm = ""
-        """The id of the swarm that `stream` follows."""
         self._is_stopped = False
         self.stream.on_first(self.on_committed)
         for invariant in self.invariants:
@@ -399,13 +400,13 @@ class Monitor:
             return
         self._history.on_committed(changes, index)
         kinds = frozenset([type(change.object) for change in changes])
-        if kinds not in self._followers:
-            self._followers[kinds] = [
+        if kinds not in self._interested:
+            self._interested[kinds] = [
                 invariant
                 for invariant in (*self.tasks, self.secrecy)
                 if invariant.watched_kinds is None or not kinds.isdisjoint(invariant.watched_kinds)
             ]
-        for invariant in self._followers[kinds]:
+        for invariant in self._interested[kinds]:
             notify(invariant, invariant.on_committed, changes, index)
 
     def _performed(

@@ -349,13 +349,18 @@ class SwarmLifecycle:
             self._leave_call = self._last_write = 0
 
     def on_step_end(self) -> None:
-        """Continue commands whose condition now holds: a session is open, or all tasks are gone."""
+        """Continue waiting commands, and publish the running tasks by gossip."""
         calls = self._join_call or self._force_new_call or self._leave_call
-        if not (calls or self._removed or self._removes_tasks_first or self.idle):
-            return
+        if calls or self._removed or self._removes_tasks_first or self.idle:
+            self._continue_commands()
+        if self.networks is not None and self.agent is not None:
+            self.networks.follow(self.agent.running_tasks())
+            self.networks.schedule()
+
+    def _continue_commands(self) -> None:
+        """Continue commands whose condition now holds: a session is open, or all tasks are gone."""
         if self._removed:
-            # Most probably this node becomes a worker. If not, it asks for a new membership.
-            self._removed = False
+            self._removed = False  # it probably becomes a worker; if not, it joins Raft again
             self._stop_manager()
             self.membership.leave()
             self._out.set_timer(_REINSTATE, ROLE_CHANGE_TIMEOUT)
@@ -376,9 +381,6 @@ class SwarmLifecycle:
         if self._removes_tasks_first and (self.agent is None or self.agent.is_idle):
             self._removes_tasks_first = False
             self._out.set_timer(_ALONE, 0)
-        if self.networks is not None and self.agent is not None:
-            self.networks.follow(self.agent.running_tasks())
-            self.networks.schedule()
 
     def stop_gossip(self) -> None:
         """Leave the gossip group, if this node is in it."""

@@ -190,31 +190,30 @@ def _exponential(mean: Duration, minimum: Duration) -> tuple[Duration, ...]:
 class Draws:
     """Uniform 32-bit integers from one entropy stream, drawn in batches for speed."""
 
-    __slots__ = ("_entropy", "batch")
+    __slots__ = ("_batch", "_entropy")
 
     _BATCH = Struct("<16I")
 
     def __init__(self, entropy: Entropy) -> None:
         self._entropy = entropy
-        self.batch: list[int] = []
-        """Integers that are drawn but not used yet; the last one is next."""
+        self._batch: list[int] = []
 
     def next(self) -> int:
         """Return the next integer in [0, U32)."""
-        if not self.batch:
+        if not self._batch:
             self._refill()
-        return self.batch.pop()
+        return self._batch.pop()
 
     def duration(self, source: Sampler) -> Duration:
         """Return the next duration of a distribution; a constant one takes no draw."""
         if source.constant:
             return source.minimum
-        if not self.batch:
+        if not self._batch:
             self._refill()
-        return source.at(self.batch.pop())
+        return source.at(self._batch.pop())
 
     def _refill(self) -> None:
-        self.batch += self._BATCH.unpack(self._entropy.bytes(self._BATCH.size))
+        self._batch += self._BATCH.unpack(self._entropy.bytes(self._BATCH.size))
 
     def happens(self, parts: int) -> bool:
         """Return True with this probability (parts per million)."""

@@ -439,10 +439,7 @@ class Host:
             if type(effect) is Send:
                 if (effect.after or barrier.held) and barrier.holds(effect):
                     continue
-                if flow := self.port.outgoing[effect.channel].get(effect.target):
-                    flow.send(effect.frame)
-                else:
-                    self._send(effect)
+                self._shared.network.send(self.port, effect.target, effect.channel, effect.frame)
             elif type(effect) is SetTimer:
                 self._timers.set(effect.key, effect.at)
             elif type(effect) is Observe:

@@ -53,8 +53,6 @@ class Link:
         self._entropy = entropy
         self.kind = kind
         self._draws: Draws | None = None
-        self._unused_draws: list[int] = []
-        """The batch of `_draws`, while each delay takes exactly one draw."""
         self._base: Sampler = sampler(LOOPBACK.latency)
         self._added: Sampler | None = None
         self._constant: Duration = self._base.minimum
@@ -82,7 +80,6 @@ class Link:
         """Apply a profile and the faults in force from now on."""
         fault = condition.fault
         self.cut = condition.cut
-        self._unused_draws = []
         self._base = sampler(profile.latency)
         added = sampler(span_around(fault.latency, fault.jitter))
         self._added = None if added.constant and added.minimum == 0 else added
@@ -123,15 +120,11 @@ class Link:
 
     def delay(self) -> Duration:
         """Return the one-way latency of the next message."""
-        if self._unused_draws:  # skips a call in 15 of 16 messages
-            return self._base.at(self._unused_draws.pop())
         if self._constant >= 0:
             return self._constant
         draws = self._draws or self.draws
-        if self._added is not None:
-            return draws.duration(self._base) + draws.duration(self._added)
-        self._unused_draws = draws.batch
-        return draws.duration(self._base)
+        delay = draws.duration(self._base)
+        return delay if self._added is None else delay + draws.duration(self._added)
 
     def loses(self) -> bool:
         """True if the next message is lost."""
