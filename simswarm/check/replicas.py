@@ -239,6 +239,9 @@ class _Wait:
     since: Instant
     leadership: int
     """The number of the election whose winner began the wait."""
+    lost: list[str]
+    """Those of `awaited` whose node was down already when an update began to wait for them. Swarm
+    only watches for changes of the node, so it waits until `OLD_TASK_TIMEOUT`."""
     was_free: bool = False
     """True if nothing prevented its start at the last check."""
 
@@ -258,17 +261,26 @@ class DelayedTasksAreStarted(HistoryInvariant):
         for task, old, is_deleted in history.task_changes:
             if task.desired_state == _READY and not is_deleted:
                 if task.id not in waits:
-                    running = [
-                        other.id
-                        for other in history.tasks_in(slot_of(task))
-                        if other.id != task.id and other.status.state <= TaskState.RUNNING
-                    ]
-                    waits[task.id] = _Wait(running, history.now, history.leadership)
+                    waits[task.id] = self._new_wait(task)
                     self._expect(task)
             elif waits and waits.pop(task.id, None) is not None:
                 history.deadlines.cancel(self, task.id)
             elif waits and old is not None and not is_desired(task) and is_desired(old):
                 self._await(task)
+
+    def _new_wait(self, task: Task) -> _Wait:
+        history = self._history
+        running = [
+            other
+            for other in history.tasks_in(slot_of(task))
+            if other.id != task.id and other.status.state <= TaskState.RUNNING
+        ]
+        lost = [
+            other.id
+            for other in running
+            if other.spec_version != task.spec_version and is_lost(history, other)
+        ]
+        return _Wait([other.id for other in running], history.now, history.leadership, lost)
 
     def _await(self, stopped: Task) -> None:
         """Let a waiting task of the same slot wait for the end of this one, too. An update that
@@ -295,7 +307,7 @@ class DelayedTasksAreStarted(HistoryInvariant):
         if has_failed and task.job_iteration is not None and history.elections() != wait.leadership:
             return  # a new leader doesn't resume its start; other services replace such a task
         is_over = history.now - wait.since > wait_of_slow_clock(OLD_TASK_TIMEOUT)
-        is_free = is_over or all(map(self._ended, wait.awaited))
+        is_free = is_over or all(self._ended(other, wait) for other in wait.awaited)
         if is_free and wait.was_free:
             self.checked += 1
             self.fail(f"{describe(task)} has still not started")
@@ -303,12 +315,13 @@ class DelayedTasksAreStarted(HistoryInvariant):
             wait.was_free = is_free
             self._expect(task)
 
-    def _ended(self, task_id: str) -> bool:
+    def _ended(self, task_id: str, wait: _Wait) -> bool:
         """Return True if a task has stopped or its node is lost. Swarm doesn't notice the deletion
         of a task here."""
         task = self._history.tasks.get(task_id)
         return task is not None and (
-            task.status.state > TaskState.RUNNING or is_lost(self._history, task)
+            task.status.state > TaskState.RUNNING
+            or (is_lost(self._history, task) and task_id not in wait.lost)
         )
 
 

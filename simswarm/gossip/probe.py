@@ -117,10 +117,12 @@ class Probe:
 
     def on_deadline(self, now: Instant) -> None:
         """Ask others, or end the probe."""
-        if now < self._suspected_at:
+        if self.deadline != self._suspected_at:
             self.deadline = self._suspected_at
-            self._ask_others()
-        elif self._is_reachable:
+            self._ask_others()  # even if the probe is so late that no answer can count
+        if now < self._suspected_at:
+            return
+        if self._is_reachable:
             self.on_ack()
         else:
             self.deadline = None

@@ -32,8 +32,6 @@ from simswarm.pki.certificates import ROLE_UNITS, Subject, parse_chain
 
 MAX_CHAIN = 3
 """A node's certificate and at most two intermediates, without the root."""
-_FAR: Instant = 1 << 63
-"""A time beyond those that clocks show."""
 _ROLES = {unit: role for role, unit in ROLE_UNITS.items()}
 
 
@@ -72,31 +70,29 @@ def verify(chain: bytes, trust: bytes, now: Instant) -> VerifiedSubject:
 
 
 class VerifiedPeer(Value, frozen=True):
-    """A peer's identity, with the certificates and times for which it is valid."""
+    """A peer's identity, with the certificates that it follows from."""
 
-    chain: bytes
+    chain: bytes | None
+    """None: the peer must be verified again at its next frame."""
     trust: bytes
-    begin: Instant
-    end: Instant
     identity: Identity
 
 
-NOT_VERIFIED = VerifiedPeer(b"", b"", 1, 0, Identity(""))
-"""Replaced at the first frame: it is never valid."""
+NOT_VERIFIED = VerifiedPeer(None, b"", Identity(""))
 
 
 def verify_peer(name: str, chain: bytes, trust: bytes, now: Instant) -> VerifiedPeer:
-    """Identify a peer, and return for which certificates and times the result is valid.
+    """Identify the peer of a connection.
 
-    The identity has only the name if the certificates prove nothing.
+    The identity has only the name if the certificates prove nothing. As in TLS, a peer that was
+    accepted stays accepted on this connection, whatever the clock shows later.
     """
     verified = _anchored(chain, trust) if chain and trust else "no certificates"
     if isinstance(verified, str):
-        return VerifiedPeer(chain, trust, -_FAR, _FAR, Identity(name))
+        return VerifiedPeer(chain, trust, Identity(name))
     if not verified.not_before <= now <= verified.not_after:
-        return VerifiedPeer(chain, trust, now, now, Identity(name))
-    begin, end = verified.not_before, verified.not_after
-    return VerifiedPeer(chain, trust, begin, end, _named(name, verified))
+        return VerifiedPeer(None, trust, Identity(name))
+    return VerifiedPeer(chain, trust, _named(name, verified))
 
 
 def identify(name: str, chain: bytes, trust: bytes, now: Instant) -> Identity:

@@ -672,6 +672,28 @@ def test_a_start_waits_up_to_a_minute_for_a_task_that_was_deleted(watch, gone, a
 
 
 @pytest.mark.parametrize(
+    ("version", "down_before", "after", "holds"),
+    [(2, True, 60, True), (2, True, 120, False), (2, False, 30, False), (1, True, 30, False)],
+)
+def test_an_update_waits_a_minute_for_a_task_whose_node_was_down_already(
+    watch, version, down_before, after, holds
+):
+    up, down = (
+        Node("n", NodeSpec(), status=NodeStatus(state))
+        for state in (NodeState.READY, NodeState.DOWN)
+    )
+    old = replace(running("t1", TaskState.RUNNING), spec_version=1)
+    new = replace(running("t2", TaskState.READY), status=TaskStatus(TaskState.NEW))
+    told = replace(old, desired_state=TaskState.SHUTDOWN)
+    watch.commit(Created(down if down_before else up), Created(old))
+    watch.commit(Updated(told, old), Created(replace(new, spec_version=version)))
+    if not down_before:
+        watch.commit(Updated(down, up))
+    watch.wait(after * SECOND)
+    assert watch.starts.holds is holds
+
+
+@pytest.mark.parametrize(
     ("state", "iteration", "elections", "holds"),
     [
         (TaskState.REJECTED, 1, 2, True),

@@ -130,3 +130,16 @@ def test_random_probes_repeat_a_member_before_all_had_their_turn(in_rounds):
     probed = {members.next_to_probe(0).name for _ in range(19)}
     assert "n0" not in probed
     assert (len(probed) == 19) == in_rounds
+
+
+def test_a_probe_that_outlasts_a_pause_still_asks_relays_and_misses_their_nacks():
+    group = GossipGroup(30, seed=1)
+    prober = group.nodes["n0"]
+    while prober._probe is None:
+        group.env.step()
+    group.stop("n0")
+    group.run(2 * SECOND)
+    sent = group.datagrams
+    prober.continue_probe(group.now)
+    assert group.datagrams - sent >= 3
+    assert prober.members.health.score == 3

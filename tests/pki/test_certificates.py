@@ -307,4 +307,4 @@ def test_crt03_a_certificate_says_what_the_signer_wants_whatever_was_asked():
 def test_a_peer_without_certificates_is_not_verified_again_at_every_frame():
     peer = verify_peer("m1", b"", ROOT.certificate, NOW)
     assert peer.identity == Identity("m1")
-    assert peer.begin < NOW - DAY < NOW + DAY < peer.end
+    assert peer.chain == b""

@@ -129,6 +129,21 @@ def test_clocks_go_wrong_and_are_set_right():
     ]
 
 
+def test_an_open_session_loses_no_assignment_while_the_clock_is_before_the_certificate():
+    run = simswarm.run("""
+        simswarm: 1
+        cluster: {managers: 1, workers: 1}
+        stack: {services: {web: {image: "web:1", deploy: {mode: global}}}}
+        events:
+          - {at: 6s, clock: {target: w1, jump: -10m}, for: 1s}
+          - {at: 6s, docker: service rm web}
+        until: 20s
+    """)
+    assert not list(run.trace.records("net.refused"))
+    stops = [one for one in run.trace.records("engine.container") if one.get("action") == "stop"]
+    assert {one.node for one in stops} == {"m1", "w1"}
+
+
 def test_a_leader_whose_clock_runs_fast_is_not_replaced_but_a_fast_follower_stands():
     text = HEAD + "events: [{at: 1s, clock: {target: NODE, drift: 900000ppm}}]\n"
     convergence = simswarm.run(text.replace("NODE", "m1"))
