@@ -2,8 +2,8 @@
 
     python -m benchmarks.compiled [--rounds 3]
 
-The last commit is unpacked twice, and one copy is compiled (`mypyc_build.py`). Both copies run each
-command at the same time, so that other load on the machine slows both. Needs Linux, a C compiler,
+The last commit is unpacked twice, and one copy is compiled (`mypyc_build.py`). The copies run each
+command in turns, so that other load on the machine slows both. Needs Linux, a C compiler,
 Python's headers and setuptools; the profile needs perf.
 """
 
@@ -11,23 +11,20 @@ from __future__ import annotations
 
 import argparse
 import csv
-import ctypes
 import os
 import platform
 import shutil
 import subprocess
 import sys
-from concurrent.futures import ProcessPoolExecutor
 from importlib.metadata import version
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
 from benchmarks.running import ROOT
-from benchmarks.speedup import ROWS, Json, Measured, Row, run_once
+from benchmarks.speedup import ROWS, Json, Measured, Row, run_in_turns
 
 RESULTS = ROOT / "results" / "compiled.md"
-_PR_SET_CHILD_SUBREAPER = 36
 _HUNTS = """
 from simswarm.hunt.draw import plan_of
 from simswarm.hunt.run import play
@@ -63,15 +60,10 @@ def python(tree: Path, *words: str, prefix: tuple[str, ...] = ()) -> bytes:
 def measure(row: Row, trees: list[Path]) -> list[float]:
     """Return the CPU seconds of a row in both trees, which must do the same work."""
     print(row.title, file=sys.stderr)
-    with ProcessPoolExecutor(2, initializer=_adopt_orphans) as pool:
-        pure, compiled = pool.map(run_once, (row, row), trees)
+    pure, compiled = run_in_turns(row, trees)
     if pure.work != compiled.work:
         raise SystemExit(f"{row.title}: the builds differ: {pure.work} and {compiled.work}")
     return [pure.cpu, compiled.cpu]
-
-
-def _adopt_orphans() -> None:
-    ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 
 
 def profile(row: Row, tree: Path) -> list[str]:

@@ -2,9 +2,10 @@
 
     python -m benchmarks.speedup [ROW…] [--rounds 3]
 
-Both trees run the same command with this interpreter, in alternating rounds. A ratio is the median
+In each round both trees run the same command with this interpreter. They take turns five times a
+second, because a shared machine's speed changes by a quarter within seconds. A ratio is the median
 of the rounds' ratios of CPU time, worker processes included. Rows that aren't named keep their last
-result. All rows take hours. Needs Linux and the repository's history.
+result. All rows take hours. Needs Linux, the repository's history, and 9 GB for the row `tasks`.
 """
 
 from __future__ import annotations
@@ -16,10 +17,13 @@ import json
 import os
 import subprocess
 import sys
+import time
 from collections import Counter
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from pathlib import Path
+from resource import struct_rusage
+from signal import SIGCONT, SIGKILL, SIGSTOP
 from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
@@ -28,6 +32,8 @@ from benchmarks.running import ROOT
 
 BASE = "9771b3d"
 RESULTS = ROOT / "results" / "speedup.json"
+TURN = 0.2
+"""Seconds for which one command runs while the other one is stopped."""
 _PR_SET_CHILD_SUBREAPER = 36
 Json = dict[str, Any]
 
@@ -115,26 +121,62 @@ ROWS = {
 }
 
 
-def run_once(row: Row, tree: Path) -> Measured:
-    """Run a row's command in a tree, and wait for every process that it has started."""
-    with TemporaryDirectory() as folder:
-        argv = [word.format(out=folder) for word in row.command.split()]
-        with subprocess.Popen(
-            [sys.executable, "-m", *argv],
-            cwd=tree,
-            env=os.environ | {"PYTHONPATH": str(tree)},
-            stdout=subprocess.PIPE,
-        ) as process:
-            assert process.stdout is not None
-            output, usages = process.stdout.read(), []
-            with suppress(ChildProcessError):
-                while True:
-                    usages.append(os.wait3(0)[2])
-        answer = json.loads(output or "{}")
+class _Command:
+    """A row's command in one tree, with all processes that it starts. It runs only in its turns."""
+
+    def __init__(self, row: Row, tree: Path, folder: Path) -> None:
+        self._row, self._tree, self._output = row, tree, folder / "output.json"
+        argv = [word.format(out=folder / "out") for word in row.command.split()]
+        with self._output.open("w") as output:
+            self._process = subprocess.Popen(
+                [sys.executable, "-m", *argv],
+                cwd=tree,
+                env=os.environ | {"PYTHONPATH": str(tree)},
+                stdout=output,
+                process_group=0,
+            )
+        self._usages: list[struct_rusage] = []
+        self.has_ended = False
+        self.send(SIGSTOP)
+
+    def send(self, signal: int) -> None:
+        if not self.has_ended:
+            os.killpg(self._process.pid, signal)
+
+    def take_turn(self) -> None:
+        self.send(SIGCONT)
+        time.sleep(TURN)
+        self.send(SIGSTOP)
+        try:
+            while (ended := os.wait4(-self._process.pid, os.WNOHANG))[0]:
+                self._usages.append(ended[2])
+        except ChildProcessError:
+            self.has_ended = True
+            self._process.poll()
+
+    def result(self) -> Measured:
+        answer = json.loads(self._output.read_text() or "{}")
         if not answer or "error" in answer:
-            raise SystemExit(f"python -m {row.command} failed in {tree}")
-        cpu = sum(usage.ru_utime + usage.ru_stime for usage in usages)
-        return row.read(Measured(cpu, 1024 * max(usage.ru_maxrss for usage in usages)), answer)
+            raise SystemExit(f"python -m {self._row.command} failed in {self._tree}")
+        cpu = sum(usage.ru_utime + usage.ru_stime for usage in self._usages)
+        memory = 1024 * max(usage.ru_maxrss for usage in self._usages)
+        return self._row.read(Measured(cpu, memory), answer)
+
+
+def run_in_turns(row: Row, trees: Sequence[Path]) -> list[Measured]:
+    """Run a row's command once in each tree; the commands take turns of `TURN` seconds."""
+    # a fork server outlives its command: adopt it, or its workers' CPU time would be lost
+    ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    with ExitStack() as stack:
+        commands = []
+        for tree in trees:
+            command = _Command(row, tree, Path(stack.enter_context(TemporaryDirectory())))
+            stack.callback(command.send, SIGKILL)
+            commands.append(command)
+        while running := [command for command in commands if not command.has_ended]:
+            for command in running:
+                command.take_turn()
+        return [command.result() for command in commands]
 
 
 def measure(row: Row, base: Path, rounds: int) -> Json:
@@ -142,9 +184,9 @@ def measure(row: Row, base: Path, rounds: int) -> Json:
     trees = {"base": base, "now": ROOT} if row.is_compared else {"now": ROOT}
     result: Json = {"base": [], "now": []}
     for number in range(rounds):
-        for side in sorted(trees, reverse=number % 2 == 1):
-            print(f"{row.title}: round {number + 1} of {rounds}, {side}", file=sys.stderr)
-            result[side].append(run_once(row, trees[side])._asdict())
+        print(f"{row.title}: round {number + 1} of {rounds}", file=sys.stderr)
+        for side, run in zip(trees, run_in_turns(row, list(trees.values())), strict=True):
+            result[side].append(run._asdict())
     return result | {"load": os.getloadavg()[0] / (os.cpu_count() or 1)}
 
 
@@ -153,7 +195,8 @@ def page(results: Json) -> str:
     lines = [
         f"# Speed compared with commit {BASE}",
         "",
-        "Written by `python -m benchmarks.speedup`. CPU time; medians of alternating rounds.",
+        "Written by `python -m benchmarks.speedup`. CPU time; medians of rounds.",
+        "In each round, the two commands take turns five times a second.",
         "With a load above 1 per core, other work has disturbed the measurement.",
         "",
         "| work | at least | goal | ratio (rounds) | then | now | load per core |",
@@ -186,8 +229,6 @@ def main() -> None:
     options = parser.parse_args()
     if unknown := [name for name in options.rows if name not in ROWS]:
         parser.error(f"no row {unknown[0]!r}; there are {', '.join(ROWS)}")
-    # a fork server outlives its command: adopt it, or its workers' CPU time would be lost
-    ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     results = json.loads(RESULTS.read_text()) if RESULTS.exists() else {}
     with TemporaryDirectory() as base:
         archive = subprocess.check_output(["git", "archive", BASE], cwd=ROOT)
