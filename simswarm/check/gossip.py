@@ -214,6 +214,9 @@ class GossipMonitor:
         events = dict(received.events)
         for place, event in events.items():
             entry = db.entries.get(place)
+            if entry is None:
+                # It may have been stored and queued, and then removed with its owner's death.
+                node.sent[place] = 0
             if event.change is _DELETE if entry is None else entry.time >= event.time:
                 continue
             is_peer = event.owner != db.name and _is_attached(db, event.owner, place.network)

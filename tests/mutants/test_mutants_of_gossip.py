@@ -33,3 +33,16 @@ def test_every_invariant_of_gossip_has_a_bug_that_breaks_it():
         for cluster in ("", "cluster: {gossip: on}")
     )
     assert on - off == {name for bug in GOSSIP_MUTANTS.values() for name in bug.caught_by}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(1454, id="a worker refuses its certificate at boot"),
+        pytest.param(5412, id="an entry arrives with the death of its owner"),
+    ],
+)
+def test_hunts_that_raised_a_false_alarm_hold(seed):
+    ((_, outcome),) = GOSSIP.control["gossip"].outcomes([seed])
+    assert not outcome.violated, outcome.message
