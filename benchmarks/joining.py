@@ -14,7 +14,7 @@ from simswarm.model.config import Member, NodeConfig
 from simswarm.model.objects import Cluster, Node, NodeState
 from simswarm.model.specs import NodeRole
 from simswarm.node.node import Node as Machine
-from simswarm.pki.certificates import WORKER, Subject, create_root, issue, new_request
+from simswarm.pki.certificates import WORKER, Subject, create_root, issue, new_request, new_serial
 from simswarm.pki.keys import new_private_key
 from simswarm.pki.verify import verify
 from simswarm.sim.machine.clock import WALL_EPOCH
@@ -73,7 +73,11 @@ def _certificates() -> float:
     for number in range(WORKERS):
         request = new_request(new_private_key(entropy))
         subject = Subject(f"n{number}", WORKER, "swarm")
-        verify(issue(root, request, subject, WALL_EPOCH, entropy), root.certificate, WALL_EPOCH)
+        verify(
+            issue(root, request, subject, WALL_EPOCH, new_serial(entropy)),
+            root.certificate,
+            WALL_EPOCH,
+        )
     return time.process_time() - begun
 
 

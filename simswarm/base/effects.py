@@ -314,14 +314,18 @@ Effect = (
 )
 
 
+Encode = Callable[[Value], bytes]
+"""Encodes a message as a frame."""
+
+
 class Outbox:
     """Collects the effects that the components of one node request during a step.
 
-    `now` is the time of the step. `encode` encodes a message as a frame; it is a parameter because
-    this package can't import the codec.
+    `now` is the time of the step. `encode` is a parameter because this package can't import the
+    codec.
     """
 
-    def __init__(self, encode: Callable[[Value], bytes], now: Now) -> None:
+    def __init__(self, encode: Encode, now: Now) -> None:
         self.now = now
         self._encode = encode
         self._effects: list[Effect] = []

@@ -33,8 +33,7 @@ Allocation = tuple[str, str, str]
 def allocations_of(item: StoredObject) -> Iterator[Allocation]:
     """Return the addresses, ports and ids that this object owns exclusively."""
     if isinstance(item, Task):
-        if item.networks and item.status.state <= TaskState.RUNNING:
-            yield from _addresses(item.networks)
+        yield from _addresses(_held(item))
     elif isinstance(item, Node):
         yield from _addresses(item.attachments)
     elif isinstance(item, Service):
@@ -107,7 +106,7 @@ class AddressesAreUnique(HistoryInvariant):
         touched: dict[Allocation, None] = {}
         for change in changes:
             item = change.object
-            if type(item) is Task and _has_no_networks(change, item):
+            if _keeps_addresses(change):
                 continue
             if isinstance(change, Updated):
                 self._remove_owner(change.old)
@@ -172,10 +171,16 @@ class AddressesAreUnique(HistoryInvariant):
         return "" if not id else f" of network {id if network is None else network.spec.name}"
 
 
-def _has_no_networks(change: Change, task: Task) -> bool:
-    """Return True if a task has no networks, now or before: the usual case."""
-    old = change.old if type(change) is Updated else None
-    return not task.networks and (type(old) is not Task or not old.networks)
+def _keeps_addresses(change: Change) -> bool:
+    """Return True if a task or node has the same addresses as before: the usual case."""
+    item, old = change.object, change.old if type(change) is Updated else None
+    if type(item) is Task:
+        return _held(item) == (_held(old) if type(old) is Task else ())
+    return type(item) is Node and type(old) is Node and item.attachments == old.attachments
+
+
+def _held(task: Task) -> tuple[Attachment, ...]:
+    return task.networks if task.networks and task.status.state <= TaskState.RUNNING else ()
 
 
 def _owner_key(allocation: Allocation) -> Allocation:

@@ -30,7 +30,6 @@ from simswarm.raft.messages import (
 )
 from simswarm.wire import codec
 
-(_ACKNOWLEDGEMENT,) = codec.tags(AppendEntriesReply)
 PROMISE_TAGS = codec.tags(RequestVote, RequestVoteReply, AppendEntriesReply)
 """Tags of messages that may contain a promise. A request for votes rests on the sender's own
 vote."""
@@ -121,10 +120,10 @@ class DurableBeforeAcknowledged(Invariant):
         disk = self._disks.get(manager)
         if disk is None:
             return
-        if codec.tag_of(send.frame) != _ACKNOWLEDGEMENT:
-            self._check_ballot(manager, disk, send)
+        reply = codec.peek(send.frame)
+        if type(reply) is not AppendEntriesReply:
+            self._check_ballot(manager, disk, reply, max(disk.durable, send.after))
             return
-        reply = codec.decode_append_reply(send.frame)
         if reply.rejected:
             return
         self.checked += 1
@@ -136,8 +135,9 @@ class DurableBeforeAcknowledged(Invariant):
         if written_by > disk.durable and written_by > send.after:
             self._early(manager, f"entry {reply.index} before it was durable")
 
-    def _check_ballot(self, manager: str, disk: FollowedDisk, send: Send) -> None:
-        reached, message = max(disk.durable, send.after), codec.decode(send.frame)
+    def _check_ballot(
+        self, manager: str, disk: FollowedDisk, message: codec.Message, reached: Token
+    ) -> None:
         if type(message) is RequestVoteReply and message.granted:
             self._vote(manager, disk, (message.term, message.target), reached)
         elif type(message) is RequestVote:

@@ -42,7 +42,7 @@ from simswarm.raft.ready import Role
 from simswarm.raftmember.wal import WriteAheadLog
 from simswarm.sim.driver import Host
 from simswarm.store import Change
-from simswarm.wire.codec import tag_of, tags, term_of
+from simswarm.wire.codec import TAG_AT, tag_of, tags, term_of
 from simswarm.wire.dispatcher import Assignments
 
 _ASSIGNMENTS, _ACKNOWLEDGEMENT = tags(Assignments, AppendEntriesReply)
@@ -407,7 +407,11 @@ class Monitor:
                 if invariant.watched_kinds is None or not kinds.isdisjoint(invariant.watched_kinds)
             ]
         for invariant in self._interested[kinds]:
-            notify(invariant, invariant.on_committed, changes, index)
+            try:  # as `notify` does, which would take as long as most of these checks
+                if not invariant.stopped:
+                    invariant.on_committed(changes, index)
+            except Exception as error:
+                stop([invariant], error)
 
     def _performed(
         self, host: Host, member: _Member | None, effects: list[Effect], cause: int
@@ -416,7 +420,7 @@ class Monitor:
         has received in it, or 0."""
         for effect in effects:
             if type(effect) is Send:
-                tag = tag_of(effect.frame)
+                tag = effect.frame[TAG_AT]
                 if tag in PROMISE_TAGS:
                     if member is not None:
                         self.rules.sent(member.name, effect)

@@ -148,7 +148,7 @@ class RaftRules:
 
     def sent(self, name: str, send: Send) -> None:
         """Check a message that a manager sends."""
-        tag = codec.tag_of(send.frame)
+        tag = send.frame[codec.TAG_AT]
         if tag in PROMISE_TAGS:
             self._durability.sent(name, send)
             if tag in BALLOTS:
@@ -266,9 +266,13 @@ class RaftRules:
 
     def _holders(self, membership: Membership, index: Index) -> list[RaftID]:
         """Return the voters that have the committed entries up to this one on their disks."""
-        durable, agrees = self._durability.durable, self._safety.agrees
-        voters = {id: self._name(id) for id in (*membership.voters, *membership.outgoing)}
-        return [id for id, name in voters.items() if durable(name) >= index and agrees(name, index)]
+        holders = []
+        for id in membership.voters + membership.outgoing:
+            name = self._names.get(id, "")
+            is_durable = self._durability.durable(name) >= index
+            if is_durable and self._safety.agrees(name, index) and id not in holders:
+                holders.append(id)
+        return holders
 
     def _configured(self, member: FollowedMember) -> None:
         """Check the configuration that a member uses now. One that is behind all others only
@@ -317,7 +321,8 @@ def halves(config: Membership) -> tuple[tuple[int, ...], ...]:
 
 def is_quorum(config: Membership, members: Collection[int]) -> bool:
     """Return True if these members are a majority of each configuration that is in force."""
-    return all(2 * sum(voter in members for voter in half) > len(half) for half in halves(config))
+    present = frozenset(members)
+    return all(2 * len(present.intersection(half)) > len(half) for half in halves(config))
 
 
 @lru_cache(maxsize=4096)

@@ -5,9 +5,9 @@
     leader completeness    a committed entry is in the log of every later leader
     state machine safety   all managers commit and apply the same entry at each index
 
-Each manager's log is followed by its writes, as a chain of hashes: `chain[i]` covers entry i and
-`chain[i-1]`. So two logs are equal up to i if and only if their chains are equal at i, and every
-check is one comparison.
+Each manager's log is followed by its writes, as a chain of CRC-32 values: `chain[i]` covers entry i
+and `chain[i-1]`. So two logs are equal up to i if their chains are equal at i (but for one case in
+four billion), and every check is one comparison.
 
 A log that begins with a snapshot (`LogBegins`) takes its chain from the committed entries, because
 snapshots contain nothing else.
@@ -27,9 +27,8 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Sequence
-from functools import lru_cache
-from hashlib import blake2b
 from typing import Any
+from zlib import crc32
 
 import msgspec
 
@@ -222,7 +221,7 @@ class RaftSafety:
         chain = log.chain
         if heads is None:
             heads = record_heads(records)
-        for payload, entry in zip(records, heads, strict=True):
+        for number, entry in enumerate(heads):
             if type(entry) is not EntryHead:
                 if type(entry) is LogBegins:
                     self._begin(log, entry)
@@ -236,7 +235,7 @@ class RaftSafety:
                 chain.clear()
                 continue
             del chain[place:]
-            value = _chain_hash(chain[-1] if chain else log.base, payload)
+            value = crc32(records[number], chain[-1] if chain else log.base)
             if log.known:
                 self._match(log, entry, value)
             chain.append(value)
@@ -320,16 +319,8 @@ def _valid_records(records: Sequence[bytes], heads: Heads) -> tuple[list[bytes],
     return [payload for payload, _ in valid], [head for _, head in valid]
 
 
-@lru_cache(maxsize=256)
-def _chain_hash(previous: int, record: bytes) -> int:
-    """Return the next link of the chain. Cached, because all managers write the same entries."""
-    content = b"%d " % previous + record
-    return int.from_bytes(blake2b(content, digest_size=8).digest(), "little")
-
-
 def _hash_changes(changes: Sequence[Change]) -> int:
-    content = b"".join([_encode((type(change).__name__, change.object)) for change in changes])
-    return int.from_bytes(blake2b(content, digest_size=8).digest(), "little")
+    return crc32(_encode([(type(change).__name__, change.object) for change in changes]))
 
 
 def _first_difference(log: FollowedLog, committed: Sequence[int], upto: Index) -> Index:

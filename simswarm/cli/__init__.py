@@ -28,6 +28,8 @@ def main() -> None:
     gc.set_threshold(200_000)
     # pydantic would look through all installed packages for plugins of its own
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")
+    # numpy would start a thread for each core, which spins for 0.07 s and is never needed
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     from simswarm.cli.app import run
     from simswarm.cli.state import state
 

@@ -343,7 +343,7 @@ class MemberBooter:
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
     ) -> tuple[HuntNode | HaltedMember, list[Effect]]:
         """Create a member from its disk, and return it with its first effects."""
-        out = Outbox(codec.encode, now)
+        out = Outbox(codec.encode_shared, now)
         plan, name = self._plan, config.name
         boots = self._boots[name] = self._boots.get(name, 0) + 1
         pre_vote = plan.pre_vote != (plan.toggle_pre_vote and boots % 2 == 0)

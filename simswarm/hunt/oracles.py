@@ -77,7 +77,7 @@ from simswarm.raftmember.keys import KEYS_FILE
 from simswarm.raftmember.wal import is_segment
 from simswarm.sim.driver import Host
 from simswarm.sim.world import World
-from simswarm.wire.codec import tag_of, tags, term_of
+from simswarm.wire.codec import TAG_AT, tag_of, tags, term_of
 
 _LEADER, _CONFIG, _REPLACE = Role.LEADER, EntryKind.CONFIG, WriteMode.REPLACE
 """Looking up an enum member is slow before Python 3.12."""
@@ -486,7 +486,7 @@ def _may_change_state(effects: list[Effect]) -> bool:
     """Return True if a step may have changed anything: every change has an effect or a record."""
     for effect in effects:
         if type(effect) is Send:
-            if tag_of(effect.frame) in PROMISE_TAGS:
+            if effect.frame[TAG_AT] in PROMISE_TAGS:
                 return True
         elif type(effect) is not SetTimer:
             return True

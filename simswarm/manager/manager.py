@@ -230,7 +230,7 @@ class Manager:
         self.replica.consensus.boot(self._config.campaign)
         self.replica.consensus.process_ready()
 
-    def deliver(self, source: Address, identity: Identity, message: Any, frame: bytes) -> bool:
+    def deliver(self, source: Address, identity: Identity, message: Message, frame: bytes) -> bool:
         """Handle a message. False: it is not for the manager half of the node."""
         kind, consensus = type(message), self.replica.consensus
         if kind not in _RAFT and kind not in _HANDLERS:
@@ -241,7 +241,7 @@ class Manager:
         if kind not in _RAFT:
             _HANDLERS[kind](self, source, identity, message, frame)
         elif not self._ignores_peers:
-            consensus.receive(source, message)
+            consensus.receive(source, message)  # type: ignore[arg-type]  # `cast` would cost a call
         consensus.process_ready()
         return True
 

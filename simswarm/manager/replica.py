@@ -26,7 +26,6 @@ members (`raft_membership.py`).
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Protocol
@@ -114,10 +113,6 @@ LOST_LEADERSHIP = "raft: failed to process the request: node lost leader status"
 """Source: swarmkit manager/state/raft/raft.go ErrLostLeadership."""
 TOO_LARGE = "raft: raft message is too large and can't be sent"
 """Source: swarmkit manager/state/raft/raft.go ErrRequestTooLarge."""
-
-_proposed: deque[tuple[bytes, tuple[ObjectChange, ...]]] = deque(maxlen=8)
-"""The data and the changes of this process's last proposals. Simulated followers apply the
-leader's objects instead of decoding copies, which saves 2 KB per task and 3 % of the time."""
 
 _PROPOSALS_PER_TERM = 1 << 32
 _LEADER, _NORMAL = Role.LEADER, EntryKind.NORMAL
@@ -276,8 +271,7 @@ class Replica:
         self._proposals += 1
         term = self._raft.term
         proposal = Proposal(term * _PROPOSALS_PER_TERM + self._proposals, name, tuple(changes))
-        # a copy for the log, because msgspec's result occupies up to half as much again
-        data = bytes(memoryview(codec.encode_proposal(proposal)))
+        data = codec.encode_proposal(proposal)
         if len(data) > MAX_PROPOSAL_BYTES:
             self.store.drop(ProposalTooLarge(TOO_LARGE))
             return
@@ -286,7 +280,6 @@ class Replica:
             self.store.drop(NotLeader(LOST_LEADERSHIP))
             return
         self._under_way = _PendingProposal(term, index, proposal.changes)
-        _proposed.appendleft((data, proposal.changes))
 
     # ── callbacks of the Raft member ─────────────────────────────────────────────────────────
 
@@ -386,7 +379,4 @@ def _changes(entry: Entry) -> tuple[ObjectChange, ...]:
     """
     if entry.kind is not _NORMAL or not entry.data:
         return ()
-    for data, changes in tuple(_proposed):
-        if data == entry.data:
-            return changes
     return codec.decode_proposal(entry.data).changes

@@ -233,10 +233,9 @@ def mode_word(mode: ServiceMode) -> str:
 
 def task_count(mode: ServiceMode) -> int | None:
     """Return the total number of tasks; None for global services, which depend on the nodes."""
-    match mode:
-        case Replicated(replicas=count) | ReplicatedJob(total_completions=count):
-            return count
-    return None
+    if type(mode) is Replicated:
+        return mode.replicas
+    return mode.total_completions if type(mode) is ReplicatedJob else None
 
 
 class EndpointSpec(Value, frozen=True):

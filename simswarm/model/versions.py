@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from functools import lru_cache
 
 from simswarm.base.values import Value
 
@@ -57,6 +58,7 @@ def version(text: str) -> Version | None:
     return None if found is None else tuple(int(part) for part in re.findall(r"\d+", text)[:3])
 
 
+@lru_cache(maxsize=64)
 def rules_of(engine: str) -> Rules:
     """Return the rules of an engine version; `23` means the newest 23.x, an unknown text 20.10."""
     known = version(engine) or OLDEST

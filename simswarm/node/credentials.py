@@ -32,7 +32,7 @@ from simswarm.base.values import Value, replace
 from simswarm.manager.ca.bootstrap import NewSwarm, authority_of, create_cluster_ca
 from simswarm.model.objects import Cluster, RootCA
 from simswarm.model.specs import NodeRole
-from simswarm.pki.certificates import MANAGER, Subject, is_for, issue, new_request
+from simswarm.pki.certificates import MANAGER, Subject, is_for, issue, new_request, new_serial
 from simswarm.pki.datakeys import WrongKey
 from simswarm.pki.encryption import Algorithm, KeyEncrypter, MaybeEncryptedRecord, decrypt_record
 from simswarm.pki.keys import new_private_key
@@ -170,7 +170,7 @@ def issue_credentials(
     """Create a manager's credentials, signed with the root's key."""
     key = new_private_key(entropy)
     subject = Subject(id, MANAGER, cluster_id)
-    chain = issue(authority_of(root_ca), new_request(key), subject, now, entropy)
+    chain = issue(authority_of(root_ca), new_request(key), subject, now, new_serial(entropy))
     return Credentials(id, cluster_id, NodeRole.MANAGER, chain, key, root_ca.trust)
 
 

@@ -35,6 +35,7 @@ from simswarm.base.effects import (
     Channel,
     Deliver,
     Effect,
+    Encode,
     EngineEvent,
     EngineResult,
     Input,
@@ -57,8 +58,8 @@ from simswarm.node.enrolment import ENROLMENT_OWNER
 from simswarm.node.events import EVENTS_OWNER, EngineEvents
 from simswarm.node.membership_client import MEMBERSHIP_OWNER
 from simswarm.node.networks import NETWORKS_OWNER
-from simswarm.node.refusals import NOT_A_MANAGER_TEXT
-from simswarm.node.swarm_lifecycle import LIFECYCLE_OWNER, OWN_CALLS, Idle, SwarmLifecycle
+from simswarm.node.refusals import NOT_A_MANAGER_TEXT, Idle
+from simswarm.node.swarm_lifecycle import LIFECYCLE_OWNER, OWN_CALLS, SwarmLifecycle
 from simswarm.raftmember.consensus import CONSENSUS_OWNERS
 from simswarm.wire import codec
 from simswarm.wire.access import may_send
@@ -84,8 +85,10 @@ _REFUSALS = (SessionRefused, JoinRaftRefused, CertificateRefused)
 class Node:
     """A machine: its lifecycle in the swarm, and the engine's events."""
 
-    def __init__(self, config: NodeConfig, entropy: Entropy, now: Now) -> None:
-        self._out = Outbox(codec.encode, now)
+    def __init__(
+        self, config: NodeConfig, entropy: Entropy, now: Now, encode: Encode = codec.encode
+    ) -> None:
+        self._out = Outbox(encode, now)
         self._events = EngineEvents(self._out)
         self.lifecycle = SwarmLifecycle(config, self._out, entropy, self._events)
         self._stepping = False
@@ -94,14 +97,19 @@ class Node:
 
     @classmethod
     def boot(
-        cls, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
+        cls,
+        config: NodeConfig,
+        disk: Mapping[str, bytes],
+        entropy: Entropy,
+        now: Now,
+        encode: Encode = codec.encode,
     ) -> tuple[Node, list[Effect]]:
         """Start a machine from its disk; return it and its first effects.
 
         `entropy` must differ in every boot. If the disk is damaged in a way that no
         crash explains, the only effect is `Halt`.
         """
-        node = cls(config, entropy, now)
+        node = cls(config, entropy, now, encode)
         try:
             node.lifecycle.boot(disk)
         except StorageCorrupt as error:
@@ -144,7 +152,8 @@ class Node:
             return []
         self._stepping = True
         _HANDLERS[type(input)](self, input)
-        self.lifecycle.on_step_end()
+        if self.lifecycle.follows_steps:
+            self.lifecycle.on_step_end()
         if self._stopping and not self._halted and (self.agent is None or not self.agent.unwritten):
             self._halt("shutdown")
         self._stepping = False

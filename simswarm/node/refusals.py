@@ -1,7 +1,33 @@
 """A machine's refusals, in the words of Docker's engine.
 
+A machine may belong to a swarm without taking part (`Idle`). Docker's commands then:
+
+                leave           init, join        init --force-new-cluster   all others
+    JOINING     yes             refused           refused                    refused
+    LOCKED      with --force    refused           refused                    refused but `unlock`
+    EXPIRED     yes             refused           refused                    refused
+    UNREADABLE  refused         refused; the      refused                    refused
+                                files are gone
+
 Source: moby daemon/cluster (errors.go, cluster.go, swarm.go), as recorded.
 """
+
+from enum import Enum
+
+
+class Idle(Enum):
+    """The reason why a machine takes no part in its swarm."""
+
+    JOINING = 0
+    """No manager has admitted it yet."""
+    LOCKED = 1
+    """It was restarted and needs the unlock key."""
+    EXPIRED = 2
+    """Its certificate expired while it was off, or belongs to another root."""
+    UNREADABLE = 3
+    """`--force-new-cluster` stopped it and could not read its locked disk. Until it restarts, the
+    engine says that it is in no swarm."""
+
 
 NO_SWARM_TEXT = (
     'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect '

@@ -9,25 +9,16 @@
 A node that is promoted joins the Raft group and starts its manager; one that is demoted, or was
 removed from the group, stops it and deletes its files. Containers keep running.
 
-A machine may belong to a swarm without taking part (`Idle`). Docker's commands then:
-
-                leave           init, join        init --force-new-cluster   all others
-    JOINING     yes             refused           refused                    refused
-    LOCKED      with --force    refused           refused                    refused but `unlock`
-    EXPIRED     yes             refused           refused                    refused
-    UNREADABLE  refused         refused; the      refused                    refused
-                                files are gone
-
 Source: swarmkit node/node.go; moby daemon/cluster/swarm.go (Init, Join, Leave); recorded from
 docker 20.10.24.
-Not here: certificates (`enrolment.py`), the routing of inputs (`node.py`).
+Not here: certificates (`enrolment.py`), the routing of inputs (`node.py`), the commands that a
+machine refuses while it takes no part (`refusals.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from enum import Enum
 
 import msgspec
 
@@ -55,6 +46,7 @@ from simswarm.node.enrolment import ENROLMENT_OWNER, ROLE_CHANGE_DELAY, Enrolmen
 from simswarm.node.events import EngineEvents
 from simswarm.node.membership_client import MEMBERSHIP_OWNER, RaftMembershipClient
 from simswarm.node.networks import NodeNetworks
+from simswarm.node.refusals import Idle
 from simswarm.pki.datakeys import WrongKey, human_key, parse_key
 from simswarm.pki.verify import Untrusted, issuer_of, verify
 from simswarm.wire import codec
@@ -88,20 +80,6 @@ OWN_CALLS = codec.tags(GetInfo, LeaveSwarm, JoinSwarm, ForceNewCluster, InitSwar
 """Tags of the calls that are answered here in any state."""
 
 
-class Idle(Enum):
-    """The reason why a machine takes no part in its swarm."""
-
-    JOINING = 0
-    """No manager has admitted it yet."""
-    LOCKED = 1
-    """It was restarted and needs the unlock key."""
-    EXPIRED = 2
-    """Its certificate expired while it was off, or belongs to another root."""
-    UNREADABLE = 3
-    """`--force-new-cluster` stopped it and could not read its locked disk. Until it restarts, the
-    engine says that it is in no swarm."""
-
-
 @dataclass(slots=True, eq=False, repr=False)
 class SwarmLifecycle:
     """A machine's membership in a swarm, with its manager and agent."""
@@ -120,6 +98,8 @@ class SwarmLifecycle:
     networks: NodeNetworks | None = None
     """Present while there is an agent, if the configuration asks for gossip."""
     idle: Idle | None = None
+    follows_steps: bool = True
+    """False while `on_step_end` has nothing to do, as on most nodes most of the time."""
     _config_changes: int = 0
     """Number of changes of the configuration in this boot."""
     _boots: int = 0
@@ -288,7 +268,7 @@ class SwarmLifecycle:
 
     def on_removed(self) -> None:
         """Stop the manager at the end of this step: it is no longer a member of the Raft group."""
-        self._removed = True
+        self._removed = self.follows_steps = True
 
     def on_loops_started(self) -> None:
         """Renew this manager's certificate if it leads alone: nobody else can."""
@@ -351,11 +331,13 @@ class SwarmLifecycle:
     def on_step_end(self) -> None:
         """Continue waiting commands, and publish the running tasks by gossip."""
         calls = self._join_call or self._force_new_call or self._leave_call
-        if calls or self._removed or self._removes_tasks_first or self.idle:
+        is_waiting = calls or self._removed or self._removes_tasks_first or self.idle is not None
+        if is_waiting:
             self._continue_commands()
         if self.networks is not None and self.agent is not None:
             self.networks.follow(self.agent.running_tasks())
             self.networks.schedule()
+        self.follows_steps = bool(is_waiting) or self.config.gossip
 
     def _continue_commands(self) -> None:
         """Continue commands whose condition now holds: a session is open, or all tasks are gone."""
@@ -415,6 +397,7 @@ class SwarmLifecycle:
         Raises:
             StorageCorrupt: the disk that was unlocked is damaged.
         """
+        self.follows_steps = True
         try:
             match codec.decode(call.frame):
                 case GetInfo():

@@ -85,7 +85,7 @@ def create_root(entropy: Entropy, now: Instant) -> Authority:
     name = _name((NameOID.COMMON_NAME, CA_NAME))
     begin = _minute(now) - 5 * MINUTE
     builder = _ca_builder(name, public, begin, begin + ROOT_LIFETIME)
-    signed = builder.issuer_name(name).serial_number(_serial(entropy))
+    signed = builder.issuer_name(name).serial_number(new_serial(entropy))
     certificate = signed.sign(loaded(key), SHA256, ecdsa_deterministic=True)
     return Authority(_pem(certificate), key)
 
@@ -122,7 +122,7 @@ def cross_sign_requested(old: Authority, request: bytes, now: Instant, entropy: 
 def _cross_signed(old: Authority, builder: x509.CertificateBuilder, entropy: Entropy) -> bytes:
     ours = root_of(old.certificate)
     builder = builder.add_extension(_issuer_key(ours), critical=False)
-    signed = builder.issuer_name(ours.subject).serial_number(_serial(entropy))
+    signed = builder.issuer_name(ours.subject).serial_number(new_serial(entropy))
     return _pem(signed.sign(loaded(old.key), SHA256, ecdsa_deterministic=True))
 
 
@@ -169,7 +169,7 @@ def issue(
     request: bytes,
     subject: Subject,
     now: Instant,
-    entropy: Entropy,
+    serial: int,
     *,
     lifetime: Duration = NODE_LIFETIME,
 ) -> bytes:
@@ -204,7 +204,7 @@ def issue(
             x509.SubjectAlternativeName([x509.DNSName(host) for host in hosts]), critical=False
         )
     )
-    signed = builder.issuer_name(root.subject).serial_number(_serial(entropy))
+    signed = builder.issuer_name(root.subject).serial_number(serial)
     certificate = signed.sign(loaded(authority.key), SHA256, ecdsa_deterministic=True)
     return _pem(certificate) + authority.intermediates
 
@@ -377,7 +377,8 @@ def _issuer_key(root: x509.Certificate) -> x509.AuthorityKeyIdentifier:
     return x509.AuthorityKeyIdentifier.from_issuer_public_key(public)
 
 
-def _serial(entropy: Entropy) -> int:
+def new_serial(entropy: Entropy) -> int:
+    """Draw a certificate's serial number."""
     drawn = bytearray(entropy.bytes(_SERIAL_BYTES))
     drawn[0] &= 0x7F
     drawn[-1] |= 1  # Serial numbers must be positive.

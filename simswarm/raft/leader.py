@@ -20,8 +20,6 @@ Not here: linearizable reads (`reads`), the effects of a membership change (`rec
 
 from __future__ import annotations
 
-from operator import attrgetter
-
 from simswarm.raft import quorum, reads
 from simswarm.raft.messages import (
     NO_LEADER,
@@ -40,7 +38,6 @@ from simswarm.raft.progress import PROBE, REPLICATE, SNAPSHOT, Progress
 from simswarm.raft.raft import Raft
 
 NO_OP = b""
-_match_of = attrgetter("match")
 
 
 def start_leadership(raft: Raft) -> None:
@@ -114,8 +111,8 @@ def replicate(raft: Raft, *, tell_commit: bool) -> None:
 
 def on_append_reply(raft: Raft, message: AppendEntriesReply) -> None:
     """Handle a follower's acknowledgement or rejection of an append of this term."""
-    progress = raft.progress[message.source]
-    if message.index > raft.log.last_index:
+    progress, log = raft.progress[message.source], raft.log
+    if message.index > log.last_index:
         raft.ignored += 1
         return
     progress.heard = raft.ticks
@@ -124,7 +121,7 @@ def on_append_reply(raft: Raft, message: AppendEntriesReply) -> None:
         return
     probing = progress.state is PROBE
     if progress.on_acknowledged(message.index):
-        if message.index > raft.log.committed:
+        if message.index > log.committed:
             maybe_commit(raft)
     elif not (probing and message.index == progress.match):
         return
@@ -134,7 +131,7 @@ def on_append_reply(raft: Raft, message: AppendEntriesReply) -> None:
         progress.become_replicate()
     if raft.transferee == message.source:
         _offer_leadership(raft)
-    if progress.next <= raft.log.last_index or progress.can_learn_commit(raft.log.committed):
+    if progress.next <= log.last_index or progress.can_learn_commit(log.committed):
         raft.append_due = True
 
 
@@ -164,9 +161,9 @@ def on_persisted(raft: Raft) -> None:
 
 def maybe_commit(raft: Raft) -> None:
     """Raise the commit index to the highest index that a majority holds, if it is of this term."""
-    index = quorum.committed_index(map(_match_of, raft.voting))
+    index = quorum.committed_index([seen.match for seen in raft.voting])
     if raft.outgoing_voting:
-        index = min(index, quorum.committed_index(map(_match_of, raft.outgoing_voting)))
+        index = min(index, quorum.committed_index([seen.match for seen in raft.outgoing_voting]))
     if index > raft.log.committed and raft.log.term_at(index) == raft.term:
         raft.log.commit_to(index)
         raft.append_due = True

@@ -40,6 +40,8 @@ from simswarm.raft.progress import Progress
 from simswarm.raft.ready import Outgoing, Reads, Role
 
 NO_VOTE: RaftID = 0
+_LEADER, _FOLLOWER = Role.LEADER, Role.FOLLOWER
+"""Shortcuts: looking up an enum member is slow before Python 3.12."""
 
 
 class Raft:
@@ -303,7 +305,7 @@ class Raft:
         self.log.check_invariants()
         assert self.log.compacted_index <= (self.snapshot.index if self.snapshot is not None else 0)
         assert self.log.last_term <= self.term
-        if self.role is Role.LEADER:
+        if self.role is _LEADER:
             assert self.leader == self.id
             assert self.vote == self.id
             assert self.progress[self.id].match == self.log.persisted
@@ -316,8 +318,6 @@ class Raft:
             assert not self.progress
             assert not self.append_due
             assert self.transferee == NO_LEADER
-        if self.role is Role.CANDIDATE:
-            assert self.leader == NO_LEADER
-            assert self.vote == self.id
-        elif self.role is Role.PRECANDIDATE:
-            assert self.leader == NO_LEADER
+            if self.role is not _FOLLOWER:
+                assert self.leader == NO_LEADER
+                assert self.vote == self.id or self.role is Role.PRECANDIDATE

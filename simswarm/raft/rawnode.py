@@ -42,7 +42,7 @@ from simswarm.raft.messages import (
 )
 from simswarm.raft.raft import Raft
 from simswarm.raft.ready import Ready, Role, SoftState
-from simswarm.raft.step import step
+from simswarm.raft.step import RULES, admit, on_other
 
 _LEADER = Role.LEADER
 """Shortcut: looking up an enum member is slow before Python 3.12."""
@@ -108,7 +108,11 @@ class RawNode:
 
     def step(self, message: RaftMessage) -> None:
         """Handle a message from a peer. Never raises, whatever the message contains."""
-        step(self.raft, message)
+        raft = self.raft
+        if (
+            message.term == raft.term and message.target == raft.id and message.source in raft.peers
+        ) or admit(raft, message):
+            RULES[raft.role].get(type(message), on_other)(raft, message)
 
     def propose(self, data: bytes) -> Index | None:
         """Append an entry if this member leads; return its index, or None. It may still get lost.

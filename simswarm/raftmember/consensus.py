@@ -399,13 +399,14 @@ class Consensus:
         self._processing = True
         if self._leases:
             self._report_missed_ticks()
-        raw, raft = self.raw, self.raw.raft
+        raw, raft, has_worked = self.raw, self.raw.raft, False
         while not self.halted:
             if raft.fatal_error:
                 self.halt(f"raft: {raft.fatal_error}")
             elif raw.has_ready():
                 self._process(raw.ready())
-            elif self._role is not _LEADER or not self._owner.on_idle():
+                has_worked = True
+            elif not (has_worked and self._role is _LEADER and self._owner.on_idle()):
                 break
         if not self.halted:
             if self._removed and not self._is_needed():
@@ -530,8 +531,9 @@ class Consensus:
 
     def _apply(self, committed: Sequence[Entry]) -> None:
         last, state_machine, snapshots = committed[-1], self._state_machine, self.snapshots
+        fields = ("index", last.index), ("term", last.term)
         if self._records and self._role is _LEADER:
-            self._out.observe("raft.commit", index=last.index, term=last.term)
+            self._out.observe_fields("raft.commit", fields)
         for entry in committed:
             try:
                 if entry.kind is not _NORMAL:
@@ -544,7 +546,7 @@ class Consensus:
                 capture = self.group.capture(state_machine.capture())
                 snapshots.begin(entry.index, entry.term, self.membership, capture)
         if self._records:
-            self._out.observe("raft.apply", index=last.index, term=last.term)
+            self._out.observe_fields("raft.apply", fields)
 
     def _change(self, entry: Entry) -> None:
         """Apply a change of membership."""

@@ -100,7 +100,7 @@ class ConsensusOwner(Protocol):
         """Called when this member was removed and has stopped. There are no calls after this."""
 
     def on_idle(self) -> bool:
-        """Called when a leader has no output left; True if the owner has given it new work."""
+        """Called after a leader's last output of a step; True if the owner gave it new work."""
 
 
 class GroupSettings(Value, frozen=True):

@@ -140,9 +140,11 @@ class NoEncryption:
     """Replaces `DataKeyManager` for members that don't encrypt their disk."""
 
     encrypter: Encrypter = PLAIN
-    usable = True
-    rewrite_due = False
     newest = b""
+
+    def __init__(self) -> None:
+        self.usable = True
+        self.rewrite_due = False
 
     def rotate(self) -> None:
         """Refuse, because there is no key.

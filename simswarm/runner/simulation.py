@@ -16,9 +16,8 @@ Not here: how long the run goes on (`runner.py`).
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
-from simswarm.base.effects import Effect, Input
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import SECOND, Duration, Instant
 from simswarm.base.trace import TraceRecord
@@ -37,7 +36,6 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.runner.timeline import Timeline
 from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.model import Event, Scenario
-from simswarm.sim.driver import Host
 from simswarm.sim.world import World
 from simswarm.store import Change, Deleted
 
@@ -79,7 +77,9 @@ class Simulation:
         self.expectations = ExpectationMonitor(view, checkers, self._on_verdict)
         self.convergence = StableSpan(view, None)
         self.traffic = TrafficRunner(world, view, scenario.traffic, entropy)
-        world.observers.append(self.monitor)
+        # only the monitor needs to see steps, so that one call for each is enough
+        self.on_boot, self.on_step = self.monitor.on_boot, self.monitor.on_step
+        self.on_crash = self.monitor.on_crash
         world.observers.append(self)
         if scenario.cluster.gossip:
             gossip = GossipMonitor(self._clock, self._world_time, self._on_violation)
@@ -112,7 +112,7 @@ class Simulation:
 
     def _clock(self) -> Instant:
         """Nanoseconds since the swarm was up; 0 before."""
-        return 0 if self._origin is None else self._world.now - self._origin
+        return 0 if self._origin is None else self._world.env.now - self._origin
 
     # ── callbacks of the world ───────────────────────────────────────────────────────────────
 
@@ -129,21 +129,13 @@ class Simulation:
         self.view.truth.group.clear()
 
     def on_record(self, record: TraceRecord) -> None:
-        """Apply a new trace record to the view."""
+        """Pass a new trace record to the monitor, and apply it to the view."""
+        self.monitor.on_record(record)
         truth = self.view.truth
         before = truth.revision
         truth.on_record(record)
         if truth.revision != before or record.kind.startswith(_RELEVANT_KINDS):
             self._schedule_evaluation()
-
-    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Do nothing: only the monitor needs it."""
-
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Do nothing: committed entries and trace records report the results."""
-
-    def on_crash(self, host: Host) -> None:
-        """Do nothing: a trace record reports the crash."""
 
     def _on_violation(self, invariant: Invariant, violation: Violation) -> None:
         name, message = invariant.name, violation.message

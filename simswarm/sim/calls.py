@@ -11,6 +11,7 @@ the requests (`wire/control.py`), retries (`runner/client.py`).
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from typing import Any, NamedTuple, Protocol
 
@@ -18,7 +19,7 @@ from simswarm.base.effects import Call, Identity, Reply
 from simswarm.base.time import Duration
 from simswarm.base.values import Value
 from simswarm.model.config import NodeConfig
-from simswarm.sim.kernel import SimEnvironment
+from simswarm.sim.kernel import Place, SimEnvironment
 from simswarm.wire import codec
 from simswarm.wire.control import Result
 
@@ -59,6 +60,9 @@ class Calls:
         self._env = env
         self._read = read
         self._open: dict[int, _Open] = {}
+        self._deadlines: dict[Duration, deque[tuple[Place, int]]] = {}
+        """The calls with each timeout, oldest first. Only the first one is in the kernel's queue,
+        which answered calls would make 40 times as long at 200 calls a second."""
         self._last = 0
 
     def call(self, host: Machine, request: Value, on_reply: OnReply, timeout: Duration) -> int:
@@ -67,7 +71,11 @@ class Calls:
         id = self._last
         self._open[id] = _Open(host, codec.encode(request), on_reply)
         self._env.call_in(0, self._begin, id)
-        self._env.call_in(timeout, self._on_timeout, id)
+        place = self._env.reserve(timeout)
+        if timeout not in self._deadlines:
+            self._deadlines[timeout] = deque()
+            self._env.call_reserved(place, self._on_timeout, timeout)
+        self._deadlines[timeout].append((place, id))
         return id
 
     def cancel(self, id: int) -> None:
@@ -102,7 +110,15 @@ class Calls:
             del self._open[reply.call]
         call.on_reply(self._read(reply.frame))
 
-    def _on_timeout(self, id: int) -> None:
+    def _on_timeout(self, timeout: Duration) -> None:
+        deadlines = self._deadlines[timeout]
+        _, id = deadlines.popleft()
+        while deadlines and deadlines[0][1] not in self._open:
+            deadlines.popleft()
+        if deadlines:
+            self._env.call_reserved(deadlines[0][0], self._on_timeout, timeout)
+        else:
+            del self._deadlines[timeout]
         call = self._open.get(id)
         if call is not None:
             call.host.cancel_call(id)

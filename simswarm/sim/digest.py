@@ -1,17 +1,19 @@
 """The execution digest: a hash chain over all steps, which proves that two runs are equal.
 
 Every step adds (time, node, the input, the messages, writes and replies, the engine commands) to
-one SHA-256. Two kinds of effects are left out: observations, so that neither the trace level nor a
-new observation changes a digest; and the setting of timers, because a timer shows when it fires. A
-checkpoint of the hash is kept every `INTERVAL` steps, so that the first different step of two runs
-can be found without storing all steps:
+one SHA-256. A message is hashed whole when it is sent; on arrival, its sender and its CRC-32 say
+which one it is. Two kinds of effects are left out: observations, so that neither the trace level
+nor a new observation changes a digest; and the setting of timers, because a timer shows when it
+fires. A checkpoint of the hash is kept every `INTERVAL` steps, so that the first different step of
+two runs can be found without storing all steps:
 
   1. find the first different checkpoint by bisection: once different, all later ones differ too;
   2. repeat both runs with `record_steps` = the interval before it, and compare step by step.
 
 Invariants:
     I1. Equal executions give equal digests, and equal digests mean equal executions.
-    I2. The bytes of each step are delimited: they are one MessagePack array.
+    I2. The bytes of each step are delimited: a MessagePack array that begins with the time, and one
+        for each effect, which begins with its kind.
 
 Source: madsim, which compares a log of random draws with a second run; here it is a log of steps.
 Not here: the digest of the trace (`recorder.py`).
@@ -22,10 +24,11 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Sequence
 from hashlib import sha256
+from zlib import crc32
 
 import msgspec
 
-from simswarm.base.effects import CancelTimer, Effect, Input, Observe, SetTimer
+from simswarm.base.effects import CancelTimer, Deliver, Effect, Input, Observe, SetTimer
 from simswarm.base.time import Instant
 from simswarm.base.values import Value
 
@@ -61,7 +64,7 @@ class Digest:
         """If False, only count steps, to save time in runs that won't be compared."""
         self._hash = sha256(b"simswarm execution 1")
         self._waiting: list[object] = []
-        """Steps that aren't hashed yet: encoding many at once is cheaper."""
+        """Steps and their effects that aren't hashed yet: encoding many at once is cheaper."""
         self._first, self._last = record_steps or (0, -1)
         self.steps = 0
         self._quiet_until = 0
@@ -81,11 +84,11 @@ class Digest:
         self.steps += 1
         if not self.hashes:
             return False
-        for effect in effects:
-            if type(effect) in _UNHASHED:  # in a third of the steps; the others need no copy
-                effects = [effect for effect in effects if type(effect) not in _UNHASHED]
-                break
-        self._waiting.append((t, node, given, effects))
+        if type(given) is Deliver:  # hashing its bytes a second time costs 2 % of a run
+            self._waiting.append((t, node, given.source, crc32(given.frame)))
+        else:
+            self._waiting.append((t, node, given))
+        self._waiting += effects
         return self.steps >= self._quiet_until and self._on_notable_step()
 
     def _on_notable_step(self) -> bool:
@@ -107,11 +110,11 @@ class Digest:
         return "sha256:" + self._hash.hexdigest()
 
     def _catch_up(self) -> None:
-        waiting = self._waiting
-        # The digest covers only the steps, not the header of the array that contains them.
-        encoded = _encode(waiting)
-        self._hash.update(memoryview(encoded)[1 if len(waiting) < 16 else 3 :])
-        waiting.clear()
+        hashed = [item for item in self._waiting if type(item) not in _UNHASHED]
+        self._waiting.clear()
+        # The digest covers only the items, not the header of the array that contains them.
+        header = 1 if len(hashed) < 1 << 4 else 3 if len(hashed) < 1 << 16 else 5
+        self._hash.update(memoryview(_encode(hashed))[header:])
 
 
 def differing_interval(

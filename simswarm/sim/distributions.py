@@ -21,6 +21,7 @@ from __future__ import annotations
 
 from decimal import Context, Decimal
 from functools import lru_cache
+from itertools import pairwise
 from struct import Struct
 from typing import Protocol
 
@@ -131,18 +132,17 @@ class LinearSampler:
 class TableSampler:
     """Samples a distribution given by a quantile table."""
 
-    __slots__ = ("_table", "constant", "minimum")
+    __slots__ = ("_cells", "constant", "minimum")
 
     def __init__(self, table: tuple[Duration, ...]) -> None:
         assert len(table) == _CELLS + 1, "one point more than cells"
         self.minimum = table[0]
         self.constant = False
-        self._table = table
+        self._cells = [(low, high - low) for low, high in pairwise(table)]
 
     def at(self, u: int) -> Duration:
-        cell = u >> _CELL_BITS
-        low = self._table[cell]
-        return low + ((self._table[cell + 1] - low) * (u & _FRACTION) >> _CELL_BITS)
+        low, width = self._cells[u >> _CELL_BITS]
+        return low + (width * (u & _FRACTION) >> _CELL_BITS)
 
 
 @lru_cache(maxsize=256)

@@ -238,7 +238,7 @@ class Host:
         self._commands.clear()
         for item in self._inbox:
             if isinstance(item, _UnreadFrame):
-                item.flow.consumed()
+                item.flow.queued -= 1
         self._inbox.clear()
         self._stalled = []
         self._blocked = self._serving = self.paused = False
@@ -278,7 +278,7 @@ class Host:
         if self._blocked:
             self._inbox.append(_UnreadFrame(flow, frame))
             return
-        flow.consumed()
+        flow.queued -= 1
         source, verified, now = flow.source, flow.verified_peer, self.clock.now(self._env.now)
         if verified.chain is not source.chain or verified.trust is not self.port.trust:
             verified = verify_peer(source.name, source.chain, self.port.trust, now.wall)
@@ -435,7 +435,10 @@ class Host:
             if type(effect) is Send:
                 if (effect.after or barrier.held) and barrier.holds(effect):
                     continue
-                self._shared.network.send(self.port, effect.target, effect.channel, effect.frame)
+                if flow := self.port.outgoing[effect.channel].get(effect.target):
+                    flow.send(effect.frame)  # it is open already, as for almost all frames
+                else:
+                    self._send(effect)
             elif type(effect) is SetTimer:
                 self._timers.set(effect.key, effect.at)
             elif type(effect) is Observe:

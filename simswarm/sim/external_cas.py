@@ -27,6 +27,7 @@ from simswarm.pki.certificates import (
     Subject,
     cross_sign_requested,
     issue,
+    new_serial,
     normalized,
 )
 from simswarm.pki.cfssl import CROSS_SIGN, HTTP_OK, Answer, CAError, Signed, SignRequest, parse_url
@@ -125,7 +126,7 @@ def sign(body: bytes, authority: Authority, now: Instant, entropy: Entropy) -> b
         else:
             (part,) = signing_request.subject.names
             subject = Subject(signing_request.subject.common, _ROLES[part.unit], part.organization)
-            certificate = issue(authority, request, subject, now, entropy)
+            certificate = issue(authority, request, subject, now, new_serial(entropy))
     except (msgspec.DecodeError, InvalidSpec, ValueError, KeyError) as error:
         return _encode(Answer(errors=(CAError(1000, str(error)),)))
     return _encode(Answer(True, Signed(certificate.decode())))

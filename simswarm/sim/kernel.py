@@ -33,6 +33,8 @@ __all__ = ["EmptySchedule", "Event", "Interrupt", "Process", "SimEnvironment"]
 
 Argument = TypeVar("Argument")
 _Entry = tuple[int, int, int, Callable[[Any], object], Any]
+Place = tuple[Instant, int]
+"""The time and the sequence number of an entry."""
 _RESUMED = EventPriority(-1)
 """Priority of a stop event with remaining callbacks: before everything else at its time."""
 
@@ -76,6 +78,19 @@ class SimEnvironment(Environment):
         assert delay >= 0, "the past can't be changed"
         self._sequence = sequence = self._sequence + 1
         heappush(self._queue, (self.now + delay, NORMAL, sequence, function, argument))
+
+    def reserve(self, delay: Duration) -> Place:
+        """Return the place in the order that `call_in` would use, without entering anything."""
+        self._sequence += 1
+        return self.now + delay, self._sequence
+
+    def call_reserved(
+        self, place: Place, function: Callable[[Argument], object], argument: Argument
+    ) -> None:
+        """Call `function(argument)` at a reserved place that hasn't been passed."""
+        at, sequence = place
+        assert at >= self.now, "the past can't be changed"
+        heappush(self._queue, (at, NORMAL, sequence, function, argument))
 
     @property
     def waiting(self) -> int:

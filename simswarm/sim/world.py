@@ -22,6 +22,7 @@ Not here: the schedule of events (`runner/timeline.py`), the start of a swarm
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from simswarm.base.effects import Field
 from simswarm.base.entropy import Entropy
@@ -51,6 +52,8 @@ from simswarm.sim.network.tap import MessageTap
 from simswarm.sim.recorder import Level, Recorder
 from simswarm.wire import codec
 
+_boot_node: Boot = partial(Node.boot, encode=codec.encode_shared)
+
 
 class World(BaseWorld[Host]):
     """Simulated nodes, their network, and its faults."""
@@ -61,7 +64,7 @@ class World(BaseWorld[Host]):
         *,
         profile: Profile | None = None,
         level: Level = "normal",
-        boot: Boot = Node.boot,
+        boot: Boot = _boot_node,
         record_steps: tuple[int, int] | None = None,
         answers: ReadAnswer = codec.decode,
         hashes: bool = True,

@@ -16,18 +16,16 @@ Not here: how records are framed in files (`base/records.py`).
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import Callable
-from functools import lru_cache
 from typing import Any, get_args
 
 import msgspec
 
 from simswarm.base.errors import RemoteProtocolError, StorageCorrupt
-from simswarm.base.values import Value, replace
+from simswarm.base.values import Value
 from simswarm.gossip.agent import GossipMessage
 from simswarm.raft.messages import (
-    AppendEntries,
-    AppendEntriesReply,
     Entry,
     HardState,
     Index,
@@ -45,6 +43,8 @@ from simswarm.wire.forward import ForwardMessage
 from simswarm.wire.raft_join import JoinRaftMessage
 
 FORMAT_VERSION = 1
+TAG_AT = 3
+"""The position of the tag in a frame."""
 FEATURE_LEVEL = 1
 """Increase it for a version with new messages. They are used once every manager announces it."""
 
@@ -84,16 +84,32 @@ _encode = msgspec.msgpack.Encoder().encode
 # msgspec accepts a union type as a value, but mypy can't express that.
 _messages: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(Message)
 _batches: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(tuple[LogRecord, ...])
-_append_replies = msgspec.msgpack.Decoder(AppendEntriesReply)
 _proposals = msgspec.msgpack.Decoder(Proposal)
+
+
+FRAMES_KEPT, PROPOSALS_KEPT = 1024, 128
+_under_way: dict[bytes, Any] = {}
+"""The messages that simulated nodes have sent, by frame, until they arrive."""
+_proposed: OrderedDict[bytes, Proposal] = OrderedDict()
+"""The last proposals of this process, by their entries' data."""
 
 
 def encode(message: Value) -> bytes:
     """Encode a message as a frame."""
-    if type(message) is AppendEntries:
-        for entry in message.entries:
-            _shared(entry)  # Receivers in this process will use the leader's own entries.
     return _HEAD + _encode(message)
+
+
+def encode_shared(message: Value) -> bytes:
+    """Encode a simulated node's message, and let `decode` return the same object.
+
+    By I1 that changes no result. Nodes then share entries and tasks, which saves memory and about
+    3 % of the time. Not for clients' requests: only decoding checks their types.
+    """
+    frame = _HEAD + _encode(message)
+    if len(_under_way) >= FRAMES_KEPT:
+        _under_way.clear()  # messages that were lost would stay for ever
+    _under_way[frame] = message
+    return frame
 
 
 def decode(frame: bytes) -> Message:
@@ -102,32 +118,30 @@ def decode(frame: bytes) -> Message:
     Raises:
         RemoteProtocolError: another format version, or not the encoding of any message.
     """
+    message: Message | None = _under_way.pop(frame, None)
+    return _decode(frame) if message is None else message
+
+
+def peek(frame: bytes) -> Message:
+    """Decode a frame that its receiver has yet to decode."""
+    message: Message | None = _under_way.get(frame)
+    return _decode(frame) if message is None else message
+
+
+def _decode(frame: bytes) -> Message:
     if len(frame) < 3 or frame[0] != FORMAT_VERSION:
         raise RemoteProtocolError("frame of an unknown format version")
     try:
         message: Message = _messages.decode(frame[2:])
     except DECODE_ERRORS as error:
         raise RemoteProtocolError(f"not a message: {error}") from None
-    if type(message) is AppendEntries and message.entries:
-        message = replace(message, entries=tuple(map(_shared, message.entries)))
     return message
-
-
-def decode_append_reply(frame: bytes) -> AppendEntriesReply:
-    """Decode a frame that is known to be this message, twice as fast as `decode`."""
-    return _append_replies.decode(frame[2:])
-
-
-@lru_cache(maxsize=64)
-def _shared(entry: Entry) -> Entry:
-    """Return one object for equal entries: logs use most of a large simulation's memory."""
-    return entry
 
 
 def tag_of(frame: bytes) -> int:
     """Read the tag of a frame's message without decoding it; 0 if there is none."""
     try:
-        return frame[3]
+        return frame[TAG_AT]
     except IndexError:
         return 0
 
@@ -169,19 +183,23 @@ def decode_records(batch: bytes) -> tuple[LogRecord, ...]:
 
 def encode_proposal(proposal: Proposal) -> bytes:
     """Encode a proposal as a log entry's data."""
-    return _encode(proposal)
+    # a copy for the log, because msgspec's result occupies up to half as much again
+    data = bytes(memoryview(_encode(proposal)))
+    _proposed[data] = proposal
+    if len(_proposed) > PROPOSALS_KEPT:
+        _proposed.popitem(last=False)
+    return data
 
 
-@lru_cache(maxsize=16)
 def decode_proposal(data: bytes) -> Proposal:
     """Decode the proposal in a log entry.
 
-    Cached, because managers in one process apply the same entries at about the same time.
+    Simulated followers get the leader's objects instead of copies, which saves 2 KB per task.
 
     Raises:
         StorageCorrupt: a change that this version doesn't know. Stop then; never skip it.
     """
     try:
-        return _proposals.decode(data)
+        return _proposed.get(data) or _proposals.decode(data)
     except DECODE_ERRORS as error:
         raise StorageCorrupt(f"log entry of an unknown kind: {error}") from None

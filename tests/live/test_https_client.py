@@ -29,6 +29,7 @@ from simswarm.pki.certificates import (
     is_for,
     issue,
     new_request,
+    new_serial,
 )
 from simswarm.pki.cfssl import node_request, parse_answer
 from simswarm.pki.keys import key_pem, new_private_key
@@ -68,7 +69,7 @@ class Server:
 
 def papers_of(node: str) -> tuple[bytes, bytes]:
     key = new_private_key(CHANCE)
-    return issue(ROOT, new_request(key), Subject(node, MANAGER, "c"), NOW, CHANCE), key
+    return issue(ROOT, new_request(key), Subject(node, MANAGER, "c"), NOW, new_serial(CHANCE)), key
 
 
 @asynccontextmanager

@@ -15,7 +15,7 @@ from simswarm.base.time import HOUR
 from simswarm.live.framing import MAX_WORKER_BYTES, framed, hello
 from simswarm.manager.ca.bootstrap import NewSwarm
 from simswarm.node.credentials import create_swarm, create_swarm_of
-from simswarm.pki.certificates import WORKER, Authority, Subject, issue, new_request
+from simswarm.pki.certificates import WORKER, Authority, Subject, issue, new_request, new_serial
 from simswarm.pki.keys import key_pem, new_private_key
 from simswarm.pki.verify import identify
 from simswarm.wire import codec
@@ -73,7 +73,7 @@ def test_tls_rejects_peers_of_another_swarm(run: Any, tmp_path: Path, who: str, 
                 root = Authority(new_swarm.root_ca.certificate, new_swarm.root_ca.key)
                 subject = Subject("w1", WORKER, new_swarm.cluster_id)
                 long_ago = NOW - 91 * 24 * HOUR
-                chain = issue(root, new_request(key), subject, long_ago, CHANCE)
+                chain = issue(root, new_request(key), subject, long_ago, new_serial(CHANCE))
             say = framed(hello("w1", Channel.CONTROL, chain)) + framed(b"let me in")
             said = await s_client(tmp_path, a.transport.endpoints["a"], chain, key, say)
             assert why in said
@@ -89,7 +89,7 @@ def worker(manager: Peer) -> tuple[NewSwarm, bytes, bytes]:
     root = Authority(new_swarm.root_ca.certificate, new_swarm.root_ca.key)
     key = new_private_key(CHANCE)
     subject = Subject("w1id", WORKER, new_swarm.cluster_id)
-    return new_swarm, issue(root, new_request(key), subject, NOW, CHANCE), key
+    return new_swarm, issue(root, new_request(key), subject, NOW, new_serial(CHANCE)), key
 
 
 def test_crt40_a_member_gets_through_and_is_who_its_certificate_says(

@@ -9,6 +9,7 @@ from simswarm.base.entropy import Entropy
 from simswarm.base.errors import NotLeader
 from simswarm.base.time import HOUR, SECOND, Now
 from simswarm.base.values import replace
+from simswarm.manager.ca import server
 from simswarm.manager.ca.bootstrap import create_cluster_ca
 from simswarm.manager.ca.external_ca import ExternalCAClient
 from simswarm.manager.ca.server import (
@@ -26,7 +27,7 @@ from simswarm.pki.certificates import is_for, new_request
 from simswarm.pki.keys import new_private_key
 from simswarm.pki.tokens import new_token
 from simswarm.pki.verify import validity_of, verify
-from simswarm.store import Store
+from simswarm.store import NamedWrite, Store
 from simswarm.wire import codec
 from simswarm.wire.ca import (
     CertificateIssued,
@@ -170,6 +171,19 @@ def test_the_certificate_is_told_when_it_is_committed():
     bench.committer.release()
     (issued,) = bench.answers()
     assert isinstance(issued, CertificateIssued)
+
+
+def test_a_request_is_signed_once_although_its_node_changes_meanwhile(monkeypatch):
+    signed, issue = [], server.issue
+    monkeypatch.setattr(server, "issue", lambda *a, **k: signed.append(a) or issue(*a, **k))
+    bench = Bench()
+    bench.committer.holding = True
+    bench.say(ASK)
+    bench.store.update(NamedWrite("test.touch", lambda tx: tx.update(*tx.find(Node))))
+    bench.committer.release()
+    (node,) = bench.store.find(Node)
+    assert node.certificate.state is Issuance.ISSUED
+    assert len(signed) == 1
 
 
 def test_who_waits_when_leadership_is_lost_is_sent_to_the_next_leader():

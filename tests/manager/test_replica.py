@@ -22,7 +22,6 @@ from simswarm.raftmember.wal import WriteAheadLog, segment_name
 from simswarm.store import by_name
 from simswarm.store.tables import KINDS
 from simswarm.wire import codec
-from simswarm.wire.codec import Proposal
 from simswarm.wire.control import CallFailed, ServiceResult
 from tests.manager.trio import Trio, a_service, create
 
@@ -289,20 +288,10 @@ def test_leadership_is_announced_only_when_earlier_entries_are_applied():
     assert leader.store.find(Service, by_name("a"))
 
 
-def test_managers_in_one_process_share_the_objects_of_an_entry(monkeypatch):
+def test_managers_in_one_process_share_the_objects_of_an_entry():
     trio = Trio()
-    decoded: list[str] = []
-    original = codec.decode_proposal
-
-    def counting(data: bytes) -> Proposal:
-        proposal = original(data)
-        decoded.append(proposal.name)
-        return proposal
-
-    monkeypatch.setattr(codec, "decode_proposal", counting)
     put(trio, "m1", Put("a"))
     trio.advance(2 * SECOND)
-    assert decoded == []
     first, *others = (trio.manager(name).store.find(Service)[0] for name in ("m1", "m2", "m3"))
     assert all(other is first for other in others)
 

@@ -13,7 +13,7 @@ from simswarm.model.objects import RootCA
 from simswarm.model.specs import NodeRole
 from simswarm.node.credentials import Credentials
 from simswarm.node.enrolment import Enrolment, Phase
-from simswarm.pki.certificates import WORKER, Authority, Subject, issue
+from simswarm.pki.certificates import WORKER, Authority, Subject, issue, new_serial
 from simswarm.pki.verify import verify
 from simswarm.wire import codec
 from simswarm.wire.ca import (
@@ -81,7 +81,7 @@ def issued(request: IssueCertificate, root: RootCA = ROOT) -> CertificateIssued:
     authority = Authority(root.certificate, root.key)
     subject = Subject("n1", WORKER, "swarm1")
     return CertificateIssued(
-        "n1", issue(authority, request.request, subject, WALL, CHANCE), root.trust
+        "n1", issue(authority, request.request, subject, WALL, new_serial(CHANCE)), root.trust
     )
 
 

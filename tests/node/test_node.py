@@ -40,7 +40,7 @@ from simswarm.node.credentials import Credentials, create_swarm, encode_credenti
 from simswarm.node.enrolment import ENROLMENT_OWNER
 from simswarm.node.membership_client import MEMBERSHIP_OWNER
 from simswarm.node.refusals import NO_SWARM_TEXT, NOT_A_MANAGER_TEXT
-from simswarm.pki.certificates import Authority, Subject, issue, new_request
+from simswarm.pki.certificates import Authority, Subject, issue, new_request, new_serial
 from simswarm.pki.keys import new_private_key
 from simswarm.raft import LeaderHeartbeat
 from simswarm.wire import codec
@@ -81,7 +81,7 @@ def member(key: bytes = b"", now: int = WALL) -> Credentials:
     """Return the credentials of the worker w1 after it has joined."""
     key = key or new_private_key(CHANCE)
     subject = Subject("n1", "worker", NEW_SWARM.cluster_id)
-    chain = issue(ROOT, new_request(key), subject, now, CHANCE)
+    chain = issue(ROOT, new_request(key), subject, now, new_serial(CHANCE))
     return Credentials("n1", NEW_SWARM.cluster_id, NodeRole.WORKER, chain, key, ROOT.certificate)
 
 

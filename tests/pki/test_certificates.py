@@ -31,6 +31,7 @@ from simswarm.pki.certificates import (
     is_for,
     issue,
     new_request,
+    new_serial,
     requested_key,
 )
 from simswarm.pki.keys import key_pem, new_private_key, parse_key_pem
@@ -46,7 +47,7 @@ W1, M1 = Subject("w1id", "worker", "swarm1"), Subject("m1id", "manager", "swarm1
 
 
 def certificate(subject: Subject = W1, root: Authority = ROOT, **settings: int) -> bytes:
-    return issue(root, new_request(KEY), subject, NOW, Entropy(2), **settings)
+    return issue(root, new_request(KEY), subject, NOW, new_serial(Entropy(2)), **settings)
 
 
 def openssl(*arguments: str, files: dict[str, bytes], folder: Path) -> str:
@@ -189,7 +190,7 @@ def test_a_request_that_was_changed_is_refused_or_for_the_same_key(place, byte):
     damaged = bytearray(new_request(KEY))
     damaged[place] = byte
     try:
-        issued = issue(ROOT, bytes(damaged), W1, NOW, Entropy(2))
+        issued = issue(ROOT, bytes(damaged), W1, NOW, new_serial(Entropy(2)))
     except InvalidSpec:
         return
     assert is_for(issued, KEY)
@@ -232,14 +233,14 @@ def test_crt07_a_life_is_as_long_as_asked_but_never_under_an_hour(hours):
 
 def test_no_certificate_outlives_its_root():
     late = NOW + 19 * 365 * DAY + 360 * DAY
-    chain = issue(ROOT, new_request(KEY), W1, late, Entropy(2))
+    chain = issue(ROOT, new_request(KEY), W1, late, new_serial(Entropy(2)))
     assert validity_of(chain)[1] == validity_of(ROOT.certificate)[1]
 
 
 def test_times_are_rounded_to_the_minute():
-    chain = issue(ROOT, new_request(KEY), W1, NOW + 29 * SECOND, Entropy(2))
+    chain = issue(ROOT, new_request(KEY), W1, NOW + 29 * SECOND, new_serial(Entropy(2)))
     assert validity_of(chain)[1] == NOW + 90 * DAY
-    chain = issue(ROOT, new_request(KEY), W1, NOW + 31 * SECOND, Entropy(2))
+    chain = issue(ROOT, new_request(KEY), W1, NOW + 31 * SECOND, new_serial(Entropy(2)))
     assert validity_of(chain)[1] == NOW + 90 * DAY + MINUTE
 
 
@@ -297,7 +298,7 @@ def test_crt03_a_certificate_says_what_the_signer_wants_whatever_was_asked():
     lying = x509.CertificateSigningRequestBuilder().subject_name(asked).add_extension(names, False)
     key = ec.generate_private_key(ec.SECP256R1())
     request = lying.sign(key, SHA256()).public_bytes(serialization.Encoding.PEM)
-    chain = issue(ROOT, request, W1, NOW, Entropy(2))
+    chain = issue(ROOT, request, W1, NOW, new_serial(Entropy(2)))
     assert verify(chain, ROOT.certificate, NOW).subject == W1
     made = x509.load_pem_x509_certificate(chain)
     known = made.extensions.get_extension_for_class(x509.SubjectAlternativeName).value

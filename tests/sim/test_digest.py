@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from simswarm.base.effects import Channel, Deliver, Identity, Observe, Send
 from simswarm.sim.digest import (
     INTERVAL,
     Digest,
@@ -26,6 +28,33 @@ def test_equal_steps_give_equal_digests_and_others_do_not():
     assert chain(10).value != chain(9).value
     assert chain(10).value != chain(10, different_at=3).value
     assert chain(0).value.startswith("sha256:")
+
+
+def of_steps(*steps, asks_between=False):
+    digest = Digest()
+    for given_input, effects in steps:
+        digest.add_step(1, 0, given_input, effects)
+        if asks_between:
+            assert digest.value
+    return digest.value
+
+
+def test_the_digest_covers_frames_and_their_steps_but_no_observations():
+    def arrival(source="a", frame=b"x"):
+        return Deliver(source, Identity(source), frame)
+
+    send, seen = Send("b", b"y", Channel.CONTROL), Observe("kind", ())
+    plain = of_steps((arrival(), [send]), (arrival(), []))
+    assert plain == of_steps((arrival(), [seen, send]), (arrival(), [seen]))
+    assert plain != of_steps((arrival(frame=b"z"), [send]), (arrival(), []))
+    assert plain != of_steps((arrival(source="c"), [send]), (arrival(), []))
+    assert plain != of_steps((arrival(), []), (arrival(), [send]))
+
+
+@pytest.mark.parametrize("count", [7, 8, 40_000])
+def test_asking_for_the_digest_does_not_change_it(count):
+    steps = [("boot", [Send("b", b"y", Channel.CONTROL)] * count)] * 2
+    assert of_steps(*steps) == of_steps(*steps, asks_between=True)
 
 
 @given(st.integers(1, 3000), st.integers(1, 3000))

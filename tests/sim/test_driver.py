@@ -138,9 +138,7 @@ class _Letter:
 
     source = SimpleNamespace(name="nowhere", chain=b"")
     verified_peer = NOT_VERIFIED
-
-    def consumed(self):
-        pass
+    queued = 1
 
 
 def test_a_crash_drops_what_was_held():

@@ -355,6 +355,26 @@ def test_a_call_whose_time_is_up_is_cancelled():
     assert world.hosts["never"].node.inputs(CallCancelled) == [CallCancelled(id)]
 
 
+def test_calls_time_out_in_the_order_of_their_start_without_filling_the_queue():
+    world, ends = clerks(), []
+
+    def call(name, timeout):
+        world.call("never", GetCluster(), lambda _: ends.append((name, world.now)), timeout)
+
+    call("first", 20 * SECOND)
+    for _ in range(100):
+        world.call("now", GetCluster(), lambda _: None, 20 * SECOND)
+    world.run(SECOND)
+    assert world.env.waiting < 10
+    call("second", 20 * SECOND)
+    world.env.call_in(20 * SECOND, lambda _: ends.append(("timer", world.now)), None)
+    call("short", 5 * SECOND)
+    call("third", 20 * SECOND)
+    world.run(60 * SECOND)
+    times = {"short": 6, "first": 20, "second": 21, "timer": 21, "third": 21}
+    assert ends == [(name, seconds * SECOND) for name, seconds in times.items()]
+
+
 def test_a_call_to_a_node_that_is_down_or_goes_down_ends_with_none():
     world, replies = clerks(), []
     world.call("never", GetCluster(), replies.append, 20 * SECOND)

@@ -9,7 +9,7 @@ import pytest
 from simswarm.base.effects import Identity
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import HOUR, SECOND
-from simswarm.pki.certificates import Subject, create_root, issue, new_request
+from simswarm.pki.certificates import Subject, create_root, issue, new_request, new_serial
 from simswarm.pki.keys import new_private_key
 from simswarm.pki.verify import identify
 from simswarm.wire.access import ACCESS, Access, may_send
@@ -40,7 +40,7 @@ def shown(role: str, state: str) -> Identity:
     cluster = "swarm2" if state == "foreign swarm" else "swarm1"
     made = NOW - 2160 * HOUR - HOUR if state == "expired" else NOW
     request = new_request(new_private_key(CHANCE))
-    chain = issue(root, request, Subject("x1", role, cluster), made, CHANCE)
+    chain = issue(root, request, Subject("x1", role, cluster), made, new_serial(CHANCE))
     return identify("x", chain, ROOT.certificate, NOW)
 
 

@@ -24,7 +24,8 @@ from simswarm.model.objects import Cluster, TLSInfo
 from simswarm.model.specs import Availability, ClusterSpec, ExternalCA
 from simswarm.node import refusals
 from simswarm.node.events import WATCH_DELAY
-from simswarm.node.swarm_lifecycle import JOIN_TIMEOUT, Idle
+from simswarm.node.refusals import Idle
+from simswarm.node.swarm_lifecycle import JOIN_TIMEOUT
 from simswarm.pki.certificates import key_id_of
 from simswarm.wire import control
 

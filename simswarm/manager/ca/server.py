@@ -48,7 +48,7 @@ from simswarm.model.objects import (
     RootCA,
 )
 from simswarm.model.specs import NodeRole, NodeSpec
-from simswarm.pki.certificates import MANAGER, WORKER, Authority, Subject, issue
+from simswarm.pki.certificates import MANAGER, WORKER, Authority, Subject, issue, new_serial
 from simswarm.pki.verify import Untrusted, validity_of
 from simswarm.store import Change, Deleted, NamedWrite, Outcome, Store, Tx, Write
 from simswarm.wire import ca
@@ -142,11 +142,35 @@ def renew_certificate(id: str, request: bytes, tx: Tx) -> None:
 def store_certificates(signed: Sequence[SignedCertificate], tx: Tx) -> None:
     """Store signed certificates, except where the node has sent another request meanwhile."""
     for node_id, request, certificate in signed:
-        node = tx.get(Node, node_id)
-        asked = None if node is None else node.certificate
-        if node is None or asked is None or asked.request != request:
-            continue
-        tx.update(replace(node, certificate=certificate))
+        if node := _still_asking(tx, node_id, request):
+            tx.update(replace(node, certificate=certificate))
+
+
+def _issue(
+    authority: Authority,
+    now: Instant,
+    lifetime: Duration,
+    requests: Sequence[tuple[SigningRequest, int]],
+    tx: Tx,
+) -> None:
+    """Sign requests with these serial numbers, and store the certificates.
+
+    A node that changes while it waits is queued again, so a third of the requests are done already.
+    """
+    for (_, asked, subject), serial in requests:
+        if node := _still_asking(tx, subject.node_id, asked.request):
+            try:
+                chain = issue(authority, asked.request, subject, now, serial, lifetime=lifetime)
+                signed = NodeCertificate(Issuance.ISSUED, asked.role, chain=chain)
+            except InvalidSpec as error:
+                signed = NodeCertificate(Issuance.FAILED, asked.role, error=error.message)
+            tx.update(replace(node, certificate=signed))
+
+
+def _still_asking(tx: Tx, node_id: str, request: bytes) -> Node | None:
+    node = tx.get(Node, node_id)
+    asked = None if node is None else node.certificate
+    return node if asked is not None and asked.request == request else None
 
 
 class _RequestStored(NamedTuple):
@@ -312,23 +336,9 @@ class CertificateAuthority(ControlLoop):
         if not authority.key or signing_urls(cluster, cluster.root_ca):
             self._external.sign(asked)
             return
-        lifetime = cluster.spec.certificate_lifetime
-        signed = [
-            (node.id, certificate.request, self._issue(authority, certificate, subject, lifetime))
-            for node, certificate, subject in asked
-        ]
-        for run in chunks(signed):
-            self._store_certificates(run)
-
-    def _issue(
-        self, authority: Authority, asked: NodeCertificate, subject: Subject, lifetime: Duration
-    ) -> NodeCertificate:
-        now, request = self._out.now.wall, asked.request
-        try:
-            chain = issue(authority, request, subject, now, self._entropy, lifetime=lifetime)
-        except InvalidSpec as error:
-            return NodeCertificate(Issuance.FAILED, asked.role, error=error.message)
-        return NodeCertificate(Issuance.ISSUED, asked.role, chain=chain)
+        sign = partial(_issue, authority, self._out.now.wall, cluster.spec.certificate_lifetime)
+        for run in chunks([(one, new_serial(self._entropy)) for one in asked]):
+            self._store.update(NamedWrite("ca.issue", partial(sign, run)))
 
     def _store_certificates(self, signed: Sequence[SignedCertificate]) -> None:
         self._store.update(NamedWrite("ca.issue", partial(store_certificates, signed)))

@@ -158,13 +158,13 @@ class ServiceOrchestrator(StagedLoop):
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
         for change in changes:
-            match change.object:
-                case Task() as task:
-                    self._on_task(change, task)
-                case Node() as node:
-                    self._on_node(node, gone=isinstance(change, Deleted))
-                case Service() as service if self.owns(service):
-                    self._on_service(service, gone=isinstance(change, Deleted))
+            item = change.object
+            if type(item) is Task:
+                self._on_task(change, item)
+            elif type(item) is Node:
+                self._on_node(item, gone=type(change) is Deleted)
+            elif type(item) is Service and self.owns(item):
+                self._on_service(item, gone=type(change) is Deleted)
         self.queue_work()
 
     def _on_task(self, change: Change, task: Task) -> None:

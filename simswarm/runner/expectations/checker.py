@@ -147,6 +147,7 @@ class EventuallyChecker(ExpectationChecker):
 
     stable_for: Duration = 0
     """The decision may take this long after the deadline (a span that must stay stable)."""
+    _start: Instant | None = None
 
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Return the time at which it became true and the start of a message; None if false."""
@@ -159,7 +160,9 @@ class EventuallyChecker(ExpectationChecker):
     @property
     def start(self) -> Instant | None:
         """The time from which the deadline counts, if known."""
-        return self.view.event_times.moment(self.check.after)
+        if self._start is None:
+            self._start = self.view.event_times.moment(self.check.after)
+        return self._start
 
     @property
     def deadline(self) -> Instant | None:

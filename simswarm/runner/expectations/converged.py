@@ -123,6 +123,8 @@ class Converged(EventuallyChecker):
 
     def observe(self, now: Instant) -> None:
         """Update the time for which the services have been settled."""
+        if self.verdict == "pass":
+            return
         self._span.observe(now)
         self.stable_for = self._span.monitor
         if self.verdict != "undecided":

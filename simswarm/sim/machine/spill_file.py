@@ -79,14 +79,16 @@ class Records:
         return len(self._records)
 
     def __iter__(self) -> Iterator[bytes]:
-        return (self[number] for number in range(len(self._records)))
+        read = self._spill_file.read
+        return (read(one) if isinstance(one, _Place) else one for one in self._records)
 
     def __getitem__(self, number: int) -> bytes:
         record = self._records[number]
         return self._spill_file.read(record) if isinstance(record, _Place) else record
 
     def add(self, records: Iterable[bytes]) -> None:
-        self._records += map(self._spill_file.store, records)
+        for record in records:
+            self._records.append(self._spill_file.store(record))
 
     def copy(self) -> Records:
         """Return a copy that isn't affected by later additions."""

@@ -52,6 +52,7 @@ class Link:
         self.target = target
         self._entropy = entropy
         self.kind = kind
+        self._settings: tuple[LinkProfile, Condition] | None = None
         self._draws: Draws | None = None
         self._base: Sampler = sampler(LOOPBACK.latency)
         self._added: Sampler | None = None
@@ -78,6 +79,9 @@ class Link:
 
     def configure(self, profile: LinkProfile, condition: Condition) -> None:
         """Apply a profile and the faults in force from now on."""
+        if (profile, condition) == self._settings:
+            return  # every fault configures all links, and most stay as they are
+        self._settings = profile, condition
         fault = condition.fault
         self.cut = condition.cut
         self._base = sampler(profile.latency)
