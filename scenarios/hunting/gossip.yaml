@@ -21,8 +21,8 @@ expect:
   # As in Docker, a worker stays away if it boots while its clock is before the start of its certificate.
   - name: one gossip group
     at_end: >-
-      nodes.m1.gossip_members == 5
-      || 'down' in [nodes.w1.status, nodes.w2.status, nodes.w3.status, nodes.w4.status]
+      nodes.m1.gossip_members
+      >= 1 + size([nodes.w1.status, nodes.w2.status, nodes.w3.status, nodes.w4.status].filter(s, s != 'down'))
   - {name: the tables of m1 are right, at_end: nodes.m1.gossip_tasks == services.web.healthy}
   # As in Docker, a worker that restarts with another one may take the other's old name for the new one, and then
   # lacks that node for ever (moby/moby#53688).

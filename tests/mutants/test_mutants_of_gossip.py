@@ -1,5 +1,7 @@
 """Hunts find every planted bug of gossip, by the invariant that it breaks."""
 
+from pathlib import Path
+
 import pytest
 
 import simswarm
@@ -46,3 +48,14 @@ def test_every_invariant_of_gossip_has_a_bug_that_breaks_it():
 def test_hunts_that_raised_a_false_alarm_hold(seed):
     ((_, outcome),) = GOSSIP.control["gossip"].outcomes([seed])
     assert not outcome.violated, outcome.message
+
+
+@pytest.mark.parametrize(("cut", "verdict"), [("", "pass"), ("w1", "fail")])
+def test_a_worker_that_is_down_excuses_no_other_from_the_gossip_group(cut, verdict):
+    events = [{"at": "5s", "crash": "w2"}]
+    if cut:
+        events.append({"at": "5s", "partition": {"groups": [[cut]], "only": "gossip"}})
+    path = Path(__file__).parents[2] / "scenarios" / "hunting" / "gossip.yaml"
+    run = simswarm.run(path, set={"events": events}, until="90s")
+    (group,) = (one for one in run.expectations if one.name == "one gossip group")
+    assert group.verdict == verdict
