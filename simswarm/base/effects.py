@@ -327,7 +327,7 @@ class Outbox:
 
     def __init__(self, encode: Encode, now: Now) -> None:
         self.now = now
-        self._encode = encode
+        self.encode = encode
         self._effects: list[Effect] = []
         self.files: dict[str, None] = {}
         """The names of all files on this node's disk, as a set in a fixed order."""
@@ -337,7 +337,7 @@ class Outbox:
 
     def send(self, target: Address, message: Value, channel: Channel, after: Token = 0) -> None:
         """Send a message to a peer, or to this node itself."""
-        self._effects.append(Send(target, self._encode(message), channel, after))
+        self._effects.append(Send(target, self.encode(message), channel, after))
 
     def send_frame(self, target: Address, frame: bytes, channel: Channel, after: Token = 0) -> None:
         """Send an encoded frame, for forwarding or for sending one message to many peers."""
@@ -345,7 +345,7 @@ class Outbox:
 
     def reply(self, call: int, result: Value, *, last: bool = True, after: Token = 0) -> None:
         """Answer a client's call."""
-        self._effects.append(Reply(call, self._encode(result), last, after))
+        self._effects.append(Reply(call, self.encode(result), last, after))
 
     def reply_frame(self, call: int, frame: bytes, *, last: bool = True) -> None:
         """Answer a client's call with an encoded result that another node has sent."""

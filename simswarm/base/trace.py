@@ -56,8 +56,9 @@ def record_of(
     t: Instant, node: str, kind: str, fields: tuple[tuple[str, Field], ...]
 ) -> TraceRecord:
     """Create a record that shares the tuple of its field names with others."""
-    names, values = tuple(zip(*fields, strict=True)) if fields else ((), ())
-    return TraceRecord(t, node, kind, _names.setdefault(names, names), values)
+    by_name = dict(fields)
+    names = tuple(by_name)
+    return TraceRecord(t, node, kind, _names.setdefault(names, names), tuple(by_name.values()))
 
 
 COMMITTED_KINDS = frozenset(

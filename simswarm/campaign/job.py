@@ -13,13 +13,13 @@ from __future__ import annotations
 import json
 import traceback
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import lru_cache
 from itertools import product
 from pathlib import Path
 from typing import Any
 
 from simswarm.base.errors import ScenarioError, SimswarmError
+from simswarm.base.values import Value
 from simswarm.campaign.journal import Row
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_scenario
@@ -31,8 +31,7 @@ FIGURES = ("verdict", "digest", "simulated_seconds", "events")
 """Columns of a row that are fields of the result."""
 
 
-@dataclass(frozen=True)
-class Job:
+class Job(Value, frozen=True):
     """Some seeds of one cell, with everything that a remote worker needs to run them."""
 
     text: str
@@ -90,8 +89,7 @@ def save_bundle(job: Job, seed: int, folder: Path) -> None:
 # ── the grid ─────────────────────────────────────────────────────────────────────────────────
 
 
-@dataclass(frozen=True)
-class Cell:
+class Cell(Value, frozen=True):
     """One combination of grid values."""
 
     values: tuple[tuple[str, str], ...]

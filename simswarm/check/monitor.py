@@ -246,7 +246,7 @@ class Monitor:
             if (
                 member.leads is not (raft.role is _LEADER)
                 or raft.log.committed != member.log.commit
-                or (member.leads and effects)
+                or (member.leads and raft.log.last_index != member.followed.last)
             ):
                 self._check_member(host, member)
             if tag == _ACKNOWLEDGEMENT and member.leads and type(given) is Deliver:

@@ -25,7 +25,7 @@ Source: PAPER figure 3. Not here: durability (`durability.py`).
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Sequence
 from typing import Any
 from zlib import crc32
@@ -123,9 +123,9 @@ class RaftSafety:
         self._commit_terms: list[tuple[Term, Index]] = []
         """The last index that each term committed; terms ascending."""
         self._leaders: dict[Term, str] = {}
-        self._applied: dict[Index, int] = {}
-        self._recent: dict[Index, Sequence[Change]] = {}
-        """Index → the changes that a manager last applied there."""
+        self._applied: dict[Index, Sequence[Change] | int] = {}
+        """Index → the changes that the first manager applied; of older entries only their hash."""
+        self._recent: deque[Index] = deque()
 
     @property
     def invariants(self) -> tuple[Invariant, ...]:
@@ -160,7 +160,7 @@ class RaftSafety:
         self._commit_terms = [(0, len(self._committed))]
         self._seen = {key: value for key, value in self._seen.items() if key[0] <= index}
         self._applied = {at: value for at, value in self._applied.items() if at <= index}
-        self._recent = {at: value for at, value in self._recent.items() if at <= index}
+        self._recent = deque(at for at in self._recent if at <= index)
         # old leaders count for the statistics, but not for the terms to come
         self._leaders = {-place: name for place, name in enumerate(self._leaders.values(), 1)}
 
@@ -204,14 +204,14 @@ class RaftSafety:
     def on_applied(self, manager: str, changes: Sequence[Change], index: int) -> None:
         """Compare the changes of an applied entry with those that the first manager applied."""
         self.machines.checked += 1
-        same = self._recent.get(index) == changes
-        self._recent[index] = changes
-        self._recent.pop(index - RECENT_ENTRIES, None)
-        if same:
-            return
-        digest = _hash_changes(changes)
-        first = self._applied.setdefault(index, digest)
-        if digest != first:
+        first = self._applied.get(index)
+        if first is None:
+            self._applied[index] = changes
+            self._recent.append(index)
+            if len(self._recent) > RECENT_ENTRIES:
+                oldest = self._recent.popleft()
+                self._applied[oldest] = _hash_changes(self._applied[oldest])
+        elif first != changes and _hash_changes(first) != _hash_changes(changes):
             message = f"{manager} applied other changes at index {index} than the first manager"
             self.machines.fail(message)
 
@@ -308,18 +308,22 @@ class RaftSafety:
 def _valid_records(records: Sequence[bytes], heads: Heads) -> tuple[list[bytes], Heads]:
     """Return the valid records of a log and their heads. Entries that were replaced later are left
     out: they may have followed entries other than those in the present snapshot."""
-    valid: list[tuple[bytes, EntryHead | LogBegins]] = []
+    payloads: list[bytes] = []
+    valid: list[EntryHead | LogBegins] = []
     for payload, head in zip(records, heads, strict=True):
         if type(head) is EntryHead:
-            while valid and type(valid[-1][1]) is EntryHead and valid[-1][1].index >= head.index:
-                valid.pop()
-            valid.append((payload, head))
+            while valid and valid[-1].index >= head.index and type(valid[-1]) is EntryHead:
+                del payloads[-1], valid[-1]
+            payloads.append(payload)
+            valid.append(head)
         elif type(head) is LogBegins:
-            valid = [(payload, head)]
-    return [payload for payload, _ in valid], [head for _, head in valid]
+            payloads, valid = [payload], [head]
+    return payloads, valid
 
 
-def _hash_changes(changes: Sequence[Change]) -> int:
+def _hash_changes(changes: Sequence[Change] | int) -> int:
+    if isinstance(changes, int):
+        return changes
     return crc32(_encode([(type(change).__name__, change.object) for change in changes]))
 
 

@@ -9,6 +9,7 @@ import os
 import sys
 from collections.abc import Callable, Sequence
 from itertools import pairwise
+from pkgutil import resolve_name
 from typing import Annotated, Any
 
 import typer
@@ -16,61 +17,44 @@ from typer.core import TyperGroup
 from typer.main import get_command
 
 from simswarm.base.printable import printable
-from simswarm.cli import (
-    about,
-    check,
-    compare,
-    demo,
-    diff,
-    exits,
-    explain,
-    export,
-    hunt,
-    init,
-    lab,
-    live,
-    plan,
-    plot,
-    replay,
-    sensitivity,
-    serve,
-    shrink,
-    sweep,
-    trace,
-    view,
-)
-from simswarm.cli import run as run_command
+from simswarm.cli import exits
 from simswarm.cli.state import FORMATS, Format, state
 from simswarm.scenario.shipped import shipped_scenarios
 
-COMMANDS: dict[str, Callable[..., None] | typer.Typer] = {
-    "run": run_command.run,
-    "check": check.check,
-    "view": view.view,
-    "replay": replay.replay,
-    "trace": trace.trace,
-    "sweep": sweep.sweep,
-    "plot": plot.plot,
-    "hunt": hunt.hunt,
-    "shrink": shrink.shrink,
-    "diff": diff.diff,
-    "compare": compare.compare,
-    "explain": explain.explain,
-    "plan": plan.plan,
-    "sensitivity": sensitivity.sensitivity,
-    "export": export.export,
-    "lab": lab.app,
-    "serve": serve.serve,
-    "init": init.init,
-    "demo": demo.demo,
-    "schema": about.schema,
-    "doctor": about.doctor,
-    "live": live.app,
+COMMANDS = {
+    "run": "run:run",
+    "check": "check:check",
+    "view": "view:view",
+    "replay": "replay:replay",
+    "trace": "trace:trace",
+    "sweep": "sweep:sweep",
+    "plot": "plot:plot",
+    "hunt": "hunt:hunt",
+    "shrink": "shrink:shrink",
+    "diff": "diff:diff",
+    "compare": "compare:compare",
+    "explain": "explain:explain",
+    "plan": "plan:plan",
+    "sensitivity": "sensitivity:sensitivity",
+    "export": "export:export",
+    "lab": "lab:app",
+    "serve": "serve:serve",
+    "init": "init:init",
+    "demo": "demo:demo",
+    "schema": "about:schema",
+    "doctor": "about:doctor",
+    "live": "live:app",
 }
+"""The module in this package and the function, or group of functions, of each command."""
+
+
+def _load(name: str) -> Callable[..., None] | typer.Typer:
+    command: Callable[..., None] | typer.Typer = resolve_name(f"simswarm.cli.{COMMANDS[name]}")
+    return command
 
 
 class _Commands(TyperGroup):
-    """Builds only the command that is called, because building all of them is slow."""
+    """Imports and builds only the command that is called, because all of them take long."""
 
     def __init__(self, **attributes: Any) -> None:
         super().__init__(**attributes)
@@ -81,16 +65,18 @@ class _Commands(TyperGroup):
         return list(COMMANDS)
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
-        found = COMMANDS.get(cmd_name)
-        if found is None or isinstance(found, typer.Typer):
-            return found and get_command(found)
+        if cmd_name not in COMMANDS:
+            return None
+        found = _load(cmd_name)
+        if isinstance(found, typer.Typer):
+            return get_command(found)
         alone = typer.Typer(add_completion=False, rich_markup_mode=None)
         alone.command(cmd_name)(found)
         return get_command(alone)
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         with formatter.section("Commands"):
-            formatter.write_dl([(name, _summary(found)) for name, found in COMMANDS.items()])
+            formatter.write_dl([(name, _summary(_load(name))) for name in COMMANDS])
 
 
 def _summary(command: Callable[..., None] | typer.Typer) -> str:
@@ -114,7 +100,9 @@ app = typer.Typer(
 
 def _version(wanted: bool) -> None:
     if wanted:
-        about.print_version()
+        from simswarm.cli.about import print_version
+
+        print_version()
         raise typer.Exit
 
 

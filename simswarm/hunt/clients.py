@@ -114,7 +114,7 @@ class Client:
         command, request, clients = self._command, self._request, self._clients
         assert command is not None, "there is no answer without a command"
         assert request is not None
-        if isinstance(answer, Done):
+        if type(answer) is Done:
             if request.op == OPEN:
                 assert isinstance(answer.output, int)
                 self._session = answer.output
@@ -122,7 +122,7 @@ class Client:
             else:
                 self._done(command, answer)
             return
-        if isinstance(answer, Expired):
+        if type(answer) is Expired:
             self._session = 0
             self._give_up()
             return
@@ -132,8 +132,8 @@ class Client:
             del clients.open[self.name]
             self._schedule_next()
             return
-        self._choose_member(answer.leader if isinstance(answer, Redirect) else "")
-        if isinstance(answer, Redirect) or clients.plan.retry or request.op == OPEN:
+        self._choose_member(answer.leader if type(answer) is Redirect else "")
+        if type(answer) is Redirect or clients.plan.retry or request.op == OPEN:
             # wait a little: there may be no leader at the moment
             clients.world.env.call_in(clients.pause, self._retry, command)
         else:

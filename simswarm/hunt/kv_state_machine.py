@@ -92,12 +92,18 @@ _answers: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(Answer)
 _commands = msgspec.msgpack.Decoder(Command)
 _outputs: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(str | int | bool | None)
 _encode = msgspec.msgpack.Encoder().encode
+_REDIRECT = _encode(Redirect("")).removesuffix(_encode(""))
 
 
 def decode_answer(frame: bytes) -> Answer:
     """Decode the frame of a reply."""
     answer: Answer = _answers.decode(frame[_HEAD:])
     return answer
+
+
+def is_redirect(frame: bytes) -> bool:
+    """Return True if the frame of a reply refuses its command."""
+    return frame.startswith(_REDIRECT, _HEAD)
 
 
 def entry_data(frame: bytes) -> bytes:

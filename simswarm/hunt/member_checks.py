@@ -25,6 +25,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import cache
 
 from simswarm.base.effects import Deliver, Effect, Input, Send
 from simswarm.check.raft_rules import FollowedMember
@@ -54,6 +55,12 @@ _LEADER_MESSAGES = tags(RequestVote, AppendEntries, LeaderHeartbeat, ReadProbe)
 """Tags of requests for votes, and of messages that only leaders send."""
 _NEVER = -1
 _LEADER = Role.LEADER
+
+
+@cache
+def raft_id(name: str) -> int:
+    """Return the id of a member: 3 for `m3`."""
+    return int(name[1:])
 
 
 class ElectionTimeoutChecker:
@@ -86,7 +93,7 @@ class ElectionTimeoutChecker:
                 self._on_leader_message(raft, input, tag)
             elif tag == _PRE_VOTE:
                 self._on_pre_vote(raft, input, effects)
-            elif tag == _SNAPSHOT and raft.leader == int(input.source[1:]):
+            elif tag == _SNAPSHOT and raft.leader == raft_id(input.source):
                 self._since = ticks
         elif ticks != self._ticks and ticks and raft.role is not _LEADER:
             waited = ticks - self._since
@@ -103,7 +110,7 @@ class ElectionTimeoutChecker:
         self._leader, self._term, self._ticks = raft.leader, raft.term, ticks
 
     def _on_leader_message(self, raft: Raft, delivery: Deliver, tag: int) -> None:
-        source, term = int(delivery.source[1:]), term_of(delivery.frame)
+        source, term = raft_id(delivery.source), term_of(delivery.frame)
         if tag == _VOTE_REQUEST:
             if raft.vote == source and term == raft.term:
                 self._since = raft.ticks
@@ -126,7 +133,7 @@ class ElectionTimeoutChecker:
                 )
 
     def _on_pre_vote(self, raft: Raft, delivery: Deliver, effects: Sequence[Effect]) -> None:
-        if raft.messages or raft.term_unwritten or int(delivery.source[1:]) not in raft.peers:
+        if raft.messages or raft.term_unwritten or raft_id(delivery.source) not in raft.peers:
             return  # its replies wait for keys or the disk; non-members may get another reply
         if not any(type(effect) is Send and tag_of(effect.frame) == _ANSWER for effect in effects):
             message = f"{self._name} says nothing to {delivery.source}, which asks for a pre-vote"

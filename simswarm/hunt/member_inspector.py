@@ -17,7 +17,10 @@ from simswarm.raft import Role
 from simswarm.raftmember.snapshots import is_snapshot
 from simswarm.sim.driver import Host
 from simswarm.sim.world import World
-from simswarm.wire.codec import tag_of
+from simswarm.wire.codec import TAG_AT
+
+_LEADER = Role.LEADER
+"""Looking up an enum member is slow before Python 3.12."""
 
 
 class MemberInspector:
@@ -35,7 +38,7 @@ class MemberInspector:
     def leads(self, host: Host) -> bool:
         """Return True if a member considers itself the leader."""
         node = host.node
-        return isinstance(node, HuntNode) and node.raw.raft.role is Role.LEADER
+        return isinstance(node, HuntNode) and node.raw.raft.role is _LEADER
 
     def booted(self, host: Host) -> None:
         """Forget a member's earlier state after a boot."""
@@ -48,21 +51,25 @@ class MemberInspector:
         if not isinstance(node, HuntNode):
             return []
         found = []
-        tags = [tag_of(effect.frame) for effect in effects if type(effect) is Send]
+        tags, files = [], []
+        for effect in effects:
+            if type(effect) is Send:
+                tags.append(effect.frame[TAG_AT])
+            elif type(effect) is Write:
+                files.append(effect.file)
         if VOTE in tags:
             found.append("vote")
         if VOTE_REQUEST in tags:
             found.append("campaign")
-        files = [effect.file for effect in effects if type(effect) is Write]
         if ACKNOWLEDGEMENT in tags or files:
             found.append("append")
-        if any(map(is_snapshot, files)):
+        if files and any(map(is_snapshot, files)):
             found.append("snapshot")
         raft = node.raw.raft
         if self._configs.setdefault(name, raft.membership) is not raft.membership:
             self._configs[name] = raft.membership
             found.append("config")
-        if raft.role is Role.LEADER:
+        if raft.role is _LEADER:
             if self._led.get(name) != raft.term:
                 self._led[name] = raft.term
                 found.append("lead")
@@ -79,6 +86,6 @@ def leader_of(world: World) -> str:
         node = host.node
         if isinstance(node, HuntNode):
             raft = node.raw.raft
-            if raft.role is Role.LEADER and raft.term > newest_term:
+            if raft.term > newest_term and raft.role is _LEADER:
                 newest_term, leader = raft.term, name
     return leader

@@ -36,6 +36,7 @@ from simswarm.base.effects import (
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import RemoteProtocolError, StorageCorrupt
 from simswarm.base.time import MILLISECOND, Now
+from simswarm.base.values import Value
 from simswarm.hunt.kv_state_machine import (
     EXPIRED,
     GET,
@@ -66,7 +67,7 @@ CHECKED_STEPS = 4
 _RAFT: frozenset[type] = frozenset(get_args(RaftMessage))
 
 
-class Applied(NamedTuple):
+class Applied(Value, frozen=True):
     """An entry that was applied in the last step, its key's value afterwards, and its output."""
 
     entry: Entry
@@ -176,7 +177,7 @@ class HuntNode:
         consensus.process_ready()
         effects = self._out.drain()
         self._steps += 1
-        if self._steps % CHECKED_STEPS == 0 or self.wal.barrier:
+        if self._steps % CHECKED_STEPS == 0 or self.wal.under_way:
             consensus.check_invariants()
         return effects
 

@@ -50,6 +50,7 @@ from simswarm.base.effects import (
     Deliver,
     Effect,
     Input,
+    Reply,
     Send,
     SetTimer,
     TimerFired,
@@ -64,7 +65,8 @@ from simswarm.check.durability import PROMISE_TAGS, DurableBeforeAcknowledged
 from simswarm.check.raft_rules import RaftRules, config_text, is_quorum, quorums_overlap
 from simswarm.check.raft_safety import EntryHead, RaftSafety, record_heads
 from simswarm.hunt.found import InvariantViolated, raise_violation, violated
-from simswarm.hunt.member_checks import MemberState, ProbeChecker
+from simswarm.hunt.kv_state_machine import is_redirect
+from simswarm.hunt.member_checks import MemberState, ProbeChecker, raft_id
 from simswarm.hunt.node import HuntNode
 from simswarm.hunt.plan import Plan
 from simswarm.hunt.reference import Reference
@@ -157,7 +159,7 @@ class Oracles:
             self._work_limit.check(self._steps, self.safety.committed)
         state, tag = self._states[host.name], 0
         if type(input) is Deliver:
-            tag = tag_of(input.frame)
+            tag = input.frame[TAG_AT]
         elif type(input) is Written:
             self.rules.written(host.name, input)
             if input.error is None:
@@ -174,20 +176,20 @@ class Oracles:
         moved = log.committed != state.followed.commit or (
             state.led and log.last_index != state.last
         )
-        if moved or _may_change_state(effects):
+        if moved or (effects and _may_change_state(effects)):
             self._check_step(state, effects, input)
         elif state.member.led and state.raft.role is not _LEADER:
             self.rules.observe(state.member)
-        if type(input) is Call and (forgotten := state.node.forgotten_read()):
-            message = f"{state.name} has forgotten read {forgotten}, and a client waits for it"
-            raise InvariantViolated("every read is answered", message)
         if tag == ACKNOWLEDGEMENT and state.led and type(input) is Deliver:
             self._on_acknowledged(state, input)
             self._probes.check(state.name, state.raft, self._states[input.source].raft.id)
+        elif type(input) is Call and (forgotten := state.node.forgotten_read()):
+            message = f"{state.name} has forgotten read {forgotten}, and a client waits for it"
+            raise InvariantViolated("every read is answered", message)
 
     def on_record(self, record: TraceRecord) -> None:
         """Count elections."""
-        if record.kind == "raft.role" and ("role", "leader") in record.fields:
+        if record.kind == "raft.role" and record.get("role") == "leader":
             self.counters["elections"] += 1
 
     def on_crash(self, host: Host) -> None:
@@ -219,7 +221,7 @@ class Oracles:
             self._on_elected(state)
         if won or state.log.committed != state.followed.commit:
             self._on_commit(state)
-        if not node.wal.is_deferring:
+        if node.wal.deferred is None:
             self.rules.observe(state.member)
         reconfigured = bool(node.restored or node.applied) and self._on_applied(state)
         if reconfigured or raft.membership is not state.config:
@@ -307,7 +309,7 @@ class Oracles:
         progress = state.raft.progress.get(other.raft.id)
         if progress is None or other.raft.term != state.raft.term:
             return
-        if state.node.wal.is_deferring or other.node.wal.is_deferring:
+        if state.node.wal.deferred or other.node.wal.deferred:
             return  # a log on disk is about to be replaced by a snapshot
         own, its = state.followed.at(progress.match), other.followed.at(progress.match)
         if own is not None and its is not None and own != its:
@@ -328,7 +330,7 @@ class Oracles:
                 self.count("transfer done")
                 other.transferee = 0
         state.transferee = 0
-        voters = [_id(name) for name in self.ballots.voters(raft.term, raft.id)]
+        voters = [raft_id(name) for name in self.ballots.voters(raft.term, raft.id)]
         # its own vote counts before it is durable: nothing is heard of it before
         if not is_quorum(config, [raft.id, *voters]):
             names = ", ".join(f"m{voter}" for voter in sorted({raft.id, *voters}))
@@ -357,7 +359,8 @@ class Oracles:
         if node.restored:
             self._on_restored(state)
         effects, changes = reference.effects, False
-        for entry, value, output in node.applied:
+        for applied in node.applied:
+            entry, value, output = applied.entry, applied.value, applied.output
             index = entry.index
             changes = changes or entry.kind is _CONFIG
             if index == len(effects):
@@ -488,10 +491,9 @@ def _may_change_state(effects: list[Effect]) -> bool:
         if type(effect) is Send:
             if effect.frame[TAG_AT] in PROMISE_TAGS:
                 return True
+        elif type(effect) is Reply:
+            if not is_redirect(effect.frame):  # every sixth step only refuses a client
+                return True
         elif type(effect) is not SetTimer:
             return True
     return False
-
-
-def _id(name: str) -> int:
-    return int(name[1:])

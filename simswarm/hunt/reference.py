@@ -192,9 +192,9 @@ class MembershipTracker:
         """Follow what is applied."""
         node, reference = host.node, self.reference
         if isinstance(node, HuntNode):
-            for entry, _, _ in node.applied:
-                if entry.index == len(reference.effects):
-                    reference.apply(entry)
+            for applied in node.applied:
+                if applied.entry.index == len(reference.effects):
+                    reference.apply(applied.entry)
             self.counters["commits"] = reference.index
 
     def on_record(self, record: TraceRecord) -> None:

@@ -241,7 +241,7 @@ class Manager:
         if kind not in _RAFT:
             _HANDLERS[kind](self, source, identity, message, frame)
         elif not self._ignores_peers:
-            consensus.receive(source, message)  # type: ignore[arg-type]  # `cast` would cost a call
+            consensus.receive(source, cast("RaftMessage", message))
         consensus.process_ready()
         return True
 

@@ -10,7 +10,6 @@ from typing import Protocol
 
 from simswarm.base.effects import Address, Channel, Outbox
 from simswarm.base.values import Value
-from simswarm.wire import codec
 from simswarm.wire.control import Result
 from simswarm.wire.forward import FromLeader
 
@@ -25,7 +24,7 @@ class Route(Value, frozen=True):
 def send_to_agent(out: Outbox, route: Route, message: Value, channel: Channel) -> None:
     """Send a message to an agent, through the manager that it is connected to."""
     if route.via:
-        relay = FromLeader(route.origin, codec.encode(message), channel)
+        relay = FromLeader(route.origin, out.encode(message), channel)
         out.send(route.via, relay, channel)
     else:
         out.send(route.origin, message, channel)

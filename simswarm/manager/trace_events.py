@@ -24,6 +24,13 @@ from simswarm.model.specs import ReplicatedJob, mode_word, task_count
 from simswarm.store import Change, Created, Deleted, Store, Updated
 from simswarm.store.tables import T
 
+_NODE_RECORDS = {
+    "node.state": attrgetter("status.state"),
+    "node.availability": attrgetter("spec.availability"),
+    "node.role": attrgetter("role"),
+}
+"""The kinds of records about a node, and the field that each one follows."""
+
 
 class TraceObserver:
     """Watches the store while this manager leads or is about to."""
@@ -95,14 +102,13 @@ class TraceObserver:
             self._out.observe("node.removed", subject=node.name, index=index)
             return
         old = _old(change, node)
-        for kind, read, message in (
-            ("node.state", attrgetter("status.state.name"), node.status.message),
-            ("node.availability", attrgetter("spec.availability.name"), ""),
-            ("node.role", attrgetter("role.name"), ""),
-        ):
-            now, was = read(node).lower(), None if old is None else read(old).lower()
-            if now != was:
-                changed: dict[str, Field] = {"from": was, "to": now, "message": message}
+        for kind, read in _NODE_RECORDS.items():
+            if old is None or read(old) != read(node):
+                changed: dict[str, Field] = {
+                    "from": None if old is None else read(old).name.lower(),
+                    "to": read(node).name.lower(),
+                    "message": node.status.message if kind == "node.state" else "",
+                }
                 self._out.observe(kind, subject=node.name, **changed, index=index)
 
     def _on_service(self, service: Service, change: Change, index: int) -> None:

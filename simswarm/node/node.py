@@ -152,7 +152,7 @@ class Node:
             return []
         self._stepping = True
         _HANDLERS[type(input)](self, input)
-        if self.lifecycle.follows_steps:
+        if self.lifecycle.has_step_end_work:
             self.lifecycle.on_step_end()
         if self._stopping and not self._halted and (self.agent is None or not self.agent.unwritten):
             self._halt("shutdown")

@@ -98,7 +98,7 @@ class SwarmLifecycle:
     networks: NodeNetworks | None = None
     """Present while there is an agent, if the configuration asks for gossip."""
     idle: Idle | None = None
-    follows_steps: bool = True
+    has_step_end_work: bool = True
     """False while `on_step_end` has nothing to do, as on most nodes most of the time."""
     _config_changes: int = 0
     """Number of changes of the configuration in this boot."""
@@ -268,7 +268,7 @@ class SwarmLifecycle:
 
     def on_removed(self) -> None:
         """Stop the manager at the end of this step: it is no longer a member of the Raft group."""
-        self._removed = self.follows_steps = True
+        self._removed = self.has_step_end_work = True
 
     def on_loops_started(self) -> None:
         """Renew this manager's certificate if it leads alone: nobody else can."""
@@ -337,7 +337,7 @@ class SwarmLifecycle:
         if self.networks is not None and self.agent is not None:
             self.networks.follow(self.agent.running_tasks())
             self.networks.schedule()
-        self.follows_steps = bool(is_waiting) or self.config.gossip
+        self.has_step_end_work = bool(is_waiting) or self.config.gossip
 
     def _continue_commands(self) -> None:
         """Continue commands whose condition now holds: a session is open, or all tasks are gone."""
@@ -397,7 +397,7 @@ class SwarmLifecycle:
         Raises:
             StorageCorrupt: the disk that was unlocked is damaged.
         """
-        self.follows_steps = True
+        self.has_step_end_work = True
         try:
             match codec.decode(call.frame):
                 case GetInfo():

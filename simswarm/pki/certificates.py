@@ -19,7 +19,7 @@ Not here: verification (`verify.py`), the rules for issuing (`manager/ca/`).
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from functools import lru_cache
+from functools import cache, lru_cache
 from hashlib import sha256
 from string import ascii_letters, digits
 
@@ -339,6 +339,7 @@ def _name(*parts: tuple[x509.ObjectIdentifier, str]) -> x509.Name:
     )
 
 
+@cache
 def _usage(*, signs: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
         digital_signature=not signs,
@@ -371,6 +372,7 @@ def _ca_builder(
     )
 
 
+@lru_cache(maxsize=16)
 def _issuer_key(root: x509.Certificate) -> x509.AuthorityKeyIdentifier:
     public = root.public_key()
     assert isinstance(public, ec.EllipticCurvePublicKey), "roots have keys of this kind"

@@ -20,6 +20,8 @@ Not here: linearizable reads (`reads`), the effects of a membership change (`rec
 
 from __future__ import annotations
 
+from operator import attrgetter
+
 from simswarm.raft import quorum, reads
 from simswarm.raft.messages import (
     NO_LEADER,
@@ -38,6 +40,8 @@ from simswarm.raft.progress import PROBE, REPLICATE, SNAPSHOT, Progress
 from simswarm.raft.raft import Raft
 
 NO_OP = b""
+_match = attrgetter("match")
+"""Mapping this takes a quarter less time than a comprehension before Python 3.12."""
 
 
 def start_leadership(raft: Raft) -> None:
@@ -99,13 +103,14 @@ def replicate(raft: Raft, *, tell_commit: bool) -> None:
     With `tell_commit`, followers for which there are no entries get the commit index alone. Without
     it the appends stay due, because entries may be about to follow.
     """
-    committed, last = raft.log.committed, raft.log.last_index
+    log = raft.log
     raft.append_due = not tell_commit
     for peer in raft.peers:
         progress = raft.progress[peer]
-        while progress.next <= last and _send_append(raft, peer, progress):
-            pass
-        if tell_commit and progress.can_learn_commit(committed):
+        if progress.next <= log.last_index:
+            while _send_append(raft, peer, progress) and progress.next <= log.last_index:
+                pass
+        elif tell_commit and progress.can_learn_commit(log.committed):
             _send_append(raft, peer, progress)
 
 
@@ -151,21 +156,22 @@ def on_heartbeat_reply(raft: Raft, message: LeaderHeartbeatReply) -> None:
 
 def on_persisted(raft: Raft) -> None:
     """Count the entries that are now durable on this leader's own disk."""
-    own = raft.progress[raft.id]
-    if raft.term_unwritten and raft.log.term_at(raft.log.persisted) == raft.term:
+    own, persisted = raft.progress[raft.id], raft.log.persisted
+    if raft.term_unwritten and raft.log.term_at(persisted) == raft.term:
         raft.term_unwritten = False
-    if raft.log.persisted > own.match:
-        own.match = raft.log.persisted
+    if persisted > own.match:
+        own.match = persisted
         maybe_commit(raft)
 
 
 def maybe_commit(raft: Raft) -> None:
     """Raise the commit index to the highest index that a majority holds, if it is of this term."""
-    index = quorum.committed_index([seen.match for seen in raft.voting])
+    index = quorum.committed_index(map(_match, raft.voting))
     if raft.outgoing_voting:
-        index = min(index, quorum.committed_index([seen.match for seen in raft.outgoing_voting]))
-    if index > raft.log.committed and raft.log.term_at(index) == raft.term:
-        raft.log.commit_to(index)
+        index = min(index, quorum.committed_index(map(_match, raft.outgoing_voting)))
+    log = raft.log
+    if index > log.committed and log.term_at(index) == raft.term:
+        log.commit_to(index)
         raft.append_due = True
         if raft.reads_busy:
             # Reads may have waited for the first entry of this term.
@@ -229,8 +235,7 @@ def _send_append(raft: Raft, peer: RaftID, progress: Progress) -> bool:
     """Send the next entries, or an empty append if the window is full; False if paused."""
     if progress.paused:
         return False
-    log = raft.log
-    previous = progress.next - 1
+    log, previous = raft.log, progress.next - 1
     previous_term = log.term_at(previous)
     if previous_term is None:
         return _send_snapshot(raft, peer, progress)

@@ -98,9 +98,9 @@ class Log:
     def term_at(self, index: Index) -> Term | None:
         """Return the term at an index: 0 at index 0, None if the entry is missing or compacted."""
         compacted = self.compacted_index
-        if compacted < index <= self.last_index:
-            return self._entries[index - compacted - 1].term
-        return self.compacted_term if index == compacted else None
+        if index <= compacted:
+            return self.compacted_term if index == compacted else None
+        return self._entries[index - compacted - 1].term if index <= self.last_index else None
 
     def entry(self, index: Index) -> Entry:
         """Return the entry at an index that exists."""
@@ -118,11 +118,11 @@ class Log:
     def batch(self, first: Index, max_bytes: int) -> tuple[Entry, ...]:
         """Return the entries from `first` on that fit in `max_bytes`, but at least one if any."""
         entries = self._entries
-        start, stop = first - self.compacted_index - 1, len(entries)
-        if stop - start <= 1:
-            return tuple(entries[start:])
+        if first >= self.last_index:
+            return (entries[-1],) if first == self.last_index else ()
+        start = first - self.compacted_index - 1
         room = max_bytes - len(entries[start].data)
-        for end in range(start + 1, stop):
+        for end in range(start + 1, len(entries)):
             room -= len(entries[end].data)
             if room < 0:
                 return tuple(entries[start:end])
@@ -218,21 +218,23 @@ class Log:
 
         With a limit, return only as many as fit, but at least one if there is one.
         """
-        compacted, stop = self.compacted_index, self.committed
+        first, last = self.applied + 1, self.committed
         if max_bytes:
-            stop = min(self.applied + len(self.batch(self.applied + 1, max_bytes)), stop)
-        taken = tuple(self._entries[self.applied - compacted : stop - compacted])
-        self.applied = stop
-        return taken
+            last = min(self.applied + len(self.batch(first, max_bytes)), last)
+        self.applied = last
+        if first == last:  # slices of one entry, here and below, would be 3 % of a commit
+            return (self._entries[first - self.compacted_index - 1],)
+        return self.entries(first, last)
 
     def take_unwritten(self) -> tuple[Entry, ...]:
         """Return the entries not given to the disk yet, and count them as being written."""
-        if self.submitted_index == self.last_index:
+        submitted, last = self.submitted_index, self.last_index
+        if submitted == last:
             return ()
-        taken = tuple(self._entries[self.submitted_index - self.compacted_index :])
-        self.submitted_index = last = self.last_index
-        self._writes.append(_WriteUnderWay(taken[-1].term, last, last))
-        return taken
+        newest = self._entries[-1]
+        self.submitted_index = last
+        self._writes.append(_WriteUnderWay(newest.term, last, last))
+        return (newest,) if submitted + 1 == last else self.entries(submitted + 1)
 
     def compact(self, index: Index) -> None:
         """Remove the entries up to `index`; a snapshot replaces them."""
@@ -271,12 +273,11 @@ class Log:
 
     def check_invariants(self) -> None:
         """Assert I1, and I2 at the end of the log; `check_order` checks all of it."""
-        last = self.last_index
-        assert last == self.compacted_index + len(self._entries)
+        last, entries = self.last_index, self._entries
+        assert last == self.compacted_index + len(entries)
         assert self.compacted_index <= self.applied <= self.committed <= last
         assert self.persisted <= self.submitted_index <= last
-        if self._entries:
-            assert self._entries[-1].index == last
+        assert not entries or entries[-1].index == last
 
     def check_order(self) -> None:
         """Assert I2 for the whole log."""

@@ -302,17 +302,19 @@ class Raft:
 
     def check_invariants(self) -> None:
         """Assert the invariants above and those of the parts; cheap enough for every step."""
-        self.log.check_invariants()
-        assert self.log.compacted_index <= (self.snapshot.index if self.snapshot is not None else 0)
-        assert self.log.last_term <= self.term
+        log = self.log
+        log.check_invariants()
+        assert log.compacted_index <= (self.snapshot.index if self.snapshot is not None else 0)
+        assert log.last_term <= self.term
         if self.role is _LEADER:
             assert self.leader == self.id
             assert self.vote == self.id
-            assert self.progress[self.id].match == self.log.persisted
+            assert self.progress[self.id].match == log.persisted
             assert self.is_voter or self.steps_down_at > 0
             for peer in self.peers:
-                self.progress[peer].check_invariants()
-                assert self.progress[peer].match <= self.log.last_index
+                progress = self.progress[peer]
+                progress.check_invariants()
+                assert progress.match <= log.last_index
         else:
             assert self.leader != self.id
             assert not self.progress

@@ -42,7 +42,7 @@ from simswarm.raft.messages import (
 )
 from simswarm.raft.raft import Raft
 from simswarm.raft.ready import Ready, Role, SoftState
-from simswarm.raft.step import RULES, admit, on_other
+from simswarm.raft.step import RULES, admit, on_unhandled
 
 _LEADER = Role.LEADER
 """Shortcut: looking up an enum member is slow before Python 3.12."""
@@ -112,7 +112,7 @@ class RawNode:
         if (
             message.term == raft.term and message.target == raft.id and message.source in raft.peers
         ) or admit(raft, message):
-            RULES[raft.role].get(type(message), on_other)(raft, message)
+            RULES[raft.role].get(type(message), on_unhandled)(raft, message)
 
     def propose(self, data: bytes) -> Index | None:
         """Append an entry if this member leads; return its index, or None. It may still get lost.
@@ -288,8 +288,7 @@ class RawNode:
             # index: hold it back until the next batch.
             leader.replicate(raft, tell_commit=not committed)
         entries = log.take_unwritten() if log.submitted_index != log.last_index else ()
-        messages = tuple(raft.messages)
-        raft.messages.clear()
+        messages, raft.messages = tuple(raft.messages), []
         hard_state = soft = None
         if entries or raft.state_changed:
             hard_state = self._take_hard_state(entries)
@@ -319,12 +318,16 @@ class RawNode:
 
     def _take_hard_state(self, entries: tuple[Entry, ...]) -> HardState | None:
         raft, stored = self.raft, self._stored
-        unchanged = raft.term == stored.term and raft.vote == stored.vote
+        commit = raft.log.committed
         # A higher commit index is written along with entries, never on its own.
-        if unchanged and (not entries or raft.log.committed == stored.commit):
-            return None
-        self._stored = HardState(raft.term, raft.vote, raft.log.committed)
-        return self._stored
+        if (
+            (entries and commit != stored.commit)
+            or raft.term != stored.term
+            or raft.vote != stored.vote
+        ):
+            self._stored = HardState(raft.term, raft.vote, commit)
+            return self._stored
+        return None
 
     def _take_soft_state(self) -> SoftState | None:
         raft = self.raft

@@ -99,7 +99,7 @@ def admit(raft: Raft, message: RaftMessage) -> bool:
     return message.term == raft.term or _adopt_term(raft, message)
 
 
-def on_other(raft: Raft, message: RaftMessage) -> None:
+def on_unhandled(raft: Raft, message: RaftMessage) -> None:
     """Handle a message of this term that the role has no rule for."""
     if isinstance(message, FROM_LEADER) and raft.role is not Role.LEADER:
         # A candidate follows the leader that has won this term.

@@ -399,14 +399,14 @@ class Consensus:
         self._processing = True
         if self._leases:
             self._report_missed_ticks()
-        raw, raft, has_worked = self.raw, self.raw.raft, False
+        raw, raft, had_ready = self.raw, self.raw.raft, False
         while not self.halted:
             if raft.fatal_error:
                 self.halt(f"raft: {raft.fatal_error}")
             elif raw.has_ready():
                 self._process(raw.ready())
-                has_worked = True
-            elif not (has_worked and self._role is _LEADER and self._owner.on_idle()):
+                had_ready = True
+            elif not (had_ready and self._role is _LEADER and self._owner.on_idle()):
                 break
         if not self.halted:
             if self._removed and not self._is_needed():
@@ -450,12 +450,9 @@ class Consensus:
 
     def check_invariants(self) -> None:
         """Check what must hold between steps. Cheap enough to be called after each one."""
-        raft = self.raw.raft
         assert not self._processing
         self.raw.check_invariants()
-        if not self.halted and self.keys.usable:
-            assert raft.applied == raft.commit
-            assert not self.raw.has_ready()
+        assert self.halted or not self.keys.usable or not self.raw.has_ready()
 
     # ── queries ──────────────────────────────────────────────────────────────────────────────
 

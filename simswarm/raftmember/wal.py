@@ -84,7 +84,7 @@ _decode_batch = msgspec.msgpack.Decoder(tuple[msgspec.Raw, ...]).decode
 def encode_batch(payloads: Sequence[bytes]) -> bytes:
     """Join encoded records into one MessagePack array."""
     count = len(payloads)
-    head = bytes([0x90 | count]) if count < 16 else b"\xdd" + _LENGTH(count)
+    head = (0x90 | count).to_bytes() if count < 16 else b"\xdd" + _LENGTH(count)
     return head + b"".join(payloads)
 
 
@@ -343,7 +343,8 @@ class WriteAheadLog:
         self._out = out
         self._encrypter = encrypter
         self._limit = limit
-        self._under_way: deque[Batch] = deque()
+        self.under_way: deque[Batch] = deque()
+        """The writes that aren't durable yet, oldest first."""
         self._heads: list[SegmentHeader] = []
         """Headers of the log's segments, oldest first."""
         self._number = 0
@@ -365,7 +366,7 @@ class WriteAheadLog:
     @property
     def barrier(self) -> Token:
         """Return the newest write that isn't durable yet; 0 if all are."""
-        return self._under_way[-1].token if self._under_way else 0
+        return self.under_way[-1].token if self.under_way else 0
 
     @property
     def segments(self) -> tuple[str, ...]:
@@ -374,7 +375,7 @@ class WriteAheadLog:
 
     def is_under_way(self, token: Token) -> bool:
         """True if this write or an earlier one isn't durable yet."""
-        return bool(self._under_way) and self._under_way[0].token <= token
+        return bool(self.under_way) and self.under_way[0].token <= token
 
     def repair(self, stored: StoredLog) -> None:
         """Continue the log that was read from the disk.
@@ -391,7 +392,7 @@ class WriteAheadLog:
             self._size = sum(map(len, stored.last))
         if stored.torn_bytes:
             token = self._out.write(self._file, _REPLACE, stored.last, LOG_OWNER)
-            self._under_way.append(Batch(token, None))
+            self.under_way.append(Batch(token, None))
         self.remove(stored.obsolete)
 
     def append(self, entries: Sequence[Entry], hard_state: HardState | None) -> None:
@@ -405,7 +406,7 @@ class WriteAheadLog:
             self.deferred.take(payloads, entries, hard_state)
             return
         mode, records = _APPEND, []
-        if self._size >= self._limit and not self._under_way:
+        if self._size >= self._limit and not self.under_way:
             mode = _REPLACE
             records.append(self._begin(self._next, starts=not self._heads))
         if hard_state is not None:
@@ -416,7 +417,7 @@ class WriteAheadLog:
             self._next = last.index + 1
         records.append(self._encrypt(payloads))
         token = self._out.write(self._file, mode, tuple(records), LOG_OWNER)
-        self._under_way.append(Batch(token, last, tuple(payloads)))
+        self.under_way.append(Batch(token, last, tuple(payloads)))
 
     def defer_until(self, snapshot: Snapshot) -> None:
         """Keep back new batches until `restart`, because a leader's snapshot replaces the log."""
@@ -427,7 +428,7 @@ class WriteAheadLog:
 
         The snapshot must be durable, and no write in progress.
         """
-        assert not self._under_way, "a segment begins when the one before it is durable"
+        assert not self.under_way, "a segment begins when the one before it is durable"
         deferred, self.deferred = self.deferred, None
         obsolete = self.segments
         payloads: list[bytes] = []
@@ -445,7 +446,7 @@ class WriteAheadLog:
             self._next += deferred.entries
         token = self._out.write(self._file, _REPLACE, tuple(records), LOG_OWNER)
         shown = (codec.encode_beginning(snapshot.index, snapshot.term), *payloads)
-        self._under_way.append(Batch(token, None, shown, obsolete, last_entries, restarts=True))
+        self.under_way.append(Batch(token, None, shown, obsolete, last_entries, restarts=True))
         return token
 
     def drop_before(self, index: Index) -> tuple[str, ...]:
@@ -466,7 +467,7 @@ class WriteAheadLog:
 
         `entries`: all entries of the log. No write may be in progress.
         """
-        assert not self._under_way, "a segment begins when the one before it is durable"
+        assert not self.under_way, "a segment begins when the one before it is durable"
         obsolete = self.segments
         first = entries[0].index if entries else self._next
         self._chain = 0
@@ -477,14 +478,14 @@ class WriteAheadLog:
         records = [head, *(self._encrypt(payloads[at : at + _REWRITTEN]) for at in batches)]
         token = self._out.write(self._file, _REPLACE, tuple(records), LOG_OWNER)
         # No payloads: the entries stay the same, so checkers must not see them appended again.
-        self._under_way.append(Batch(token, None, (), obsolete))
+        self.under_way.append(Batch(token, None, (), obsolete))
         return token
 
     def written(self, token: Token) -> Batch | None:
         """Return the batch whose write has finished; None if the write is not one of this log's."""
-        if self._under_way and self._under_way[0].token == token:
-            return self._under_way.popleft()
-        assert all(batch.token != token for batch in self._under_way), "writes end in order"
+        if self.under_way and self.under_way[0].token == token:
+            return self.under_way.popleft()
+        assert all(batch.token != token for batch in self.under_way), "writes end in order"
         return None
 
     def remove(self, files: Sequence[str]) -> None:
@@ -496,7 +497,7 @@ class WriteAheadLog:
         """Return a write in progress as checkers see it, unencrypted; None if it is not one of this
         log's."""
         if write.owner == LOG_OWNER:
-            for batch in reversed(self._under_way):
+            for batch in reversed(self.under_way):
                 if batch.token == write.token:
                     mode = _REPLACE if batch.restarts else _APPEND
                     return Write(WAL, mode, batch.payloads, write.token)

@@ -12,18 +12,17 @@ Not here: which mounts hold data of a node (`model/volumes.py`).
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 from simswarm.base.time import Instant
 from simswarm.base.trace import TraceRecord
+from simswarm.base.values import Value
 
 Slot: TypeAlias = tuple[str, int]
 """A service's name, and the number of one of its replicas."""
 
 
-@dataclass(frozen=True)
-class LeftData:
+class LeftData(Value, frozen=True):
     """A task that has started without data that an earlier task of its slot wrote."""
 
     t: Instant

@@ -12,15 +12,14 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from math import sqrt
 from statistics import NormalDist
 
+from simswarm.base.values import Value
 from simswarm.report.figure import Cell, Drawing, line_style, new_figure
 
 
-@dataclass(frozen=True)
-class Sample:
+class Sample(Value, frozen=True):
     """Durations in seconds: `reached` ones, and the time `waited` in runs that never got there."""
 
     reached: tuple[float, ...]

@@ -76,6 +76,8 @@ class Timeline:
         self._waiting: list[_Planned] = []
         self._last: Instant = 0
         """The time of the last action."""
+        self._required: Instant | None = None
+        """The result of `required_until`, until an event is scheduled or becomes due."""
 
     def begin(self, variables: Mapping[str, Any]) -> None:
         """Schedule the events with a fixed time, and evaluate the conditions for the first time."""
@@ -130,6 +132,7 @@ class Timeline:
         """Fire and undo the events that are due."""
         while self._queue and self._queue[0][0] <= now:
             _, number, kind = heappop(self._queue)
+            self._required = None
             if number == NEMESIS_NUMBER:
                 self._open_or_close_window(now)
                 continue
@@ -168,6 +171,8 @@ class Timeline:
 
         Endless events and those that wait for a condition don't prolong a run.
         """
+        if self._required is not None:
+            return self._required
         queue: dict[int, list[tuple[Instant, int]]] = {}
         for at, number, kind in self._queue:
             queue.setdefault(number, []).append((at, kind))
@@ -181,7 +186,8 @@ class Timeline:
             elif isinstance(trigger, AfterEvent) and not planned.fired:
                 before = self._firing_time(trigger.id, queue)
                 ends.append(0 if before is None else before + trigger.delay + undo)
-        return max(ends)
+        self._required = max(ends)
+        return self._required
 
     def unfired(self) -> list[Event]:
         """Return the events that never fired, in file order."""
@@ -211,6 +217,7 @@ class Timeline:
 
     def _schedule(self, at: Instant, planned: _Planned, kind: int) -> None:
         heappush(self._queue, (at, planned.number, kind))
+        self._required = None
 
     def _draw(self, period: Distribution, planned: _Planned) -> int:
         stream = self._entropy.fork(f"{planned.number}/{planned.fired}")

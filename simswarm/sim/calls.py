@@ -13,7 +13,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Protocol
+
+from msgspec import Struct
 
 from simswarm.base.effects import Call, Identity, Reply
 from simswarm.base.time import Duration
@@ -47,7 +49,7 @@ class Machine(Protocol):
     def cancel_call(self, id: int) -> None: ...
 
 
-class _Open(NamedTuple):
+class _Open(Struct, frozen=True):
     host: Machine
     frame: bytes
     on_reply: OnReply

@@ -84,11 +84,12 @@ class Digest:
         self.steps += 1
         if not self.hashes:
             return False
-        if type(given) is Deliver:  # hashing its bytes a second time costs 2 % of a run
-            self._waiting.append((t, node, given.source, crc32(given.frame)))
+        waiting = self._waiting
+        if type(given) is Deliver:  # its bytes were hashed when it was sent
+            waiting.append((t, node, given.source, crc32(given.frame)))
         else:
-            self._waiting.append((t, node, given))
-        self._waiting += effects
+            waiting.append((t, node, given))
+        waiting += effects
         return self.steps >= self._quiet_until and self._on_notable_step()
 
     def _on_notable_step(self) -> bool:

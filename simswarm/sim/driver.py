@@ -194,7 +194,6 @@ class Host:
         """Inputs have to wait: the node is paused or busy, or is about to read its inbox."""
         self._serving = False
         self._stalled: list[Effect] = []
-        self._halted: str | None = None
         self._pending_crash: tuple[int, Lose] | None = None
         """Set by `crash_at_effect`: the number of effects until the crash, and what the disk
         loses.
@@ -242,7 +241,7 @@ class Host:
         self._inbox.clear()
         self._stalled = []
         self._blocked = self._serving = self.paused = False
-        self._halted = self._pending_crash = None
+        self._pending_crash = None
         self.disk.crash(lose)
         self.engine.crash(wipe=lose == "disk", fate=fate)
         shared.network.crashed(self.port, silent=silent)
@@ -279,11 +278,12 @@ class Host:
             self._inbox.append(_UnreadFrame(flow, frame))
             return
         flow.queued -= 1
-        source, verified, now = flow.source, flow.verified_peer, self.clock.now(self._env.now)
+        source, verified = flow.source, flow.verified_peer
         if verified.chain is not source.chain or verified.trust is not self.port.trust:
-            verified = verify_peer(source.name, source.chain, self.port.trust, now.wall)
+            wall = self.wall(self._env.now)
+            verified = verify_peer(source.name, source.chain, self.port.trust, wall)
             flow.verified_peer = verified
-        self._step(Deliver(source.name, verified.identity, frame), now)
+        self._step(Deliver(source.name, verified.identity, frame))
 
     def lost(self, target: str, channel: Channel) -> None:
         self.give(PeerLost(target, channel))
@@ -325,6 +325,8 @@ class Host:
             return
         if self._blocked:
             self._inbox.append(given)
+        elif type(given) is Call:  # frequent in hunts, and needs nothing of `_take`
+            self._step(given)
         else:
             self._take(given)
 
@@ -356,16 +358,18 @@ class Host:
 
     # ── steps ────────────────────────────────────────────────────────────────────────────────
 
-    def _step(self, given: Input, now: Now | None = None) -> None:
-        """Let the node take a step; `now` is its clocks' time, if known already."""
-        node, shared = self.node, self._shared
+    def _step(self, given: Input) -> None:
+        node, shared, t = self.node, self._shared, self._env.now
         assert node is not None, "a node that is down takes no step"
         try:
-            effects = node.step(given, now or self.clock.now(self._env.now))
+            effects = node.step(given, self.clock.now(t))
         except Exception as error:
             error.add_note(f"in {self.name}, step {shared.digest.steps + 1}: {given!r:.500}")
             raise
-        if shared.digest.add_step(self._env.now, self.port.index, given, effects):
+        digest = shared.digest
+        if not digest.hashes:
+            digest.steps += 1  # as `add_step` does, whose call would be 1 % of a hunt
+        elif digest.add_step(t, self.port.index, given, effects):
             self._describe(given, effects)
         for observer in shared.observers:
             observer.on_step(self, given, effects)
@@ -421,9 +425,7 @@ class Host:
         if len(points) < count:
             self._pending_crash = (count - len(points), lose)
             return
-        fields: Fields = (("targets", (self.name,)), ("lose", lose), ("reason", ""))
-        self._shared.recorder.record(self.name, "process.crash", fields)
-        self.crash(lose, silent=lose != "nothing")
+        self._record_and_crash(lose, "")
 
     def _perform(self, effects: list[Effect]) -> None:
         if self._pending_crash is not None:
@@ -446,15 +448,19 @@ class Host:
             elif type(effect) is Write:
                 barrier.writing(effect.token)
                 self.disk.write(effect)
+            elif type(effect) is Reply:
+                if not barrier.holds(effect):
+                    self._shared.calls.replied(effect)
+            elif type(effect) is Halt:
+                self._record_and_crash("nothing", effect.reason)
+                return
             else:
                 self._perform_other(effect)
-                if self._halted is not None:
-                    break
-        if self._halted is not None:
-            reason, self._halted = self._halted, None
-            fields = (("targets", (self.name,)), ("lose", "nothing"), ("reason", reason))
-            self._shared.recorder.record(self.name, "process.crash", fields)
-            self.crash("nothing", silent=False)
+
+    def _record_and_crash(self, lose: Lose, reason: str) -> None:
+        fields: Fields = (("targets", (self.name,)), ("lose", lose), ("reason", reason))
+        self._shared.recorder.record(self.name, "process.crash", fields)
+        self.crash(lose, silent=lose != "nothing")
 
     def _send(self, send: Send) -> None:
         self._shared.network.send(self.port, send.target, send.channel, send.frame)
@@ -463,9 +469,6 @@ class Host:
         match effect:
             case CancelTimer(key):
                 self._timers.cancel(key)
-            case Reply():
-                if not self._barrier.holds(effect):
-                    self._shared.calls.replied(effect)
             case RunEngine(id, command, owner):
                 self._commands[id] = owner
                 self.engine.run(id, command)
@@ -474,8 +477,6 @@ class Host:
                 self.engine.cancel(id)
             case Post():
                 self._shared.https_servers.post(self, effect)
-            case Halt(reason):
-                self._halted = reason
             case UseCredentials(chain, _, trust):
                 self.port.chain, self.port.trust = chain, trust
             case _:

@@ -99,7 +99,8 @@ class Store:
         self._proposer = proposer
         self._clock = clock
         self._tables = Tables()
-        self._watchers: list[Watcher] = []
+        self.watchers: tuple[Watcher, ...] = ()
+        """The registered watchers, in order."""
         self._queue: deque[tuple[Write, WriteOwner | None]] = deque()
         self._in_flight: tuple[Write, WriteOwner | None] | None = None
         self._in_flight_since: Instant = 0
@@ -118,16 +119,12 @@ class Store:
 
     def watch(self, watcher: Watcher) -> None:
         """Notify this watcher of changes from now on, after those registered before it."""
-        self._watchers.append(watcher)
+        self.watchers += (watcher,)
 
     def unwatch(self, watcher: Watcher) -> None:
         """Stop notifying this watcher."""
-        self._watchers.remove(watcher)
-
-    @property
-    def watchers(self) -> tuple[Watcher, ...]:
-        """Return the registered watchers, in order."""
-        return tuple(self._watchers)
+        place = self.watchers.index(watcher)
+        self.watchers = self.watchers[:place] + self.watchers[place + 1 :]
 
     def is_wedged(self) -> bool:
         """True if a write in flight has blocked all others for longer than `WEDGE_TIMEOUT`."""
@@ -184,7 +181,7 @@ class Store:
     def _publish(self, changes: Sequence[Change], index: int) -> None:
         # All watchers see this entry before any write runs on it.
         pumping, self._pumping = self._pumping, True
-        for watcher in tuple(self._watchers):
+        for watcher in self.watchers:
             watcher.on_changes(changes, index)
         self._pumping = pumping
         self.pump()
@@ -237,7 +234,7 @@ class Store:
         for item in objects:
             self._tables.table(type(item)).put(item)
         self.index = index
-        changes = self._tables.since(before) if self._watchers else ()
+        changes = self._tables.since(before) if self.watchers else ()
         if changes:
             self.restoring = True
             self._publish(changes, index)

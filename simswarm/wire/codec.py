@@ -87,7 +87,10 @@ _batches: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(tuple[LogRecord
 _proposals = msgspec.msgpack.Decoder(Proposal)
 
 
-FRAMES_KEPT, PROPOSALS_KEPT = 1024, 128
+FRAMES_KEPT = 1024
+"""The most messages that are kept for their receivers; further frames are really decoded."""
+PROPOSALS_KEPT = 128
+"""The number of this process's last proposals that are kept for the managers that apply them."""
 _under_way: dict[bytes, Any] = {}
 """The messages that simulated nodes have sent, by frame, until they arrive."""
 _proposed: OrderedDict[bytes, Proposal] = OrderedDict()
@@ -102,8 +105,8 @@ def encode(message: Value) -> bytes:
 def encode_shared(message: Value) -> bytes:
     """Encode a simulated node's message, and let `decode` return the same object.
 
-    By I1 that changes no result. Nodes then share entries and tasks, which saves memory and about
-    3 % of the time. Not for clients' requests: only decoding checks their types.
+    By I1 that changes no result. Nodes then share entries and tasks, which saves memory and
+    time. Not for clients' requests: only decoding checks their types.
     """
     frame = _HEAD + _encode(message)
     if len(_under_way) >= FRAMES_KEPT:

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 from simswarm.base.effects import Channel, Send, Write, WriteMode, Written
 from simswarm.check.durability import DurableBeforeAcknowledged
 from simswarm.check.invariant import KEPT, Invariant
-from simswarm.check.raft_safety import RaftSafety
+from simswarm.check.raft_safety import RECENT_ENTRIES, RaftSafety
 from simswarm.raft.messages import (
     AppendEntriesReply,
     Entry,
@@ -120,6 +120,16 @@ def test_managers_that_apply_different_changes_are_caught():
     assert safety.machines.holds
     safety.on_applied("m3", [Created(task("t2"))], 4)
     safety.on_applied("m1", [Created(node())], 5)
+    assert len(safety.machines.violations) == 1
+
+
+def test_changes_are_still_compared_when_only_their_hash_is_left():
+    safety = watch()
+    for manager in ("m1", "m2"):
+        for index in range(1, 2 * RECENT_ENTRIES):
+            safety.on_applied(manager, [Created(task(f"t{index}"))], index)
+    assert safety.machines.holds
+    safety.on_applied("m3", [Created(task("t2"))], 1)
     assert len(safety.machines.violations) == 1
 
 

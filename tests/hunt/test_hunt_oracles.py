@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from simswarm.base.effects import Reply
 from simswarm.base.values import replace
 from simswarm.check.ballots import Ballot, Ballots
 from simswarm.hunt import oracles as oracles_module
@@ -17,8 +18,8 @@ from simswarm.hunt import watchdog as watchdog_module
 from simswarm.hunt.clients import Clients
 from simswarm.hunt.draw import plan_of
 from simswarm.hunt.found import InvariantViolated, violated
-from simswarm.hunt.kv_state_machine import Command, Done, KVStateMachine, stamped
-from simswarm.hunt.oracles import Oracles
+from simswarm.hunt.kv_state_machine import Command, Done, Expired, KVStateMachine, Redirect, stamped
+from simswarm.hunt.oracles import Oracles, _may_change_state
 from simswarm.hunt.plan import (
     Campaign,
     Change,
@@ -56,6 +57,7 @@ from simswarm.raft.sessions import SessionTable
 from simswarm.raft.step import RULES
 from simswarm.raftmember import consensus as consensus_module
 from simswarm.raftmember.wal import StoredLog
+from simswarm.wire import codec
 
 QUIET = Plan()
 
@@ -596,3 +598,11 @@ def test_client_oracles_alone_see_what_clients_see():
     assert round(violation["at"] * 1e9) == outcome.wrong_answer.end < outcome.at
     with planted(KVStateMachine, "snapshot", lambda self: b""):
         assert play(QUIET, oracles="client").verdict == HELD
+
+
+@pytest.mark.parametrize(
+    ("answer", "is_checked"),
+    [(Redirect(""), False), (Redirect("m2"), False), (Done("not-here"), True), (Expired(), True)],
+)
+def test_of_all_replies_only_a_refusal_spares_the_checks_of_its_step(answer, is_checked):
+    assert _may_change_state([Reply(1, codec.encode(answer))]) is is_checked

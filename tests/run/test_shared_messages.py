@@ -47,6 +47,26 @@ def test_a_run_is_the_same_if_every_frame_is_decoded(digest, monkeypatch):
     assert digest() == shared
 
 
+def test_every_shared_message_and_proposal_equals_its_decoded_copy(monkeypatch):
+    """Unlike a digest, this notices a wrong field that changes nothing in this run."""
+    seen = set()
+
+    def compared(decode, really_decode):
+        def call(data):
+            shared = decode(data)
+            assert repr(shared) == repr(really_decode(data))  # also tells 1 from True and an enum
+            seen.add(type(shared).__name__)
+            return shared
+
+        return call
+
+    monkeypatch.setattr(codec, "decode", compared(codec.decode, codec._decode))
+    proposals = compared(codec.decode_proposal, codec._proposals.decode)
+    monkeypatch.setattr(codec, "decode_proposal", proposals)
+    simswarm.run(SCENARIO)
+    assert {"LeaderHeartbeat", "AppendEntries", "Assignments", "FromLeader", "Proposal"} <= seen
+
+
 def test_the_receiver_gets_the_senders_object_and_lost_messages_are_forgotten():
     message = LeaderHeartbeat(1, 2, 3, 4)
     frame = codec.encode_shared(message)

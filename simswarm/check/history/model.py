@@ -114,6 +114,8 @@ def _is_time(value: object) -> bool:
 
 def too_deep(value: Json) -> bool:
     """Return True if a value is nested deeper than `DEPTH`."""
+    if not isinstance(value, (dict, list, tuple)):
+        return False
     level: list[Json] = [value]
     for _ in range(DEPTH):
         inner: list[Json] = []

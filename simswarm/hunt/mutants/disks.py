@@ -294,7 +294,7 @@ bug(
     caught_by=LOST,
     changes="raftmember.wal.WriteAheadLog.barrier",
     rule="PAPER fig. 2: persistent before responding",
-)(lambda _, wal: wal._under_way[0].token if wal._under_way else 0)
+)(lambda _, wal: wal.under_way[0].token if wal.under_way else 0)
 
 
 def _trust_header(original: Any, reader: Any, segment: Any, encrypter: Any) -> None:

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterable
+from functools import lru_cache
 
 from simswarm.base.numerals import whole_number
 from simswarm.base.values import labels, replace
@@ -90,6 +91,7 @@ class Numbers:
 
 
 Net = ipaddress.IPv4Network | ipaddress.IPv6Network
+_parse_address = lru_cache(maxsize=1024)(ipaddress.ip_address)
 
 
 class Pool:
@@ -138,7 +140,7 @@ class Pool:
 
     def _offset(self, address: str) -> int | None:
         try:
-            requested = ipaddress.ip_address(address.partition("/")[0])
+            requested = _parse_address(address.partition("/")[0])
         except ValueError:
             return None
         if requested.version != self.subnet.version:

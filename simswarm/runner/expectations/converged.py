@@ -52,7 +52,7 @@ class StableSpan:
         """Begin, continue or end the span, depending on the present state."""
         selected = self._selected_services()
         view = self._view
-        settled = selected is not None and all(view.is_settled(service) for service in selected)
+        settled = selected is not None and all(map(view.is_settled, selected))
         if self.needs_services and (not selected or self._awaited()):
             settled = False
         if selected is None or not settled or not view.is_cluster_ready():

@@ -41,8 +41,8 @@ class ExpectationMonitor:
 
     def next_wakeup(self, now: Instant) -> Instant | None:
         """Return the next time at which to evaluate even if nothing changes."""
-        times = (time for checker in self.checkers for time in checker.wakeup_times())
-        return min((time for time in times if time > now), default=None)
+        later = [time for checker in self.checkers for time in checker.wakeup_times() if time > now]
+        return min(later) if later else None
 
     def required_until(self) -> Instant:
         """Return the time until which the run must continue, as far as known now."""

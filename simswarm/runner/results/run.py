@@ -22,7 +22,6 @@ from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import Duration, Span, duration_argument
 from simswarm.base.trace import TraceRecord
 from simswarm.check.invariant import Invariant
-from simswarm.report.story import Story
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.results.bundle import bundle_name, write_bundle
 from simswarm.runner.results.result import ENGINE, Json
@@ -120,6 +119,8 @@ class Run:
 
     def story(self) -> list[str]:
         """Return the story of the run: its main events, one per line."""
+        from simswarm.report.story import Story
+
         return [f"{line.t / 1e9:7.1f}s  {line.text}" for line in Story().tell(self.records)]
 
     def view(

@@ -41,6 +41,9 @@ ZONE = "zone"
 """The node label that a scenario's `zones` sets."""
 
 
+_UNDER_WAY = UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED
+
+
 @dataclass(slots=True, eq=False)
 class ServiceFacts:
     """One service and its tasks."""
@@ -93,16 +96,18 @@ class ServiceFacts:
     @property
     def updating(self) -> bool:
         """True if an update or a rollback is under way."""
-        under_way = UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED
-        return self.update is not None and self.update.state in under_way
+        update = self.service.update_status
+        return update is not None and update.state in _UNDER_WAY
 
     @property
     def settled(self) -> bool:
         """All desired tasks of the current spec run, none in excess, no update under way. Of a
         job: all are complete, and none of the others is left."""
+        if self.bad:
+            return False
         if self.is_job:
-            return self.bad == self.wanted == 0 and self.completed >= self.desired
-        return self.bad == 0 and self.good == self.desired and not self.updating
+            return self.wanted == 0 and self.completed >= self.desired
+        return self.good == self.desired and not self.updating
 
     def is_current(self, task: Task) -> bool:
         """True if a task is what the current spec asks for."""
@@ -178,12 +183,13 @@ class CommittedState:
 
     def nodes_missing_task(self, service: ServiceFacts) -> list[str]:
         """Return the nodes that should run a task of this global service and don't."""
+        if type(service.service.spec.mode) is not Global:
+            return []
         policy = service.service.spec.task.restart
         may_end = policy is not None and (
             policy.condition != RestartCondition.ANY or policy.max_attempts > 0
         )
-        is_global = isinstance(service.service.spec.mode, Global)
-        if not is_global or may_end or len(service.per_node) == len(self.nodes):
+        if may_end or len(service.per_node) == len(self.nodes):
             return []
         constraints = service.service.spec.task.placement.constraints
         return [
@@ -208,20 +214,21 @@ class CommittedState:
         """Apply one committed entry."""
         for change in changes:
             item = change.object
-            if isinstance(item, Task):
-                old = change.old if isinstance(change, Updated) else None
+            deleted = type(change) is Deleted
+            if type(item) is Task:
+                old = change.old if type(change) is Updated else None
                 assert old is None or isinstance(old, Task)
-                self._on_task(item, old, deleted=isinstance(change, Deleted))
-                self._record_times(item, now, deleted=isinstance(change, Deleted))
-            elif isinstance(item, Service):
-                self._on_service(item, deleted=isinstance(change, Deleted))
-            elif isinstance(item, Node):
-                self._on_node(item, deleted=isinstance(change, Deleted))
-            elif isinstance(item, Network):
+                self._on_task(item, old, deleted=deleted)
+                self._record_times(item, now, deleted=deleted)
+            elif type(item) is Service:
+                self._on_service(item, deleted=deleted)
+            elif type(item) is Node:
+                self._on_node(item, deleted=deleted)
+            elif type(item) is Network:
                 self.networks[item.id] = item
-                if isinstance(change, Deleted):
+                if deleted:
                     del self.networks[item.id]
-            elif isinstance(item, Cluster):
+            elif type(item) is Cluster:
                 self.cluster = item
 
     def _on_service(self, service: Service, *, deleted: bool) -> None:

@@ -92,10 +92,9 @@ class ClusterView:
 
     def is_settled(self, service: ServiceFacts) -> bool:
         """True if a service has converged, both for the managers and in the engines."""
-        wanted = 0 if service.is_job else service.desired
         return (
             service.settled
-            and self.really_running(service) == wanted
+            and self.really_running(service) == (0 if service.is_job else service.good)
             and not self.committed.nodes_missing_task(service)
         )
 

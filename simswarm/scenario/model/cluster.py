@@ -107,6 +107,9 @@ class NodeSettings(FrozenModel):
     """The duration of a step; 0: processing is free."""
 
 
+_PLAIN_NODE = NodeSettings()
+
+
 class VolumePlugin(FrozenModel):
     """The behaviour of a plugin for cluster volumes (CSI)."""
 
@@ -365,7 +368,7 @@ class Cluster(FrozenModel):
 
     def machine(self, name: str, role: NodeRole, index: int) -> Machine:
         """Return a node's settings; `index` is its place among the nodes of its role, from 0."""
-        settings = self.nodes.get(name, NodeSettings())
+        settings = self.nodes.get(name, _PLAIN_NODE)
         zone = settings.zone or (self.zones[index % len(self.zones)] if self.zones else None)
         own = dict(settings.labels)
         if zone is not None:

@@ -142,7 +142,9 @@ class Disk:
         file, generation = sync
         if generation != self._generation:
             return  # The node has crashed in the meantime.
-        batch = [file.pending.popleft() for _ in range(file.in_flight)]
+        batch = [file.pending.popleft()]
+        while len(batch) < file.in_flight:
+            batch.append(file.pending.popleft())
         file.in_flight = 0
         if self._is_faulty and file.error is None:
             file.error = self._failure(batch)

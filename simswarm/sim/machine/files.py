@@ -51,10 +51,10 @@ class File:
 
     def contents(self) -> bytes:
         """Return the file's bytes."""
-        frames = [
-            self.damaged.get(number) or frame(record) for number, record in enumerate(self.records)
-        ]
-        return HEADER + b"".join(frames) + self.tail
+        frames = list(map(frame, self.records))
+        for number, damaged in self.damaged.items():
+            frames[number] = damaged
+        return b"".join((HEADER, *frames, self.tail))
 
     def bytes_of(self, number: int) -> bytes:
         """Return the bytes of a record on the disk."""

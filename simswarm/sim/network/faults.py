@@ -24,6 +24,7 @@ Not here: the effect of a faulty link on a message (`links.py`, `streams.py`), t
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache
 from itertools import pairwise
 from typing import Literal, NamedTuple, TypeAlias, get_args
 
@@ -270,6 +271,7 @@ def either_probability(one: int, other: int) -> int:
     return MILLION - (MILLION - one) * (MILLION - other) // MILLION
 
 
+@lru_cache(maxsize=256)
 def _combined(one: LinkFault, other: LinkFault) -> LinkFault:
     limits = [limit for limit in (one.bandwidth, other.bandwidth) if limit]
     sizes = [size for size in (one.mtu, other.mtu) if size]

@@ -27,7 +27,7 @@ from typing import Protocol
 from simswarm.base.entropy import Entropy
 from simswarm.base.time import MICROSECOND, SECOND, Duration, Instant
 from simswarm.sim.distributions import MILLION, Draws, Fixed, Sampler, sampler, span_around
-from simswarm.sim.network.faults import Condition, LinkKind, either_probability
+from simswarm.sim.network.faults import Condition, LinkFault, LinkKind, either_probability
 from simswarm.sim.network.kinds import kind_tags
 from simswarm.sim.network.profiles import LinkProfile
 from simswarm.wire.codec import tag_of
@@ -52,7 +52,7 @@ class Link:
         self.target = target
         self._entropy = entropy
         self.kind = kind
-        self._settings: tuple[LinkProfile, Condition] | None = None
+        self._settings: tuple[LinkProfile, LinkFault] | None = None
         self._draws: Draws | None = None
         self._base: Sampler = sampler(LOOPBACK.latency)
         self._added: Sampler | None = None
@@ -79,11 +79,10 @@ class Link:
 
     def configure(self, profile: LinkProfile, condition: Condition) -> None:
         """Apply a profile and the faults in force from now on."""
-        if (profile, condition) == self._settings:
+        self.cut, fault = condition.cut, condition.fault
+        if (profile, fault) == self._settings:
             return  # every fault configures all links, and most stay as they are
-        self._settings = profile, condition
-        fault = condition.fault
-        self.cut = condition.cut
+        self._settings = profile, fault
         self._base = sampler(profile.latency)
         added = sampler(span_around(fault.latency, fault.jitter))
         self._added = None if added.constant and added.minimum == 0 else added

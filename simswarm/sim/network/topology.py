@@ -19,13 +19,13 @@ from itertools import combinations
 from typing import Any, TypeAlias
 
 from simswarm.base.time import Duration
+from simswarm.base.values import Value
 
 Ends: TypeAlias = tuple[str, str]
 """The two ends of a link."""
 
 
-@dataclass(frozen=True)
-class Cable:
+class Cable(Value, frozen=True):
     """The properties of a physical link, which add to those of the network's profile."""
 
     latency: Duration = 0
