@@ -239,11 +239,12 @@ class Sensitivity:
             same = middle
         if other is None:
             return None
-        for _ in range(BISECTION_STEPS):
+        self._planned += BISECTION_STEPS * len(self._seeds)
+        for steps_left in reversed(range(BISECTION_STEPS)):
             between = round((same * other) ** 0.5) if same and other else (same + other) // 2
-            self._planned += len(self._seeds)
             result = self._run_cells([given.cell(between)])[0]
             if between in (same, other) or result is None:
+                self._planned -= steps_left * len(self._seeds)
                 break
             if (result.pass_rates[name] > 0.5) == holds:
                 same = between

@@ -18,13 +18,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
-from dataclasses import dataclass
 from hashlib import sha256
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
 from simswarm.base.errors import ScenarioError
+from simswarm.base.values import Value
 from simswarm.campaign.executor import result_of
 from simswarm.campaign.job import (
     BUG,
@@ -54,8 +54,7 @@ COLUMNS = ("cell", "seed", "verdict", "simulated_seconds", "events", "digest", "
 OnRows = Callable[[Sequence[Row]], None]
 
 
-@dataclass(frozen=True)
-class Plan:
+class Plan(Value, frozen=True):
     """The cells, seeds and measures of a sweep."""
 
     scenario: Scenario
@@ -225,8 +224,10 @@ class Sweep:
 
     def _columns(self) -> list[str]:
         paths = [path for path, _ in self.plan.cells[0].values]
-        timed = [column for name in self.plan.measures for column in (name, f"{name}.waited")]
-        return ["cell", *paths, *COLUMNS[1:3], *timed, *COLUMNS[3:]]
+        return ["cell", *paths, *COLUMNS[1:3], *self._timed_columns(), *COLUMNS[3:]]
+
+    def _timed_columns(self) -> list[str]:
+        return [column for name in self.plan.measures for column in (name, f"{name}.waited")]
 
     def _write_parquet(self, table: list[dict[str, Any]]) -> Path | None:
         """Write the runs as Parquet if pyarrow is installed (extra `data`)."""
@@ -237,12 +238,14 @@ class Sweep:
             return None
         path = self.folder / "runs.parquet"
         columns = {name: [row.get(name) for row in table] for name in self._columns()}
-        parquet.write_table(arrow.table(columns), path)
+        # these columns may be empty, and must still have the same type in every sweep
+        types = {"error": arrow.string()} | dict.fromkeys(self._timed_columns(), arrow.float64())
+        arrays = {name: arrow.array(values, types.get(name)) for name, values in columns.items()}
+        parquet.write_table(arrow.table(arrays), path)
         return path
 
 
-@dataclass(frozen=True)
-class CellSummary:
+class CellSummary(Value, frozen=True):
     """One cell: the number of runs by verdict, and a sample of each measure."""
 
     cell: Cell

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.exits import FAILED, OK, guarded
-from simswarm.cli.progress import activity
+from simswarm.cli.progress import settling
 from simswarm.cli.state import put, put_result
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings, variables
 
@@ -56,7 +56,7 @@ def plan(
 
     given, before = variables(env, env_file), variables(old_env, None)
     where = None if on is None else load_for_plan(find_scenario(on), variable_settings(given))
-    with activity("planning") as show:
+    with settling() as progress:
         found = plan_change(
             _files(old),
             _files(new),
@@ -67,7 +67,7 @@ def plan(
             env=given,
             old_env=before,
             client=client,
-            progress=lambda now, _: show(f"simulated {now / 1e9:.0f} s"),
+            progress=progress,
         )
     put_result(asdict(found), lambda: _show(found))
     raise typer.Exit(FAILED if found.failed or found.unsettled else OK)

@@ -85,6 +85,23 @@ def counted_runs(before: int = 0) -> Iterator[Callable[..., None]]:
 
 
 @contextmanager
+def settling() -> Iterator[Callable[[int, int], None]]:
+    """Show how far a plan is, its rate, and the most time that its present stack can still take.
+
+    Yields a function of the simulated time and the time by which that stack must have settled.
+    """
+    began = time.monotonic()
+
+    def update(now: int, limit: int) -> None:
+        rate = max(now / 1e9, 1) / max(time.monotonic() - began, 1e-3)
+        left = time_left((limit - now) / 1e9 / rate)
+        show(f"simulated {now / 1e9:.0f} s, {rate:.1f} × real time, at most {left} for this stack")
+
+    with activity("planning") as show:
+        yield update
+
+
+@contextmanager
 def activity(name: str) -> Iterator[Callable[[str], None]]:
     """Show work of unknown length. Yields a function that takes its current state in words."""
 

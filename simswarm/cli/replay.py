@@ -40,7 +40,8 @@ def replay(
         _show_state(load_locked(opened.lock), duration_option(to, "--to"))
         raise typer.Exit(OK)
     else:
-        done = perform(load_locked(opened.lock), None, None)
+        was_interrupted = opened.result.get("interrupted") is True
+        done = perform(load_locked(opened.lock), None, None, was_interrupted=was_interrupted)
         tell = partial(_tell, done)
     if verify:
         raise typer.Exit(_compare(opened, done))

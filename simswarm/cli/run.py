@@ -191,9 +191,16 @@ def interruptible(progress: Progress) -> Iterator[Progress]:
 
 
 def perform(
-    scenario: Scenario, seed: int | None, until: int | None, *, predict: bool = False
+    scenario: Scenario,
+    seed: int | None,
+    until: int | None,
+    *,
+    predict: bool = False,
+    was_interrupted: bool = False,
 ) -> Run:
     """Run a scenario, with a header and a progress bar.
+
+    `was_interrupted`: it repeats a run that Ctrl-C has ended, so that its end decides nothing.
 
     Raises:
         Stopped: interrupted by Ctrl-C; it contains the run so far.
@@ -216,10 +223,13 @@ def perform(
             runner.form(progress)
             is_formed = True
             runner.play(progress)
-            done = runner.finish()
+            done = _end_early(runner) if was_interrupted else runner.finish()
     except Interrupted:
-        if not is_formed:  # the run hasn't begun, so there is nothing to keep
+        if not is_formed:
+            say("the swarm was still forming: the run hasn't begun, so there is nothing to keep")
             raise KeyboardInterrupt from None
+        if done is None:
+            say(f"stopping at {runner.end / 1e9:.1f} s: saving what was simulated")
         raise Stopped(done or _end_early(runner)) from None
     except (ScenarioError, Unsupported, FormationFailed):
         raise
@@ -238,7 +248,6 @@ def perform(
 
 def _end_early(runner: ScenarioRunner) -> Run:
     """End a run after Ctrl-C, and return the part that was simulated."""
-    say(f"stopping at {runner.end / 1e9:.1f} s: saving what was simulated")
     with activity("stopping"):
         runner.interrupt()
         so_far = runner.finish()

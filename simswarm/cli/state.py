@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, Literal
 
 from simswarm.base.printable import printable
@@ -73,9 +73,22 @@ def put(text: str) -> None:
 def put_json(value: Any) -> None:
     """Print a result as JSON to stdout: indented, or on one line for `ndjson`."""
     state.answered = True
+    put(_as_json(value, indent=None if state.format == "ndjson" else 1))
+
+
+def put_json_stream(fields: dict[str, Any], key: str, items: Iterable[Any]) -> None:
+    """Print an object with these fields and a last one that lists the items, one on each line."""
+    state.answered = True
+    line, comma = _as_json(fields | {key: []}).removesuffix("]}"), ""
+    for item in items:
+        put(line + comma)
+        line, comma = f" {_as_json(item)}", ","
+    put(line + "]}")
+
+
+def _as_json(value: Any, indent: int | None = None) -> str:
     plain = (sys.stdout.encoding or "").lower().replace("-", "") != "utf8"
-    indent = None if state.format == "ndjson" else 1
-    put(json.dumps(value, ensure_ascii=plain, indent=indent))
+    return json.dumps(value, ensure_ascii=plain, indent=indent)
 
 
 def put_result(value: Any, show: Callable[[], None]) -> None:

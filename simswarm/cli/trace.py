@@ -10,7 +10,7 @@ import typer
 from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import guarded
 from simswarm.cli.run import duration_option
-from simswarm.cli.state import put, put_json, state
+from simswarm.cli.state import put, put_json_stream, state
 
 
 @guarded
@@ -31,7 +31,9 @@ def trace(
         if _matches(record, kind, node, first, last)
     )
     if state.format == "json":
-        put_json({"bundle": str(opened.path), "records": [record for _, record in found]})
+        for _ in opened.pairs():
+            pass  # a damaged record must be reported before the object has begun
+        put_json_stream({"bundle": str(opened.path)}, "records", (record for _, record in found))
         return
     for line, _ in found:
         put(line.decode(errors="replace"))

@@ -11,6 +11,7 @@ import subprocess
 import sys
 from importlib.util import find_spec
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -440,6 +441,21 @@ def test_without_a_terminal_a_long_run_says_every_ten_seconds_how_far_it_is(caps
     assert capsys.readouterr().err == "  simulated 90 of 3600 s\n"
 
 
+def test_a_long_plan_says_its_rate_and_the_most_time_left(capsys, monkeypatch):
+    from simswarm.cli import progress
+
+    now = [0.0]
+    monkeypatch.setattr(progress, "time", SimpleNamespace(monotonic=lambda: now[0]))
+    monkeypatch.setattr(progress.state, "format", "text")
+    monkeypatch.setattr(progress.state, "quiet", False)
+    monkeypatch.setattr(progress.state, "progress", True)
+    with progress.settling() as shown:
+        now[0] = 20.0
+        shown(60 * 10**9, 1860 * 10**9)
+    line = "  simulated 60 s, 3.0 × real time, at most 10 min left for this stack\n"
+    assert capsys.readouterr().err == line
+
+
 def test_a_swarm_that_cannot_form_is_a_matter_of_its_settings(cli, here):
     slow = "cluster: {managers: 3, workers: 1, nodes: {w1: {service_time: 5m}}}"
     file = variant(here, "slow.yaml", "cluster: {managers: 3, workers: 1}", slow)
@@ -559,6 +575,39 @@ def test_a_sweep_loads_no_library_that_it_does_not_use(here):
     words = ["sweep", "tiny.yaml", "--seeds", "1..1", "-j", "1", "--out", "o"]
     command = [sys.executable, "-X", "importtime", "-m", "simswarm", *words]
     printed = subprocess.run(command, capture_output=True, text=True, check=True).stderr
-    for module in ("matplotlib", "yaml.reader", "rich.console"):
+    for module in ("matplotlib", "yaml.reader", "rich.console", "numpy.linalg"):
         assert f" {module}\n" not in printed
     assert (here / "o/runs.parquet").exists() == (find_spec("pyarrow") is not None)
+
+
+def test_the_replay_of_an_interrupted_run_decides_no_more_than_it(cli, here, monkeypatch):
+    kept = "{name: kept, raft: {committed_lost: 0}}"
+    file = variant(here, "kept.yaml", "{name: comes up, converged: {within: 14s}}", kept)
+    with monkeypatch.context() as patch:
+        press_ctrl_c_before(patch, ScenarioRunner, "advance")
+        code, out, _ = cli("run", file)
+    line = "UNDECIDED kept the run was interrupted; until then: nothing was lost"
+    assert code == 130
+    assert line in " ".join(out.split())
+    code, out, _ = cli("replay", "last")
+    assert code == 3
+    assert line in " ".join(out.split())
+
+
+@pytest.mark.parametrize("kind", ["*", "process.crash", "none"])
+def test_a_trace_as_json_has_the_records_of_its_lines(cli, kind):
+    cli("run", "tiny.yaml", "-q")
+    lines = cli("trace", "last", "--kind", kind)[1].splitlines()
+    whole = json.loads(cli("trace", "last", "--kind", kind, "--format", "json")[1])
+    assert whole["records"] == [json.loads(line) for line in lines]
+    assert whole["bundle"].endswith(".swrun")
+
+
+def test_empty_columns_of_a_sweep_have_their_types_in_parquet(cli, here):
+    parquet = pytest.importorskip("pyarrow.parquet")
+    cli("sweep", "tiny.yaml", "--seeds", "1..1", "-j", "1", "--out", "o")
+    schema = parquet.read_schema(here / "o/runs.parquet")
+    assert (schema.field("error").type, schema.field("converged.waited").type) == (
+        "string",
+        "double",
+    )

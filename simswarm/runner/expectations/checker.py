@@ -193,17 +193,17 @@ class EventuallyChecker(ExpectationChecker):
 
     def wakeup_times(self) -> tuple[Instant, ...]:
         """Return the start, and the time when the deadline is over."""
-        start, deadline = self.start, self.deadline
+        start, within = self.start, self.check.within
         if start is None:
             return ()
-        return (
-            (start,) if deadline is None else (start, deadline + 1, deadline + 1 + self.stable_for)
-        )
+        if within is None:
+            return (start,)
+        return start, start + within + 1, start + within + 1 + self.stable_for
 
     def required_until(self) -> Instant | None:
         """Return the deadline."""
-        deadline = self.deadline
-        return None if self.verdict is not None or deadline is None else deadline + self.stable_for
+        deadline = self.deadline if self.verdict is None else None
+        return None if deadline is None else deadline + self.stable_for
 
     def outcome(self) -> ExpectationResult:
         """Return the result; if it did not come true, with the time spent waiting."""
@@ -297,6 +297,7 @@ class AlwaysChecker(ExpectationChecker):
         if self.verdict is None and self.never_began(self.window):
             return
         if self.has_evaluated:
+            why_ended = self.message if self.verdict == "undecided" and self.at is None else ""
             self.close(now)
             if self.verdict is None and not self.is_broken() and (missing := self.missing()):
                 self.decide("undecided", None, missing)
@@ -304,6 +305,8 @@ class AlwaysChecker(ExpectationChecker):
             if self.verdict is None:
                 self.decide("fail" if self.is_broken() else "pass", now, "")
             self.describe()
+            if why_ended not in self.message:
+                self.message = f"{why_ended}; until then: {self.message}"
         elif self.verdict is None:
             self.decide("undecided", None, "nothing to look at in the window")
 
