@@ -13,6 +13,7 @@ import argparse
 import csv
 import os
 import platform
+import shlex
 import shutil
 import subprocess
 import sys
@@ -69,7 +70,7 @@ def measure(row: Row, trees: list[Path]) -> list[float]:
 def profile(row: Row, tree: Path) -> list[str]:
     """Return Markdown with the libraries and C functions that take most of a command's time."""
     record = ("perf", "record", "-qN", "-o", "perf.data", "-F", "499", "-e", "cpu-clock:u", "--")
-    python(tree, "-m", *row.command.format(out="profiled").split(), prefix=record)
+    python(tree, *shlex.split(row.command.format(out="profiled")), prefix=record)
     lines = ["", f"## Profile of the compiled build: {row.title}", "", "```text"]
     for key in ("dso", "symbol"):
         command = ["perf", "report", "-qi", "perf.data", "--percent-limit=1.5", "--sort", key]

@@ -91,7 +91,7 @@ class Report:
         if "raft-core" in self.parts:
             sections += ["## The Raft core by itself", _part_table(self.parts["raft-core"])]
         for name, profile in self.profiles.items():
-            sections += [f"## Where the time goes: {name}", _profile_table(profile)]
+            sections += [f"## Where the time goes: {name}", profile_table(profile)]
         return "\n\n".join(sections) + "\n"
 
 
@@ -225,7 +225,8 @@ def _part_table(result: Json) -> str:
     return _table(("figure", "value"), [(key, str(value)) for key, value in result.items()])
 
 
-def _profile_table(profile: Profile) -> str:
+def profile_table(profile: Profile) -> str:
+    """Return the shares of packages and of the largest functions, as Markdown."""
     modules: dict[str, float] = {}
     for module, _, share in profile:
         modules[module] = modules.get(module, 0.0) + share

@@ -3,6 +3,7 @@
     python -m benchmarks.scale [--up-to TASKS]          all sizes, into results/scale.md
     python -m benchmarks.scale --tiny                   small ones, to test the code
     python -m benchmarks.scale --one WORKERS TASKS      one of them in this process, as JSON
+    python -m benchmarks.scale --profile WORKERS TASKS  the same, but say where the time goes
 
     create    services of 100 tasks each, until every task runs
     update    all services to a new image, a tenth of each at a time, until every task is new
@@ -27,7 +28,9 @@ from dataclasses import asdict, dataclass
 from time import process_time
 
 from benchmarks.machine import describe, max_rss, pin
+from benchmarks.report import profile_table
 from benchmarks.running import ROOT
+from benchmarks.sampling import Sampler
 from benchmarks.swarms import CALL_TIMEOUT, Swarm
 from simswarm.base.time import SECOND, Duration
 from simswarm.campaign.executor import collect_seldom
@@ -203,6 +206,15 @@ def measure(workers: int, tasks: int) -> Measurement:
     return Measurement(workers, tasks, phases, max_rss(), world.digest)
 
 
+def profile(workers: int, tasks: int) -> str:
+    """Return where the CPU time of one size goes, as Markdown."""
+    sampler = Sampler()
+    sampler.start()
+    measure(workers, tasks)
+    sampler.stop()
+    return profile_table(sampler.table())
+
+
 def measure_in_subprocess(workers: int, tasks: int) -> Measurement:
     """Measure one size in a process of its own."""
     command = [sys.executable, "-m", "benchmarks.scale", "--one", str(workers), str(tasks)]
@@ -275,12 +287,16 @@ def main() -> None:
     """Measure all sizes, or one."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n", 1)[0])
     parser.add_argument("--one", nargs=2, type=int, metavar=("WORKERS", "TASKS"))
+    parser.add_argument("--profile", nargs=2, type=int, metavar=("WORKERS", "TASKS"))
     parser.add_argument("--tiny", action="store_true", help="small swarms, to test the code")
     parser.add_argument("--up-to", type=int, metavar="TASKS", help="leave out larger swarms")
     args = parser.parse_args()
     if args.one:
         pin()
         print(json.dumps(asdict(measure(*args.one))))
+        return
+    if args.profile:
+        print(profile(*args.profile))
         return
     options = "" if args.up_to is None else f" --up-to {args.up_to}"
     sizes: list[Measurement] = []

@@ -15,6 +15,7 @@ import csv
 import ctypes
 import json
 import os
+import shlex
 import subprocess
 import sys
 import time
@@ -62,8 +63,7 @@ def _swarm(run: Measured, output: Json) -> Measured:
 
 
 def _raft_core(run: Measured, output: Json) -> Measured:
-    cpu = 100_000 / output["proposals_per_second_one_at_a_time"]
-    return run._replace(cpu=cpu, work=f"{output['messages_per_proposal']:g} messages each")
+    return run._replace(cpu=output["cpu"], work=f"{output['messages']:,} messages")
 
 
 def _scale(run: Measured, output: Json) -> Measured:
@@ -75,44 +75,60 @@ class Row(NamedTuple):
 
     title: str
     command: str
-    """The words after `python -m`; `{out}` is an empty folder."""
+    """The arguments of `python`; `{out}` is an empty folder."""
     read: Callable[[Measured, Json], Measured]
     least: str = "× 1.3"
     goal: str = "× 4"
     is_compared: bool = True
 
 
-_SWEEP = "simswarm sweep leader-crash -j 2 --format json --out {out} --seeds"
+_SWEEP = "-m simswarm sweep leader-crash -j 2 --format json --out {out} --seeds"
+# not `-m benchmarks.raft_core`: its best of five short rounds varies by a tenth on a shared machine
+_PROPOSALS = """
+import json, time
+from benchmarks.raft_core import Group
+group, began = Group(3), time.process_time()
+group.propose(100_000, 1)
+print(json.dumps(dict(cpu=time.process_time() - began, messages=group.messages)))
+"""
 ROWS = {
     "sweep-10": Row("`sweep` of leader-crash, 10 seeds", f"{_SWEEP} 1..10", _sweep, "× 3", "× 5"),
     "sweep-500": Row("`sweep` of leader-crash, 500 seeds", f"{_SWEEP} 1..500", _sweep),
     "hunt": Row(
         "`hunt --seeds 1..2000`",
-        "simswarm hunt --seeds 1..2000 -j 2 --format json --out {out}",
+        "-m simswarm hunt --seeds 1..2000 -j 2 --format json --out {out}",
         _hunt,
     ),
     "faults-5": Row(
-        "5 managers, 50 ms tick, faults, 10 writes/s", "benchmarks.cluster faults-5", _swarm
+        "5 managers, 50 ms tick, faults, 10 writes/s", "-m benchmarks.cluster faults-5", _swarm
     ),
     "writes-25": Row(
-        "5 managers + 20 workers, 200 writes/s", "benchmarks.cluster writes-25", _swarm
+        "5 managers + 20 workers, 200 writes/s", "-m benchmarks.cluster writes-25", _swarm
     ),
     "raft-core": Row(
         "Raft core, per 100,000 proposals, one at a time",
-        "benchmarks.raft_core",
+        f"-c '{_PROPOSALS}'",
         _raft_core,
         goal="× 7",
     ),
     "tasks": Row(
         "1,000 workers, 100,000 tasks",
-        "benchmarks.scale --one 1000 100000",
+        "-m benchmarks.scale --one 1000 100000",
         _scale,
         "× 1.3, 3 GB",
         "× 4, 1.5 GB",
     ),
+    "swarm3k": Row(
+        "4,700 nodes, 100,000 tasks",
+        "-m benchmarks.scale --one 4695 100000",
+        _scale,
+        "8 GB",
+        "",
+        is_compared=False,
+    ),
     "nodes": Row(
         "10,000 nodes, 100,000 tasks",
-        "benchmarks.scale --one 9995 100000",
+        "-m benchmarks.scale --one 9995 100000",
         _scale,
         "8 GB",
         "300 s, 2 GB",
@@ -126,10 +142,10 @@ class _Command:
 
     def __init__(self, row: Row, tree: Path, folder: Path) -> None:
         self._row, self._tree, self._output = row, tree, folder / "output.json"
-        argv = [word.format(out=folder / "out") for word in row.command.split()]
+        argv = [word.format(out=folder / "out") for word in shlex.split(row.command)]
         with self._output.open("w") as output:
             self._process = subprocess.Popen(
-                [sys.executable, "-m", *argv],
+                [sys.executable, *argv],
                 cwd=tree,
                 env=os.environ | {"PYTHONPATH": str(tree)},
                 stdout=output,
@@ -157,7 +173,7 @@ class _Command:
     def result(self) -> Measured:
         answer = json.loads(self._output.read_text() or "{}")
         if not answer or "error" in answer:
-            raise SystemExit(f"python -m {self._row.command} failed in {self._tree}")
+            raise SystemExit(f"python {self._row.command} failed in {self._tree}")
         cpu = sum(usage.ru_utime + usage.ru_stime for usage in self._usages)
         memory = 1024 * max(usage.ru_maxrss for usage in self._usages)
         return self._row.read(Measured(cpu, memory), answer)
