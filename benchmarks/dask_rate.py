@@ -2,8 +2,8 @@
 
     python -m benchmarks.dask_rate [--seeds 200] [--rounds 3]
 
-Both have two worker processes on this machine, and take turns. A rate is the number of runs by the
-wall time of the whole command, so the machine must be idle. The cluster is started before, with the
+Both have two worker processes on this machine, and take turns. A rate is runs per second of the
+whole command's wall time, so the machine must be idle. The cluster is started before, with the
 settings of `docs/hunting.md`. Needs the extra `cluster`.
 """
 

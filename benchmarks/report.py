@@ -226,7 +226,7 @@ def _part_table(result: Json) -> str:
 
 
 def profile_table(profile: Profile) -> str:
-    """Return the shares of packages and of the largest functions, as Markdown."""
+    """Return the shares of the largest modules and functions, as Markdown."""
     modules: dict[str, float] = {}
     for module, _, share in profile:
         modules[module] = modules.get(module, 0.0) + share

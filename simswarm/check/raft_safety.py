@@ -322,6 +322,7 @@ def _valid_records(records: Sequence[bytes], heads: Heads) -> tuple[list[bytes],
 
 
 def _hash_changes(changes: Sequence[Change] | int) -> int:
+    """Hash the changes of an entry; a number is their hash already."""
     if isinstance(changes, int):
         return changes
     return crc32(_encode([(type(change).__name__, change.object) for change in changes]))

@@ -86,7 +86,7 @@ def counted_runs(before: int = 0) -> Iterator[Callable[..., None]]:
 
 @contextmanager
 def settling() -> Iterator[Callable[[int, int], None]]:
-    """Show how far a plan is, its rate, and the most time that its present stack can still take.
+    """Show a plan's simulated time, its rate, and an upper limit of the time left for this stack.
 
     Yields a function of the simulated time and the time by which that stack must have settled.
     """

@@ -41,7 +41,7 @@ from simswarm.raft.raft import Raft
 
 NO_OP = b""
 _match = attrgetter("match")
-"""Mapping this takes a quarter less time than a comprehension before Python 3.12."""
+"""For `map`, which takes a quarter less time than a comprehension on Python 3.11."""
 
 
 def start_leadership(raft: Raft) -> None:

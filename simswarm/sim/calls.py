@@ -50,6 +50,7 @@ class Machine(Protocol):
 
 
 class _Open(Struct, frozen=True):
+    # not a `Value`: the garbage collector doesn't see those, and this is part of a cycle
     host: Machine
     frame: bytes
     on_reply: OnReply

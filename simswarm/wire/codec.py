@@ -88,7 +88,7 @@ _proposals = msgspec.msgpack.Decoder(Proposal)
 
 
 FRAMES_KEPT = 1024
-"""The most messages that are kept for their receivers; further frames are really decoded."""
+"""The limit of messages kept for their receivers. At it, all are dropped, and then decoded."""
 PROPOSALS_KEPT = 128
 """The number of this process's last proposals that are kept for the managers that apply them."""
 _under_way: dict[bytes, Any] = {}

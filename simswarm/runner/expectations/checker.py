@@ -193,12 +193,13 @@ class EventuallyChecker(ExpectationChecker):
 
     def wakeup_times(self) -> tuple[Instant, ...]:
         """Return the start, and the time when the deadline is over."""
-        start, within = self.start, self.check.within
+        start = self.start
         if start is None:
             return ()
-        if within is None:
+        deadline = self.deadline
+        if deadline is None:
             return (start,)
-        return start, start + within + 1, start + within + 1 + self.stable_for
+        return start, deadline + 1, deadline + 1 + self.stable_for
 
     def required_until(self) -> Instant | None:
         """Return the deadline."""

@@ -94,7 +94,7 @@ class ClusterView:
         """True if a service has converged, both for the managers and in the engines."""
         return (
             service.settled
-            and self.really_running(service) == (0 if service.is_job else service.good)
+            and self.really_running(service) == (0 if service.is_job else service.desired)
             and not self.committed.nodes_missing_task(service)
         )
 
