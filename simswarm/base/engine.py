@@ -45,23 +45,15 @@ class Ulimit(Value, frozen=True):
     hard: int
 
 
-CONFIG_SOURCE = "config://"
+class CredentialSpec(Value, frozen=True):
+    """The place where a Windows container finds its credentials."""
 
-
-class Windows(Value, frozen=True):
-    """Settings of a Windows container with a credential spec."""
-
-    isolation: str
-    credential_spec: str
-    """`file://…`, `registry://…`, or `config://` and the config's id."""
-    config: str = ""
-    """The name of that config."""
-
-
-class OpenStdin(Value, frozen=True):
-    """Settings of a container whose standard input stays open."""
-
-    tty: bool
+    source: str
+    """`file`, `registry` or `config`."""
+    location: str
+    """The file's name, the name in the Windows registry, or the config's id."""
+    config_name: str = ""
+    """The name of that config; empty until the client has looked it up."""
 
 
 class ContainerOptions(Value, frozen=True):
@@ -71,9 +63,11 @@ class ContainerOptions(Value, frozen=True):
     directory: str = ""
     groups: tuple[str, ...] = ()
     init: bool | None = None
-    tty: bool | OpenStdin = False
+    tty: bool = False
+    open_stdin: bool = False
     read_only: bool = False
-    isolation: str | Windows = ""
+    isolation: str = ""
+    credential_spec: CredentialSpec | None = None
     pids: int = 0
     hosts: tuple[str, ...] = ()
     """Lines of `/etc/hosts`."""
@@ -85,11 +79,6 @@ class ContainerOptions(Value, frozen=True):
     capabilities_drop: tuple[str, ...] = ()
     ulimits: tuple[Ulimit, ...] = ()
     log_options: Labels = ()
-
-    @property
-    def has_tty(self) -> bool:
-        """True if the container has a terminal."""
-        return self.tty.tty if isinstance(self.tty, OpenStdin) else self.tty
 
 
 NO_OPTIONS = ContainerOptions()

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from simswarm.base.engine import HealthCheck, OpenStdin, Windows
+from simswarm.base.engine import CredentialSpec, HealthCheck
 from simswarm.base.time import Duration
 from simswarm.dockercli.api_json import (
     Json,
@@ -167,11 +167,11 @@ def _container(container: ContainerSpec) -> Json:
         Dir=options.directory,
         User=options.user,
         Groups=list(options.groups),
-        Privileges=_privileges(options.isolation),
+        Privileges=_privileges(options.credential_spec),
         Init=options.init,
         StopSignal=container.stop_signal,
-        TTY=options.has_tty,
-        OpenStdin=isinstance(options.tty, OpenStdin),
+        TTY=options.tty,
+        OpenStdin=options.open_stdin,
         ReadOnly=options.read_only,
         Mounts=[_mount(one) for one in container.mounts],
     )
@@ -188,14 +188,11 @@ def _container(container: ContainerSpec) -> Json:
     for kind, wanted in (("Secret", container.secrets), ("Config", container.configs)):
         if wanted:
             shown[f"{kind}s"] = [_file(kind, one) for one in wanted]
-    isolation = options.isolation
-    if isinstance(isolation, Windows):
-        if isolation.config:
-            place = isolation.credential_spec.partition("://")[2]
-            used = {"ConfigID": place, "ConfigName": isolation.config, "Runtime": {}}
-            shown.setdefault("Configs", []).append(used)
-        isolation = isolation.isolation
-    shown["Isolation"] = isolation or "default"
+    credentials = options.credential_spec
+    if credentials is not None and credentials.config_name:
+        used = {"ConfigID": credentials.location, "ConfigName": credentials.config_name}
+        shown.setdefault("Configs", []).append({**used, "Runtime": {}})
+    shown["Isolation"] = options.isolation or "default"
     shown |= omit_empty(
         Sysctls=mapping(options.sysctls),
         CapabilityAdd=list(options.capabilities_add),
@@ -205,12 +202,11 @@ def _container(container: ContainerSpec) -> Json:
     return shown
 
 
-def _privileges(isolation: str | Windows) -> Json:
-    """Convert a credential spec such as `file://f`."""
-    if not isinstance(isolation, Windows):
+def _privileges(credentials: CredentialSpec | None) -> Json:
+    if credentials is None:
         return {}
-    source, _, place = isolation.credential_spec.partition("://")
-    places = {"Config": "", "File": "", "Registry": "", source.title(): place}
+    places = {"Config": "", "File": "", "Registry": ""}
+    places[credentials.source.title()] = credentials.location
     return {"CredentialSpec": places, "SELinuxContext": None}
 
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeAlias, TypeVar
 
-from simswarm.base.engine import CONFIG_SOURCE, Windows
+from simswarm.base.engine import CredentialSpec
 from simswarm.base.values import replace
 from simswarm.dockercli.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.dockercli.script import (
@@ -26,14 +26,12 @@ from simswarm.dockercli.script import (
     run_all,
 )
 from simswarm.dockercli.spec_changes import (
-    ISOLATION,
     NETWORKS,
     ListChange,
     NodeChange,
     ServiceChange,
     changed_node,
     changed_service,
-    edit_field,
 )
 from simswarm.model.image_names import tagged
 from simswarm.model.networks import NetworkReference
@@ -186,16 +184,15 @@ def _with_secret_or_config_ids(spec: ServiceSpec, *, of_new: bool = False) -> Sc
         unknown = [one for one in wanted if one not in known]
         found.append((*known, *(yield from with_secret_or_config_ids(kind, unknown))))
     container = replace(container, secrets=found[0], configs=found[1])
-    spec = replace(spec, task=replace(spec.task, container=container))
-    windows = spec.task.container.options.isolation
-    if not isinstance(windows, Windows) or windows.config:
-        return spec
-    if not windows.credential_spec.startswith(CONFIG_SOURCE):
-        return spec
-    name = windows.credential_spec.removeprefix(CONFIG_SOURCE)
-    (config,) = yield from with_secret_or_config_ids("config", (Reference("", name),))
-    found_spec = replace(windows, credential_spec=CONFIG_SOURCE + config.id, config=name)
-    return edit_field(spec, ISOLATION, lambda old, new: new, found_spec)  # type: ignore[no-any-return]
+    credentials = container.options.credential_spec
+    if credentials is not None and credentials.source == "config" and not credentials.config_name:
+        name = credentials.location
+        (config,) = yield from with_secret_or_config_ids("config", (Reference("", name),))
+        credentials = CredentialSpec("config", config.id, name)
+        container = replace(
+            container, options=replace(container.options, credential_spec=credentials)
+        )
+    return replace(spec, task=replace(spec.task, container=container))
 
 
 def _tagged(spec: ServiceSpec) -> ServiceSpec:

@@ -18,7 +18,7 @@ from functools import partial
 from itertools import chain
 from typing import Any
 
-from simswarm.base.engine import Ulimit, Windows
+from simswarm.base.engine import Ulimit
 from simswarm.base.values import labels, replace
 from simswarm.dockercli import values
 from simswarm.dockercli.flags import (
@@ -139,7 +139,7 @@ def _domain(text: str) -> str:
     return found[1]
 
 
-def _credential_spec(text: str) -> Windows:
+def _credential_spec(text: str) -> str:
     if text and not text.startswith(("config://", "file://", "registry://")):
         raise BadValue(
             "invalid credential spec: value must be prefixed with "
@@ -150,7 +150,7 @@ def _credential_spec(text: str) -> Windows:
             "Error response from daemon: invalid CredentialSpec: must either provide "
             '"file", "registry", or "config" for credential spec'
         )
-    return Windows("", text)
+    return text
 
 
 def _ulimit(text: str) -> Ulimit:

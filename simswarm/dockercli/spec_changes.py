@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any
 
-from simswarm.base.engine import ContainerOptions, HealthCheck, Ulimit, Windows
+from simswarm.base.engine import ContainerOptions, CredentialSpec, HealthCheck, Ulimit
 from simswarm.base.values import Labels, Value, labels, replace
 from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.values import Lookup, fill_from_environment, key_value
@@ -65,8 +65,8 @@ class ServiceChange(Value, frozen=True):
     log_driver: str = ""
     log_options: tuple[str, ...] = ()
     """`NAME=value`; they have no effect without a driver."""
-    credential_spec: Windows | None = None
-    """The spec for Windows containers; an empty one removes the old one."""
+    credential_spec: str | None = None
+    """`SOURCE://LOCATION`, for Windows containers; an empty text removes the old one."""
 
     def in_environment(self, variable: Lookup) -> ServiceChange:
         """Give variables and log options without a value those of the client's environment."""
@@ -144,28 +144,18 @@ HEALTH_CONFLICT = "--no-healthcheck conflicts with --health-* options"
 def with_settings(spec: ServiceSpec, change: ServiceChange) -> ServiceSpec:
     """Apply the settings of a change, and its log driver and credential spec."""
     for path, value in change.settings.items():
-        spec = edit_field(spec, path, _SETTERS.get(path, _new), value)
+        spec = edit_field(spec, path, _new, value)
     if change.log_driver:
         options = labels(dict(key_value(one) for one in change.log_options))
         spec = edit_field(spec, "task.log_driver", _new, change.log_driver)
         spec = edit_field(spec, f"{OPTIONS}.log_options", _new, options)
     if change.credential_spec is not None:
-        spec = edit_field(spec, ISOLATION, _with_credentials, change.credential_spec)
+        source, _, location = change.credential_spec.partition("://")
+        credentials = CredentialSpec(source, location) if source else None
+        spec = edit_field(spec, f"{OPTIONS}.credential_spec", _new, credentials)
     return spec
 
 
-def _isolated(old: str | Windows, new: str) -> str | Windows:
-    return replace(old, isolation=new) if isinstance(old, Windows) else new
-
-
-def _with_credentials(old: str | Windows, new: Windows) -> str | Windows:
-    isolation = old.isolation if isinstance(old, Windows) else old
-    return replace(new, isolation=isolation) if new.credential_spec else isolation
-
-
-ISOLATION = f"{OPTIONS}.isolation"
-_SETTERS: Mapping[str, Callable[[Any, Any], Any]] = {ISOLATION: _isolated}
-"""Paths at which the old value matters."""
 _POLICY = UpdateConfig(parallelism=1, monitor=UPDATE_MONITOR)
 _DEFAULTS: Mapping[str, Value] = {
     "update": _POLICY,

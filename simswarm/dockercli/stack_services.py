@@ -11,12 +11,10 @@ from enum import IntEnum
 from typing import TypeVar
 
 from simswarm.base.engine import (
-    CONFIG_SOURCE,
     ContainerOptions,
+    CredentialSpec,
     HealthCheck,
-    OpenStdin,
     Ulimit,
-    Windows,
 )
 from simswarm.base.values import labels, replace
 from simswarm.dockercli.flags import BadValue, quoted
@@ -118,7 +116,7 @@ class _Service:
         restart = self._restart()
         health = self._health()
         networks = tuple(sorted(self._networks(), key=lambda one: one.target))
-        isolation = self._isolation(configs)
+        credentials = self._credential_spec(configs)
         self._check_words(restart)
         logging = service.logging or compose.Logging()
         container = specs.ContainerSpec(
@@ -139,7 +137,7 @@ class _Service:
             mounts=mounts,
             secrets=secrets,
             configs=tuple(one for one in configs if one.file is not None),
-            options=self._options(isolation, logging),
+            options=self._options(credentials, logging),
         )
         task = specs.TaskSpec(
             container=container,
@@ -253,30 +251,29 @@ class _Service:
                 aliases = (*aliases, self._service.name)
             yield NetworkReference(target, aliases, given.driver_opts)
 
-    def _isolation(self, configs: Sequence[Reference]) -> str | Windows:
-        """Return the isolation, with the credential spec if there is one."""
-        service = self._service
-        given = service.credential_spec
+    def _credential_spec(self, configs: Sequence[Reference]) -> CredentialSpec | None:
+        given = self._service.credential_spec
         kinds = {"Config": given.config, "File": given.file, "Registry": given.registry}
         found = [kind for kind, value in kinds.items() if value]
         if not found:
-            return service.isolation
+            return None
         if len(found) > 1:
             *first, last = map(quoted, found)
             comma = "," if len(found) > 2 else ""
             message = f"cannot specify both {', '.join(first)}{comma} and {last}"
             raise self._refusal(f"invalid credential spec: {message}", "credential_spec")
         if not given.config:
-            source = f"{found[0].lower()}://{kinds[found[0]]}"
-            return Windows(service.isolation, source)
+            return CredentialSpec(found[0].lower(), kinds[found[0]])
         ids = {one.name: one.id for one in configs}
         for name in (given.config, scoped(self._stack, given.config)):
             if name in ids:
-                return Windows(service.isolation, CONFIG_SOURCE + ids[name], name)
+                return CredentialSpec("config", ids[name], name)
         message = f"spec specifies config {given.config}, but no such config can be found"
         raise self._refusal(f"invalid credential spec: {message}", "credential_spec")
 
-    def _options(self, isolation: str | Windows, logging: compose.Logging) -> ContainerOptions:
+    def _options(
+        self, credentials: CredentialSpec | None, logging: compose.Logging
+    ) -> ContainerOptions:
         service = self._service
         limits = service.deploy.resources.limits
         hosts = [one.partition(":") for one in service.extra_hosts]
@@ -285,9 +282,11 @@ class _Service:
             user=service.user,
             directory=service.working_dir,
             init=service.init,
-            tty=OpenStdin(service.tty) if service.stdin_open else service.tty,
+            tty=service.tty,
+            open_stdin=service.stdin_open,
             read_only=service.read_only,
-            isolation=isolation,
+            isolation=service.isolation,
+            credential_spec=credentials,
             pids=0 if limits is None else limits.pids,
             hosts=tuple(f"{address} {name}" for name, colon, address in hosts if colon),
             nameservers=service.dns or (),

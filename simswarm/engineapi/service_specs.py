@@ -12,7 +12,7 @@ from copy import deepcopy
 from enum import IntEnum
 from typing import Any, TypeVar
 
-from simswarm.base.engine import ContainerOptions, HealthCheck, OpenStdin, Ulimit, Windows
+from simswarm.base.engine import ContainerOptions, CredentialSpec, HealthCheck, Ulimit
 from simswarm.base.values import labels
 from simswarm.dockercli.api_json import Json, dashed, omit_empty
 from simswarm.dockercli.errors import rpc_error
@@ -130,7 +130,7 @@ def _task(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
 
 def _container(task: Json) -> specs.ContainerSpec:
     body = task["ContainerSpec"]
-    dns, tty = body.get("DNSConfig", {}), body.get("TTY", False)
+    dns = body.get("DNSConfig", {})
     for item in body.get("Configs", ()):
         if "File" in item and "Runtime" in item:
             raise ApiError(400, "invalid Config: cannot specify both File and Runtime")
@@ -142,9 +142,11 @@ def _container(task: Json) -> specs.ContainerSpec:
         directory=body.get("Dir", ""),
         groups=tuple(body.get("Groups", ())),
         init=body.get("Init"),
-        tty=OpenStdin(tty) if "OpenStdin" in body else tty,
+        tty=body.get("TTY", False),
+        open_stdin=body.get("OpenStdin", False),
         read_only="ReadOnly" in body,
         isolation=_isolation(body),
+        credential_spec=_credential_spec(body),
         pids=task.get("Resources", {}).get("Limits", {}).get("Pids", 0),
         hosts=tuple(body.get("Hosts", ())),
         nameservers=tuple(dns.get("Nameservers", ())),
@@ -175,12 +177,15 @@ def _container(task: Json) -> specs.ContainerSpec:
     )
 
 
-def _isolation(container: Json) -> str | Windows:
+def _isolation(container: Json) -> str:
     word = _word(container, "Isolation", ("default", "process", "hyperv"))
-    isolation = "" if word == "default" else word
+    return "" if word == "default" else word
+
+
+def _credential_spec(container: Json) -> CredentialSpec | None:
     credentials = container.get("Privileges", {}).get("CredentialSpec")
     if credentials is None:
-        return isolation
+        return None
     source, configs = _credential_source(credentials), container.get("Configs", ())
     names = {item["ConfigID"]: item["ConfigName"] for item in configs if "Runtime" in item}
     place = credentials[source]
@@ -188,7 +193,7 @@ def _isolation(container: Json) -> str | Windows:
         reason = "but that config isn't in config references with RuntimeTarget"
         text = f"CredentialSpec references config '{place}', {reason}"
         raise api_error(rpc_error("invalid argument", text))
-    return Windows(isolation, f"{source.lower()}://{place}", names.get(place, ""))
+    return CredentialSpec(source.lower(), place, names.get(place, ""))
 
 
 def _credential_source(credentials: Json) -> str:

@@ -234,7 +234,7 @@ class DockerEngine(QueuedEngine):
                 healthcheck=_healthcheck(config.health),
                 user=config.options.user or None,
                 working_dir=config.options.directory or None,
-                tty=config.options.has_tty,
+                tty=config.options.tty,
                 host_config=host,
             )
         except errors.ImageNotFound:

@@ -12,7 +12,7 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Literal
 
-from simswarm.base.engine import NO_OPTIONS, ContainerOptions, HealthCheck, Windows
+from simswarm.base.engine import NO_OPTIONS, ContainerOptions, HealthCheck
 from simswarm.base.time import Duration
 from simswarm.base.values import Labels, Value, labels, replace
 from simswarm.model.defaults import ADDRESS_POOL, SUBNET_SIZE
@@ -343,13 +343,12 @@ def stored_spec(spec: ServiceSpec, rules: Rules) -> ServiceSpec:
     health = container.health
     if health is not None and not rules.start_interval:
         health = replace(health, start_interval=0)
+    isolation = _known_word(container.options.isolation, "", "hyperv", "process")
     container = replace(
         container,
         health=health,
         mounts=tuple(_stored_mount(mount, rules) for mount in container.mounts),
-        options=replace(
-            container.options, isolation=_stored_isolation(container.options.isolation)
-        ),
+        options=replace(container.options, isolation=isolation),
     )
     if endpoint is not None:
         endpoint = replace(endpoint, ports=tuple(map(_stored_port, endpoint.ports)))
@@ -358,12 +357,6 @@ def stored_spec(spec: ServiceSpec, rules: Rules) -> ServiceSpec:
 
 def _known_word(text: str, default: str, *others: str) -> str:
     return text.lower() if text.lower() in others else default
-
-
-def _stored_isolation(isolation: str | Windows) -> str | Windows:
-    if isinstance(isolation, Windows):
-        return replace(isolation, isolation=_stored_isolation(isolation.isolation))
-    return _known_word(isolation, "", "hyperv", "process")
 
 
 def _stored_port(port: Port) -> Port:

@@ -70,7 +70,7 @@ class LogsCommand(Value, frozen=True):
             mode = service.spec.mode
             selector, spec = LogSelector(services=(service.id,)), service.spec.task
             width = len(str(mode.replicas)) if isinstance(mode, Replicated) else 1
-        if spec.container.options.has_tty and not parsed.is_set("raw"):
+        if spec.container.options.tty and not parsed.is_set("raw"):
             raise Refusal(TTY_TEXT)
         options = self._options(now)
         result = yield ListNodes()

@@ -176,7 +176,7 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
             **IMAGE_CONFIG,
             "Hostname": config.hostname or state.id[:12],
             "User": config.options.user,
-            "Tty": config.options.has_tty,
+            "Tty": config.options.tty,
             "Env": config.env,
             "Cmd": config.args or None,
             "Image": config.image,

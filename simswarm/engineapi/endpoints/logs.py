@@ -70,7 +70,7 @@ async def _of_task(request: ApiRequest) -> Response:
 
 
 async def _from_swarm(request: ApiRequest, subscription: SubscribeLogs, spec: TaskSpec) -> Chunks:
-    tty, follows = spec.container.options.has_tty, subscription.options.follow
+    tty, follows = spec.container.options.tty, subscription.options.follow
     parts = request.session.follow(request.name, subscription, request.text, is_endless=follows)
     async with aclosing(parts):
         async for part in parts:
@@ -105,7 +105,7 @@ async def _from_container(
     seen: int,
     until: Instant | None = None,
 ) -> Chunks:
-    tty = container.state.config.options.has_tty
+    tty = container.state.config.options.tty
     period = range(options.since, 2**64 if until is None else until + 1)
     while True:
         state = container.state

@@ -15,7 +15,6 @@ import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from simswarm.base.engine import CONFIG_SOURCE, Windows
 from simswarm.base.errors import InUse, InvalidSpec, NameConflict, NotFound
 from simswarm.base.values import replace
 from simswarm.manager.controlapi.listing import at_version, get_existing, select
@@ -68,10 +67,9 @@ def references(spec: ServiceSpec, kind: SecretOrConfigKind) -> tuple[Reference, 
     container = spec.task.container
     if kind == "secret":
         return container.secrets
-    windows = container.options.isolation
-    if isinstance(windows, Windows) and windows.config:
-        id = windows.credential_spec.removeprefix(CONFIG_SOURCE)
-        return (*container.configs, Reference(id, windows.config))
+    credentials = container.options.credential_spec
+    if credentials is not None and credentials.config_name:
+        return (*container.configs, Reference(credentials.location, credentials.config_name))
     return container.configs
 
 

@@ -87,7 +87,8 @@ class Shell:
         variables = {"HOSTNAME": config.hostname or id[:12]}
         variables.update(entry.partition("=")[::2] for entry in config.env)
         files = {file.path: file for file in config.files}
-        return cls(variables, files, stdin=None if config.options.tty else b"")
+        has_input = config.options.tty or config.options.open_stdin
+        return cls(variables, files, stdin=None if has_input else b"")
 
     def run(self, words: Sequence[str]) -> Process:
         """Run a program with its arguments."""
