@@ -166,7 +166,7 @@ def open_workers(
             raise FailedPrecondition("--scheduler goes with --executor dask")
         return process_pool(count, fork=fork)
     if scheduler is None:
-        raise FailedPrecondition("--executor dask needs --scheduler, such as tcp://10.0.0.1:8786")
+        raise FailedPrecondition("--executor dask needs --scheduler, such as tcp://127.0.0.1:8786")
     return dask_cluster(scheduler)
 
 
@@ -217,6 +217,9 @@ def collect_seldom() -> None:
 
 # ── a cluster ────────────────────────────────────────────────────────────────────────────────
 
+_LOOPBACK = "--host 127.0.0.1 --dashboard-address 127.0.0.1:0"
+"""By default Dask listens on all addresses, and it runs the code of whoever connects."""
+
 
 def dask_cluster(scheduler: str) -> Workers:
     """Connect to a Dask scheduler and return its workers.
@@ -232,7 +235,7 @@ def dask_cluster(scheduler: str) -> Workers:
         make: Any = distributed.Client
         client = make(scheduler, timeout=CONNECT_SECONDS, set_as_default=False)
     except (OSError, ValueError, TypeError) as error:
-        hint = "start one with `dask scheduler`, and workers with `dask worker ADDRESS`"
+        hint = f"start one with `dask scheduler {_LOOPBACK}`, or with TLS (docs/hunting.md)"
         why = str(error).splitlines()[0] if str(error) else type(error).__name__
         raise FailedPrecondition(f"no Dask scheduler at {scheduler} ({why}): {hint}") from None
     try:
@@ -247,7 +250,8 @@ def _check_workers(client: Any, scheduler: str) -> int:
     """Return the number of workers, and check that all have this simswarm."""
     known = client.scheduler_info(n_workers=-1)["workers"]
     if not known:
-        hint = f"start some with `dask worker {scheduler} --nthreads 1`"
+        options = "" if scheduler.startswith("tls://") else f" {_LOOPBACK}"
+        hint = f"start some with `dask worker {scheduler} --nthreads 1{options}`"
         raise FailedPrecondition(f"the Dask scheduler at {scheduler} has no workers: {hint}")
     try:
         found: dict[str, str] = client.run(identity)

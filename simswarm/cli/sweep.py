@@ -32,7 +32,7 @@ EXECUTOR = Annotated[
     str, typer.Option(help="local: processes of this machine; dask: a cluster's workers.")
 ]
 SCHEDULER = Annotated[
-    str | None, typer.Option(help="Of --executor dask, such as tcp://10.0.0.1:8786.")
+    str | None, typer.Option(help="Of --executor dask, such as tls://10.0.0.1:8786.")
 ]
 
 

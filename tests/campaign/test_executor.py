@@ -41,13 +41,15 @@ class Cluster:
 
     def worker(self, package: Path = ROOT) -> None:
         """Start a worker that has the simswarm of this folder."""
-        words = ("--nthreads", "1", "--no-nanny", "--no-dashboard", "--local-directory")
-        self._start("worker", self.address, *words, str(self._folder), package=package)
+        words = ("--host", "127.0.0.1", "--nthreads", "1", "--no-nanny", "--no-dashboard")
+        self._start(
+            "worker", self.address, *words, "--local-directory", str(self._folder), package=package
+        )
 
     def _start(self, *words: str, package: Path = ROOT) -> None:
         self.processes.append(
             subprocess.Popen(
-                [sys.executable, "-m", "dask", *words],
+                [sys.executable, "-m", "dask", *words, "--dashboard-address", "127.0.0.1:0"],
                 cwd=self._folder,
                 env={**os.environ, "PYTHONPATH": str(package)},
                 stdout=subprocess.DEVNULL,
@@ -222,8 +224,17 @@ def test_an_invalid_executor_is_refused(kind, scheduler, said):
 def test_a_missing_dask_scheduler_is_reported_with_a_hint(monkeypatch):
     pytest.importorskip("distributed")
     monkeypatch.setattr(executor, "CONNECT_SECONDS", 0.2)
-    with pytest.raises(FailedPrecondition, match="dask scheduler"):
+    with pytest.raises(FailedPrecondition, match=r"dask scheduler --host 127\.0\.0\.1"):
         open_workers("dask", "tcp://127.0.0.1:9", None)
+
+
+def test_the_recipe_for_dask_uses_loopback_or_tls():
+    lines = (ROOT / "docs/hunting.md").read_text().splitlines()
+    commands = [line for line in lines if line.startswith("dask ")]
+    assert len(commands) == 4
+    for command in commands:
+        assert "--host 127.0.0.1" in command or "tls://" in command
+        assert "--dashboard-address 127.0.0.1:" in command
 
 
 def test_a_missing_dask_is_reported_with_a_hint(monkeypatch):
