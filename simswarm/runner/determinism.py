@@ -98,7 +98,7 @@ def ask_new_process(
     if hash_seed is None:
         hash_seed = 1 if os.environ.get("PYTHONHASHSEED") != "1" else 2
     done = subprocess.run(
-        [sys.executable, "-m", module],
+        [sys.executable, "-P", "-m", module],  # -P: no modules from the current folder
         input=json.dumps(request).encode(),
         env={**os.environ, "PYTHONHASHSEED": str(hash_seed)},
         capture_output=True,
