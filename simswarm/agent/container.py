@@ -205,6 +205,7 @@ def container_config(
         memory_bytes=task.spec.limits.memory_bytes,
         files=files,
         options=spec.options,
+        stop_signal=spec.stop_signal,
     )
 
 

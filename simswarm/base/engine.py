@@ -119,6 +119,8 @@ class ContainerConfig(Value, frozen=True):
     files: tuple[ContainerFile, ...] = ()
     """Secrets and configs."""
     options: ContainerOptions = NO_OPTIONS
+    stop_signal: str = ""
+    """If empty, that of the image."""
 
     @property
     def is_checked(self) -> bool:

@@ -50,6 +50,13 @@ FOLDER = Annotated[
 ENGINE = Annotated[
     EngineName, typer.Option("--engine", help="docker, or none: containers in memory only.")
 ]
+ALLOW_PRIVILEGES = Annotated[
+    bool,
+    typer.Option(
+        "--allow-privileges",
+        help="Give containers the capabilities, sysctls and ulimits that the file asks for.",
+    ),
+]
 
 app = typer.Typer(
     no_args_is_help=True,
@@ -93,11 +100,13 @@ def check(
     env: ENV = None,
     env_file: ENV_FILE = None,
     engine: ENGINE = "docker",
+    allow_privileges: ALLOW_PRIVILEGES = False,
 ) -> None:
     """List the parts of a scenario that can't run live."""
     backend, has_image = _backend(engine)
     settings = overrides(set, env, env_file)
-    _, problems = _load_and_check(file, settings, has_image)
+    allowed = allow_privileges or engine == "none"
+    _, problems = _load_and_check(file, settings, has_image, allow_privileges=allowed)
     refused = [problem for problem in problems if problem.is_error]
     if state.format == "text":
         _print_check(file, backend, problems, len(refused))
@@ -115,7 +124,12 @@ def _print_check(file: str, backend: dict[str, Any], problems: list[Problem], re
     put(f"can do    {CAN_DO}")
     for problem in problems:
         put(problem.text())
-    put(f"{file}: " + (f"{refused} refused" if refused else "can be run live"))
+    if refused:
+        put(f"{file}: {refused} refused")
+    elif not backend["reachable"]:
+        put(f"{file}: can't be run live without an engine; its images weren't checked")
+    else:
+        put(f"{file}: can be run live{', with the differences above' if problems else ''}")
 
 
 def _backend(engine: EngineName) -> tuple[dict[str, Any], Callable[[str], bool] | None]:
@@ -138,7 +152,11 @@ def _backend(engine: EngineName) -> tuple[dict[str, Any], Callable[[str], bool] 
 
 
 def _load_and_check(
-    file: str, settings: dict[str, Any], has_image: Callable[[str], bool] | None
+    file: str,
+    settings: dict[str, Any],
+    has_image: Callable[[str], bool] | None,
+    *,
+    allow_privileges: bool,
 ) -> tuple[Scenario, list[Problem]]:
     """Load a scenario, and check that a live swarm can run it.
 
@@ -153,7 +171,7 @@ def _load_and_check(
     if is_hunt(find_scenario(file)):
         raise InvalidUsage("this file describes a hunt, which can't run live: use simswarm run")
     reading = require_valid(*read(find_scenario(file), settings, keep_secrets=True))
-    return reading.scenario, check_live(reading, has_image)
+    return reading.scenario, check_live(reading, has_image, allow_privileges=allow_privileges)
 
 
 # ── up, down, watch ──────────────────────────────────────────────────────────────────────────
@@ -216,18 +234,30 @@ def down(
     all: Annotated[bool, typer.Option("--all", help="Every live swarm of the folder.")] = False,
 ) -> None:
     """Stop everything of a live swarm and leave nothing behind."""
-    from simswarm.base.errors import Unavailable
     from simswarm.live.supervisor.state import DEFAULT_ROOT, StateFolder
-    from simswarm.live.supervisor.takedown import take_down
 
     names = StateFolder.all(dir or DEFAULT_ROOT) if all else [name]
-    warning = ""
-    for each in names:
-        ended = take_down(_folder(each, dir), keep=keep)
-        warning = ended.warning or warning
-        put(f"{each}: {ended.processes} processes and {ended.containers} containers ended")
-    if warning:
-        raise Unavailable(warning)
+    failed = [each for each in names if not _take_down(_folder(each, dir), keep=keep)]
+    if failed:
+        raise typer.Exit(LIVE)
+
+
+def _take_down(folder: StateFolder, *, keep: bool) -> bool:
+    """Take one swarm down and print the outcome; False if something may be left."""
+    from simswarm.base.errors import FailedPrecondition, NotFound
+    from simswarm.cli.show import plural
+    from simswarm.live.supervisor.takedown import take_down
+
+    try:
+        ended = take_down(folder, keep=keep)
+    except (FailedPrecondition, NotFound) as error:
+        say(f"refused: {error.message}", style="bold red")
+        return False
+    processes = f"{ended.processes} {'process' if ended.processes == 1 else 'processes'}"
+    put(f"{folder.name}: {processes} and {plural(ended.containers, 'container')} ended")
+    if ended.warning:
+        say(f"not finished: {ended.warning}", style="bold red")
+    return not ended.warning
 
 
 @app.command("watch")
@@ -287,6 +317,7 @@ def run(
     out: Annotated[Path | None, typer.Option(help="Folder of the bundle.")] = None,
     trace: Annotated[Path | None, typer.Option(help="Write the trace here, as NDJSON.")] = None,
     keep: Annotated[bool, typer.Option("--keep", help="Leave the swarm running.")] = False,
+    allow_privileges: ALLOW_PRIVILEGES = False,
 ) -> None:
     """Run a scenario in real time, with the same checks as a simulated run.
 
@@ -296,41 +327,58 @@ def run(
     backend, has_image = _backend(engine)
     _require_engine(engine)
     settings = overrides(set, env, env_file)
-    scenario, problems = _load_and_check(file, settings, has_image)
+    allowed = allow_privileges or engine == "none"
+    scenario, problems = _load_and_check(file, settings, has_image, allow_privileges=allowed)
     _refuse(problems)
     say(f"live on {backend['text']}")
     folder = _folder(name, dir)
     end = None if until is None else duration_option(until, "--until")
-    done = _run_on_existing_swarm(folder, scenario, end) if folder.exists else None
-    if done is None:
-        done = _run_on_new_swarm(folder, scenario, engine, end, keep=keep)
-    _report_run(done, repeat_arguments(file, set, env, env_file), out, trace)
+    play = functools.partial(_run_scenario, scenario, end, allow_privileges=allow_privileges)
+    if folder.exists:
+        done = _run_on_existing_swarm(folder, scenario, engine, play)
+    else:
+        done = _run_on_new_swarm(folder, scenario, engine, play, keep=keep)
+    again = [] if engine == "docker" else ["--engine", engine]
+    again += ["--allow-privileges"] if allow_privileges else []
+    _report_run(done, repeat_arguments(file, set, env, env_file), again, out, trace)
     raise typer.Exit(VERDICTS[done.verdict])
 
 
 def _refuse(problems: list[Problem]) -> None:
     """Print all problems, and exit if any of them prevents a live run."""
+    from simswarm.cli.show import plural
+
     refused = [problem for problem in problems if problem.is_error]
     for problem in problems:
         say(problem.text())
     if refused:
-        say(f"refused: {len(refused)} of this can't be done live", style="bold red")
+        say(
+            f"refused: {plural(len(refused), 'part')} of this scenario can't be run live",
+            style="bold red",
+        )
         raise typer.Exit(LIVE)
 
 
-def _run_on_existing_swarm(folder: StateFolder, scenario: Scenario, until: int | None) -> Run:
+def _run_on_existing_swarm(
+    folder: StateFolder, scenario: Scenario, engine: EngineName, play: Callable[[LiveWorld], Run]
+) -> Run:
     from simswarm.runner.live import take_over
 
-    world = take_over(folder, scenario.cluster)
+    world = take_over(folder, scenario.cluster, engine)
     try:
-        return _run_scenario(world, scenario, until)
+        return play(world)
     finally:
         world.undo_faults()
         world.close()
 
 
 def _run_on_new_swarm(
-    folder: StateFolder, scenario: Scenario, engine: EngineName, until: int | None, *, keep: bool
+    folder: StateFolder,
+    scenario: Scenario,
+    engine: EngineName,
+    play: Callable[[LiveWorld], Run],
+    *,
+    keep: bool,
 ) -> Run:
     from simswarm.live.supervisor.takedown import take_down
     from simswarm.runner.live import start_swarm
@@ -339,10 +387,10 @@ def _run_on_new_swarm(
     with _take_down_on_error(folder):
         world = start_swarm(folder, scenario.cluster, engine, level=scenario.x_trace)
         try:
-            done = _run_scenario(world, scenario, until)
+            done = play(world)
         finally:
             world.close()
-    if keep:
+    if keep and folder.exists:
         start_keeper(folder)
     else:
         warning = take_down(folder).warning
@@ -351,17 +399,22 @@ def _run_on_new_swarm(
     return done
 
 
-def _run_scenario(world: LiveWorld, scenario: Scenario, until: int | None) -> Run:
+def _run_scenario(
+    scenario: Scenario, until: int | None, world: LiveWorld, *, allow_privileges: bool
+) -> Run:
     from simswarm.cli import show
     from simswarm.cli.progress import simulated_time
     from simswarm.runner.live import LiveRunner
 
     show.header(scenario, scenario.seed)
-    with simulated_time() as progress:
-        return LiveRunner(scenario, world, until=until).run(progress)
+    with simulated_time("ran") as progress:
+        runner = LiveRunner(scenario, world, until=until, allow_privileges=allow_privileges)
+        return runner.run(progress)
 
 
-def _report_run(done: Run, arguments: list[str], out: Path | None, trace: Path | None) -> None:
+def _report_run(
+    done: Run, arguments: list[str], live_options: list[str], out: Path | None, trace: Path | None
+) -> None:
     from simswarm.cli import show
     from simswarm.report.story import Story
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, write_trace
@@ -380,8 +433,8 @@ def _report_run(done: Run, arguments: list[str], out: Path | None, trace: Path |
     show.verdicts(done)
     for warning in done.result["warnings"]:
         say(f"  note  {warning}", style="yellow")
-    again = show.run_command(*arguments)
-    say(f"\n  again     {again.replace(' ', ' live ', 1)}\n  simulated {again}")
+    again = show.run_command(*arguments, *live_options).replace(" ", " live ", 1)
+    say(f"\n  again     {again}\n  simulated {show.run_command(*arguments)}")
     if unsaved:
         say(f"  note  {unsaved}", style="bold red")
     else:
@@ -422,11 +475,10 @@ def _take_down_on_error(folder: StateFolder) -> Iterator[None]:
     """Take a new swarm down if this block raises an exception."""
     from simswarm.live.supervisor.takedown import take_down
 
-    existed = folder.path.exists()
     try:
         yield
     except BaseException:
-        if not existed and folder.path.exists():
+        if folder.known is not None:  # This block has created it.
             signal.signal(signal.SIGINT, signal.SIG_IGN)  # a second Ctrl-C must not stop this
             signal.signal(signal.SIGTERM, signal.SIG_IGN)
             take_down(folder, gently=False)

@@ -40,7 +40,7 @@ def progress_bar(columns: Callable[[Any], Any], **task: Any) -> Iterator[Callabl
 
 
 @contextmanager
-def simulated_time() -> Iterator[Callable[[int, int], None]]:
+def simulated_time(verb: str = "simulated") -> Iterator[Callable[[int, int], None]]:
     """Show how far a run is. Yields a function of the simulated time and the expected end,
     which is 0 while the swarm forms."""
 
@@ -49,7 +49,7 @@ def simulated_time() -> Iterator[Callable[[int, int], None]]:
 
     def update(now: int, end: int) -> None:
         seconds = f"{now / 1e9:.1f}".removesuffix(".0")
-        line = f"simulated {seconds} of {end / 1e9:.0f} s" if end else "forming the swarm"
+        line = f"{verb} {seconds} of {end / 1e9:.0f} s" if end else "forming the swarm"
         tell(f"  {line}", description=line, completed=now, total=max(end, 1))
 
     with progress_bar(columns, total=1) as tell:

@@ -99,7 +99,10 @@ def _summary(run: Run) -> None:
     lasted = span(round(run.result["simulated_seconds"] * 1e9))
     counts = f"{held} of {plural(len(run.expectations), 'expectation')} and "
     counts += f"{invariants} of {plural(len(run.invariants), 'invariant')} held"
-    _verdict(run.verdict, f"{counts}    simulated {lasted} in {timing['wall_seconds']:.1f} s")
+    took = f"simulated {lasted} in {timing['wall_seconds']:.1f} s"
+    if "live" in run.result:
+        took = f"ran live for {lasted}"
+    _verdict(run.verdict, f"{counts}    {took}")
 
 
 def _verdict(verdict: str, text: str) -> None:

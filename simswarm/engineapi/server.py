@@ -29,11 +29,15 @@ from simswarm.engineapi.daemons import Engines
 from simswarm.engineapi.errors import ApiError
 from simswarm.engineapi.request import ApiRequest, json_response
 from simswarm.engineapi.session import Session
+from simswarm.live.admission import open_files_limit
+from simswarm.live.listeners import ConnectionLimit
 from simswarm.pki.certificates import host_names_of
 from simswarm.scenario.loading.load import load_locked
 
 FORK_LIMIT = 16
 BACKLOG = 2048
+MAX_CONNECTIONS = 1024
+"""On all Unix sockets together, and as many on TCP; fewer if file descriptors are scarce."""
 IDLE_SECONDS = 24 * 3600
 """Clients expect dockerd to keep idle connections open."""
 
@@ -95,6 +99,12 @@ class _Listener(uvicorn.Server):
             connection.transport.abort()
 
 
+def _raise_open_files_limit() -> None:
+    with suppress(ValueError, OSError):  # a large swarm has more sockets than the usual limit
+        hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+
+
 class Server:
     """The sockets of a session and of its forks."""
 
@@ -105,6 +115,11 @@ class Server:
         self._listeners: dict[_Listener, asyncio.Task[None]] = {}
         self._clocks: list[asyncio.Task[None]] = []
         self._cleanup = ExitStack()
+        _raise_open_files_limit()
+        limit = min(MAX_CONNECTIONS, open_files_limit() // 4)
+        # Separate, so that other users on TCP can't take the place of the owner's connections.
+        self._tcp_connections = ConnectionLimit(limit, IDLE_SECONDS)
+        self._unix_connections = ConnectionLimit(limit, IDLE_SECONDS)
         self._forks = 0
         self._stopping = False
         self.tcp_port = 0
@@ -116,9 +131,6 @@ class Server:
         Raises:
             OSError: a socket can't be opened.
         """
-        with suppress(ValueError, OSError):  # a large swarm has more sockets than the usual limit
-            hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-            resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
         with self._cleanup, asyncio.Runner() as runner:
             for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
                 if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup
@@ -165,7 +177,8 @@ class Server:
         if tcp is None:
             return
         family = socket.AF_INET6 if ":" in tcp[0] else socket.AF_INET
-        listening = self._cleanup.enter_context(socket.create_server(tcp, family=family))
+        listening = self._tcp_connections.apply_to(socket.create_server(tcp, family=family))
+        self._cleanup.enter_context(listening)
         listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.tcp_port = listening.getsockname()[1]
         if tls is None:
@@ -186,7 +199,8 @@ class Server:
     def _bind(self, path: Path, target: Target) -> socket.socket:
         """Open a Unix socket for its owner alone. Only a socket without a server is replaced."""
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        listening = self._cleanup.enter_context(socket.socket(socket.AF_UNIX))
+        listening = self._unix_connections.apply_to(socket.socket(socket.AF_UNIX))
+        self._cleanup.enter_context(listening)
         try:
             with socket.socket(socket.AF_UNIX) as probe:
                 if path.is_socket() and probe.connect_ex(str(path)) == errno.ECONNREFUSED:

@@ -11,7 +11,7 @@ outsiders. Other peers wait for a TLS handshake, and are called strangers once i
 
 Invariants:
     I1. Unproven connections use at most five eighths of the file descriptors; the rest is for
-        members and for the node's own files.
+        members, published ports and the node's own files.
     I2. A connection that is still unproven after `PROVE_SECONDS` is closed.
     I3. Strangers get at most `STRANGERS_PER_SECOND` handshakes, so that they can't exhaust the
         node's processor time.

@@ -32,7 +32,9 @@ class ProcessConfig(Value, frozen=True):
     """The label of all containers of this swarm."""
     node: NodeConfig
     folder: str
-    """The node's own folder, with its disk, trace and log."""
+    """The node's own folder, with its disk, trace and log. Paths are relative to the swarm's
+    folder, in which the process works.
+    """
     socket: str
     """Path of the control socket."""
     engine: str = "docker"
@@ -82,11 +84,20 @@ class UseImages(Value, frozen=True, tag="images"):
     images: tuple[tuple[str, str], ...]
 
 
+class AllowPrivileges(Value, frozen=True, tag="privileges"):
+    """Allow or forbid containers with power over the host (`live/container_settings.py`).
+
+    This is an order and not a part of the configuration, so that no file can grant it.
+    """
+
+    allowed: bool
+
+
 class Stop(Value, frozen=True, tag="stop"):
     """Stop gracefully."""
 
 
-Order = Start | Moved | Links | Mark | ClientCall | CancelCall | UseImages | Stop
+Order = Start | Moved | Links | Mark | ClientCall | CancelCall | UseImages | AllowPrivileges | Stop
 
 
 class Listening(Value, frozen=True, tag="listening"):

@@ -10,6 +10,8 @@ Invariants:
         no thread. A cancelled command returns only when its call has ended.
     I2. The event stream is resumed where it broke, so that no exit is missed while the engine
         restarts.
+    I3. No container gets power over the host unless the user has allowed it, whichever request has
+        asked for it (`live/container_settings.py`).
 
 Source: Docker Engine API 1.41; moby daemon/cluster/executor/container/controller.go (Start waits
 for health; an unhealthy container is stopped). Not here: queues and deadlines (`live/engine.py`),
@@ -20,9 +22,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import socket
 import threading
-from collections.abc import Callable, Mapping
+import time
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -37,7 +41,6 @@ from simswarm.base.engine import (
     ContainerConfig,
     ContainerDied,
     ContainerInfo,
-    ContainerOptions,
     ContainerUnhealthy,
     CreateContainer,
     Done,
@@ -56,6 +59,8 @@ from simswarm.base.engine import (
 from simswarm.base.errors import Unavailable
 from simswarm.base.time import SECOND, Duration
 from simswarm.live.bridges import Aliases, Bridges
+from simswarm.live.container_settings import ALLOW_FLAG, privileges
+from simswarm.live.docker_arguments import healthcheck, host_options
 from simswarm.live.engine import NO_PLUGINS_TEXT, QueuedEngine, real_image
 from simswarm.live.logs import lines_of, read_log
 from simswarm.live.memoryfiles import MemoryFiles, delete_swarm_files
@@ -67,6 +72,8 @@ CALL_TIMEOUT_SECONDS = 100
 """Timeout of one call; a stop gets its grace period in addition. Shorter than a command's
 deadline.
 """
+REMOVE_SECONDS = 10.0
+"""Time for which the removal of a swarm's containers and networks is tried again."""
 
 SWARM, NODE, TASK = "simswarm.swarm", "simswarm.node", "simswarm.task"
 SERVICE, SLOT, IMAGE = "simswarm.service", "simswarm.slot", "simswarm.image"
@@ -135,6 +142,7 @@ class DockerEngine(QueuedEngine):
         self._swarm = swarm
         self._node = node
         self._images: dict[str, str] = {}
+        self._allows_privileges = False
         self._files = MemoryFiles(swarm, node)
         self._pool = ThreadPoolExecutor(MAX_CALLS, thread_name_prefix="docker")
         self._stream: _EventStream | None = None
@@ -163,6 +171,10 @@ class DockerEngine(QueuedEngine):
     def use_images(self, images: Mapping[str, str]) -> None:
         """Set the real images to run in place of those in services' specs."""
         self._images = dict(images)
+
+    def allow_privileges(self, *, allowed: bool) -> None:
+        """Allow or forbid new containers with power over the host."""
+        self._allows_privileges = allowed
 
     async def close(self) -> None:
         """Cancel all commands and stop reading events; containers keep running."""
@@ -207,6 +219,8 @@ class DockerEngine(QueuedEngine):
         return Done()
 
     async def _create(self, config: ContainerConfig) -> Outcome:
+        if not self._allows_privileges and (asked := privileges(config.options)):
+            return Failed(f"not allowed without simswarm live run {ALLOW_FLAG}: {', '.join(asked)}")
         try:
             mounts = [
                 types.Mount(target, source, type="bind", read_only=True)
@@ -216,7 +230,7 @@ class DockerEngine(QueuedEngine):
             return Failed(f"can't provide the secrets: {error}")
         host = self._client.create_host_config(
             mounts=mounts or None,
-            **_limits(config.options),
+            **host_options(config.options),
             network_mode="none",
             mem_limit=config.memory_bytes or None,
             nano_cpus=min(config.nano_cpus, self._cpus * 1_000_000_000) or None,
@@ -231,10 +245,13 @@ class DockerEngine(QueuedEngine):
                 environment=list(config.env) or None,
                 hostname=config.hostname or None,
                 labels={**dict(config.labels), **self._labels(config)},
-                healthcheck=_healthcheck(config.health),
+                healthcheck=healthcheck(config.health),
                 user=config.options.user or None,
                 working_dir=config.options.directory or None,
                 tty=config.options.tty,
+                stdin_open=config.options.open_stdin,
+                stop_signal=config.stop_signal or None,
+                use_config_proxy=False,  # The user's proxy settings may contain a password.
                 host_config=host,
             )
         except errors.ImageNotFound:
@@ -451,10 +468,8 @@ class SwarmContainers:
         Raises:
             Unavailable: the engine doesn't answer.
         """
-        try:
+        with _engine_errors():
             found = self._client.containers(filters=_of_task(swarm, task))
-        except (requests.RequestException, errors.DockerException) as error:
-            raise Unavailable(f"the engine can't be reached: {error}") from None
         networks = found[0]["NetworkSettings"]["Networks"].values() if found else ()
         return next((network["IPAddress"] for network in networks), None)
 
@@ -466,15 +481,41 @@ class SwarmContainers:
         ]
 
     def remove(self, swarm: str) -> int:
-        """Remove all containers and networks of a swarm; return the number of containers."""
-        found = self._client.containers(all=True, filters=selection(swarm))
+        """Remove all containers and networks of a swarm; return the number of containers.
+
+        Raises:
+            Unavailable: the engine doesn't answer, or some are left after `REMOVE_SECONDS`.
+        """
         delete_swarm_files(swarm)
-        removed = 0
-        for entry in found:
-            removed += self._try(self._client.remove_container, entry["Id"], v=True, force=True)
-        for network in self._client.networks(filters=selection(swarm)):
-            self._try(self._client.remove_network, network["Id"])
-        return removed
+        seen: set[str] = set()
+        limit = math.inf
+        with _engine_errors():
+            while True:
+                containers = self._client.containers(all=True, filters=selection(swarm))
+                networks = self._client.networks(filters=selection(swarm))
+                if not containers and not networks:
+                    return len(seen)
+                if time.monotonic() > limit:
+                    raise Unavailable(
+                        f"the engine doesn't remove them (containers: {len(containers)}, "
+                        f"networks: {len(networks)}); is another container on these networks?"
+                    )
+                for entry in containers:
+                    seen.add(entry["Id"])
+                    self._try(self._client.remove_container, entry["Id"], v=True, force=True)
+                for network in networks:
+                    self._try(self._client.remove_network, network["Id"])
+                limit = min(limit, time.monotonic() + REMOVE_SECONDS)
+                time.sleep(0.1)
+
+    def engine_id(self) -> str:
+        """Return the engine's id, which it keeps when it restarts.
+
+        Raises:
+            Unavailable: the engine doesn't answer.
+        """
+        with _engine_errors():
+            return str(self._client.info()["ID"])
 
     def kill_task(self, swarm: str, task: str) -> int:
         """Kill a task's container (exit code 137); returns the number of containers."""
@@ -490,40 +531,12 @@ class SwarmContainers:
         return True
 
 
-def _limits(options: ContainerOptions) -> dict[str, Any]:
-    """Return the engine's arguments for a container's options.
-
-    Host names and DNS settings are left out, because live containers reach only each other.
-    """
-    return {
-        "init": options.init,
-        "read_only": options.read_only or None,
-        "group_add": list(options.groups) or None,
-        "cap_add": [one.removeprefix("CAP_") for one in options.capabilities_add] or None,
-        "cap_drop": [one.removeprefix("CAP_") for one in options.capabilities_drop] or None,
-        "pids_limit": options.pids or None,
-        "ulimits": [
-            types.Ulimit(name=ulimit.name, soft=ulimit.soft, hard=ulimit.hard)
-            for ulimit in options.ulimits
-        ]
-        or None,
-    }
-
-
-def _healthcheck(health: HealthCheck | None) -> Any:
-    if health is None:
-        return None
-    check = types.Healthcheck(
-        test=list(health.test) or None,
-        interval=health.interval,
-        timeout=health.timeout,
-        retries=health.retries,
-        start_period=health.start_period,
-    )
-    # The Python package doesn't support it; engines before version 25 ignore it.
-    if health.start_interval:
-        check["StartInterval"] = health.start_interval
-    return check
+@contextlib.contextmanager
+def _engine_errors() -> Iterator[None]:
+    try:
+        yield
+    except (requests.RequestException, errors.DockerException) as error:
+        raise Unavailable(f"the engine can't be reached: {error}") from None
 
 
 def _config(labels: Mapping[str, str]) -> ContainerConfig:

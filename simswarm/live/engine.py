@@ -60,6 +60,9 @@ class Engine(Protocol):
     def use_images(self, images: Mapping[str, str]) -> None:
         """Set the real images to run in place of those in services' specs."""
 
+    def allow_privileges(self, *, allowed: bool) -> None:
+        """Allow or forbid new containers with power over the host; at first they are forbidden."""
+
     def submit(self, id: int, command: EngineCommand) -> None:
         """Perform a command after the others of its task."""
 

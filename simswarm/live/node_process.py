@@ -13,6 +13,8 @@ Invariants:
     I3. Ending needs no disk: the supervisor gets the reason on the control socket, and a log that
         can't be written is ignored.
 
+The supervisor adds the swarm's label to the command line, to find the process by it.
+
 Not here: the node (`node/`), the loop (`live/driver.py`), the parent process (`live/supervisor/`).
 """
 
@@ -22,6 +24,7 @@ import asyncio
 import contextlib
 import os
 import signal
+import socket
 import sys
 import traceback
 from collections.abc import Mapping, Sequence
@@ -36,6 +39,7 @@ from simswarm.base.time import Instant, Now
 from simswarm.live.background import spawn
 from simswarm.live.bridges import Aliases, aliases_of
 from simswarm.live.control import (
+    AllowPrivileges,
     Answer,
     Booted,
     CancelCall,
@@ -58,6 +62,7 @@ from simswarm.live.control import (
 from simswarm.live.disk import OUT_OF_DESCRIPTORS
 from simswarm.live.driver import Driver, Environment
 from simswarm.live.engine import Engine
+from simswarm.live.listeners import ConnectionLimit
 from simswarm.live.published_ports import PublishedPorts, node_address
 from simswarm.live.sharedkey import KEY_FILE, Endpoint, shared_key
 from simswarm.live.simulated_engine import SimulatedEngine
@@ -83,6 +88,9 @@ START_SECONDS = 120.0
 """Time limit for the order to boot to arrive; the supervisor may have been killed."""
 REPORT_SECONDS = 2
 """Time for which a failed process may try to report the reason before the system ends it."""
+MAX_SUPERVISORS = 8
+"""Connections to the control socket; it ends them after `IDLE_SECONDS` of silence."""
+IDLE_SECONDS = 24 * 3600
 MAX_LINE_BYTES = 64 * 1024 * 1024
 STOPPED, START_FAILED, HALTED, BUG, TRACE_FAILED = 0, 2, 3, 70, 74
 
@@ -126,8 +134,10 @@ class NodeProcess:
             loop.add_signal_handler(number, self._stop)
         self._endpoint = await self._driver.open()
         Path(self._config.socket).unlink(missing_ok=True)
+        listening = socket.create_server(self._config.socket, family=socket.AF_UNIX)
+        limited = ConnectionLimit(MAX_SUPERVISORS, IDLE_SECONDS).apply_to(listening)
         self._server = await asyncio.start_unix_server(
-            self._serve, self._config.socket, limit=MAX_LINE_BYTES
+            self._serve, sock=limited, limit=MAX_LINE_BYTES
         )
         loop.call_later(START_SECONDS, self._on_start_timeout)
         code = await self._exit_code
@@ -291,6 +301,8 @@ class NodeProcess:
                         break
             case UseImages(images):
                 self._engine.use_images(dict(images))
+            case AllowPrivileges(allowed):
+                self._engine.allow_privileges(allowed=allowed)
             case Stop():
                 self._stop()
 

@@ -5,22 +5,30 @@
 The node's gossiped tables decide which ports are open and which task gets a connection, as in
 simulation. All nodes listen on 127.0.0.1 (SO_REUSEPORT), so the kernel chooses one that is up. Only
 TCP is passed on.
+
+Anybody on this machine can connect, so ports and connections use at most three sixteenths of the
+node's file descriptors (`live/listeners.py`).
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import os
+import socket
+import time
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from functools import partial
 from hashlib import sha256
+from operator import itemgetter
 from typing import NamedTuple
 
 from simswarm.base.errors import Unavailable
+from simswarm.live.admission import open_files_limit
 from simswarm.live.background import spawn
 from simswarm.live.driver import Driver
+from simswarm.live.listeners import ConnectionLimit
 from simswarm.live.transport import LOOPBACK
 from simswarm.node.node import Node
 from simswarm.sim.distributions import MILLION
@@ -28,6 +36,10 @@ from simswarm.sim.distributions import MILLION
 POLL_SECONDS = 0.05
 """Interval for comparing the open ports with the node's tables."""
 CONNECT_SECONDS = 3.0
+IDLE_SECONDS = 900.0
+"""As in Swarm, whose IPVS forgets a TCP connection after 15 minutes of silence."""
+REPORT_SECONDS = 1.0
+"""Minimum time between two records that say that the limit of connections is reached."""
 CHUNK_BYTES = 64 * 1024
 
 
@@ -46,17 +58,23 @@ class Backend(NamedTuple):
     node: str = ""
 
 
-@dataclass(eq=False, repr=False)
 class PublishedPorts:
     """The published ports of one node."""
 
-    _address: str
-    _node: Node
-    _driver: Driver
-    _address_of: Callable[[str], str | None]
-    """Returns the address of a task's container if it runs; blocks."""
-    _servers: dict[tuple[str, int], asyncio.Server | None] = field(default_factory=dict)
-    """By address and port; None if it couldn't be opened."""
+    def __init__(
+        self, address: str, node: Node, driver: Driver, address_of: Callable[[str], str | None]
+    ) -> None:
+        """`address_of` returns the address of a task's container if it runs; it blocks."""
+        self._address = address
+        self._node = node
+        self._driver = driver
+        self._address_of = address_of
+        self._servers: dict[tuple[str, int], asyncio.Server | None] = {}
+        """By address and port; None if it couldn't be opened."""
+        self._limit = max(2, min(open_files_limit(), 16_384) // 16)
+        """For listening sockets, and for connections, each of which needs two descriptors."""
+        self._connections = ConnectionLimit(self._limit, IDLE_SECONDS, self._report_full)
+        self._reported_at = -math.inf
 
     async def serve(self) -> None:
         """Open and close ports as the node's tables change, until cancelled."""
@@ -66,19 +84,28 @@ class PublishedPorts:
             for place in self._servers.keys() - wanted:
                 if server := self._servers.pop(place):
                     server.close()
-            for place in sorted(wanted - self._servers.keys()):
+            for place in sorted(wanted - self._servers.keys(), key=itemgetter(1, 0)):
                 self._servers[place] = await self._open(*place)
             await asyncio.sleep(POLL_SECONDS)
 
     async def _open(self, address: str, port: int) -> asyncio.Server | None:
         server, reason = None, None
-        try:
-            accept = partial(self._accept, port)
-            server = await asyncio.start_server(accept, address, port, reuse_port=True)
-        except OSError as error:
-            reason = os.strerror(error.errno) if error.errno else str(error)
+        if sum(one is not None for one in self._servers.values()) >= self._limit:
+            reason = f"a node opens at most {self._limit // 2} ports; raise `ulimit -n`"
+        else:
+            try:
+                listening = socket.create_server((address, port), reuse_port=True)
+                limited = self._connections.apply_to(listening)
+                server = await asyncio.start_server(partial(self._accept, port), sock=limited)
+            except OSError as error:
+                reason = os.strerror(error.errno) if error.errno else str(error)
         self._driver.observe("live.port", address=address, port=port, error=reason)
         return server
+
+    def _report_full(self) -> None:
+        if time.monotonic() - self._reported_at >= REPORT_SECONDS:
+            self._reported_at = time.monotonic()
+            self._driver.observe("live.ports_full", limit=self._limit)
 
     # ── the node's tables ────────────────────────────────────────────────────────────────────
 
@@ -114,7 +141,13 @@ class PublishedPorts:
     def _accept(
         self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        spawn(self._forward(self._backend(port), reader, writer))
+        forwarding = spawn(self._forward(self._backend(port), reader, writer))
+
+        def end() -> None:
+            forwarding.cancel()
+            writer.transport.abort()
+
+        self._connections.when_ended(writer.get_extra_info("socket").fileno(), end)
 
     async def _forward(
         self, backend: Backend | None, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
@@ -128,9 +161,13 @@ class PublishedPorts:
                 return
             async with asyncio.timeout(CONNECT_SECONDS):
                 answers, requests = await asyncio.open_connection(address, backend.port)
-            with contextlib.closing(requests):
+            try:
                 copy = partial(self._copy, backend.node)
                 await asyncio.gather(copy(reader, requests), copy(answers, writer))
+                requests.close()
+                await requests.wait_closed()
+            finally:
+                requests.transport.abort()  # `close` waits for a container that doesn't read.
 
     async def _copy(
         self, node: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter

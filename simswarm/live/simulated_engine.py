@@ -40,6 +40,9 @@ class SimulatedEngine:
     def use_images(self, images: Mapping[str, str]) -> None:
         """Ignore this, because there are no real images."""
 
+    def allow_privileges(self, *, allowed: bool) -> None:
+        """Ignore this, because containers in memory have no power over the host."""
+
     def submit(self, id: int, command: EngineCommand) -> None:
         self._advance()
         self._engine.run(id, command)

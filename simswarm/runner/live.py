@@ -35,6 +35,7 @@ from simswarm.check.invariant import Invariant, stop
 from simswarm.check.raft_safety import WAL, FollowedLog, record_heads
 from simswarm.live.supervisor.following import Unobserved
 from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.supervisor.takedown import current_engine_id
 from simswarm.live.supervisor.world import LiveWorld
 from simswarm.live.transport import LOOPBACK
 from simswarm.live.watch import RaftBooted, RaftSeen, RaftStepped, RaftWrote
@@ -42,8 +43,10 @@ from simswarm.model.config import NodeConfig
 from simswarm.model.specs import NodeRole
 from simswarm.raft import Role
 from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_configs
+from simswarm.runner.live_support import live_differences
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
+from simswarm.scenario.loading.lint import NO_EFFECT
 from simswarm.scenario.model import Cluster, Scenario
 from simswarm.sim.world import World
 
@@ -59,8 +62,14 @@ class LiveRunner(ScenarioRunner):
     """Runs a scenario on a live swarm."""
 
     def __init__(
-        self, scenario: Scenario, world: LiveWorld, *, until: Duration | None = None
+        self,
+        scenario: Scenario,
+        world: LiveWorld,
+        *,
+        until: Duration | None = None,
+        allow_privileges: bool = False,
     ) -> None:
+        """`allow_privileges`: containers may have power over the host, such as capabilities."""
         # `live_support.py` has refused what only a simulated world can do.
         super().__init__(scenario, until=until, world=cast("World", world))
         self._live = world
@@ -71,12 +80,12 @@ class LiveRunner(ScenarioRunner):
         """The manager that was elected last, while it leads."""
         self.undecided_reason = ""
         """The reason why there is no verdict; empty if there is one."""
-        self._host_faults: list[str] = []
+        self._last_host_fault = ""
         self._disturbed_until: Instant = 0
         self._failed_commands: dict[str, str] = {}
         """Commands whose last try failed during a fault of this machine, with the error."""
-        self._closed_ports: dict[str, None] = {}
-        """Messages about published ports that couldn't be opened."""
+        self._closed_ports: dict[str, dict[str, None]] = {}
+        """The published ports that couldn't be opened, by reason."""
         if scenario.traffic:
             from simswarm.runner.live_traffic import LiveTraffic  # needs the extra `live`
 
@@ -86,7 +95,7 @@ class LiveRunner(ScenarioRunner):
         world.on_host_fault = self._on_host_fault
         world.on_applied = self.simulation.monitor.stream.applied
         world.on_raft = self._on_raft
-        world.use_images(scenario.x_live.images)
+        world.configure_containers(scenario.x_live.images, allow_privileges=allow_privileges)
         for invariant in self.simulation.monitor.timed:
             invariant.stopped = "not watched live"
 
@@ -144,7 +153,7 @@ class LiveRunner(ScenarioRunner):
 
     def _unfinished_work(self) -> str:
         """Describe what a fault of this machine kept from happening; empty if nothing."""
-        if not self._host_faults:
+        if not self._last_host_fault:
             return ""
         missing = self._live.missing()
         if missing:
@@ -157,7 +166,7 @@ class LiveRunner(ScenarioRunner):
             left = "a command was still under way when the run ended"
         else:
             return ""
-        return f"{left}, perhaps because {self._host_faults[-1]}"
+        return f"{left}, perhaps because {self._last_host_fault}"
 
     def on_record(self, record: TraceRecord) -> None:
         """Follow which commands of the scenario failed, and which ports couldn't be opened."""
@@ -165,7 +174,7 @@ class LiveRunner(ScenarioRunner):
             port, address, reason = map(record.get, ("port", "address", "error"))
             text = f"port {port} can't be opened on {address}: {reason}"
             if address == LOOPBACK:
-                self._closed_ports[text] = None
+                self._closed_ports.setdefault(str(reason), {})[str(port)] = None
             elif self.scenario.traffic:  # Its requests fail, or reach another program.
                 self.undecided_reason = text
         elif record.kind == "call":
@@ -177,14 +186,14 @@ class LiveRunner(ScenarioRunner):
 
     def _on_host_fault(self, at: Instant, text: str) -> None:
         """Record a disturbance by this machine, which lasted until `at`."""
-        self._host_faults.append(f"{text} (at {at / SECOND:.1f} s)")
+        self._last_host_fault = f"{text} (at {at / SECOND:.1f} s)"
         self._disturbed_until = max(self._disturbed_until, at)
         stalls = self.simulation.monitor.stalls
         stalls.until = max(stalls.until, at)
         view = self.simulation.view
         if not view.host_fault:
             self._live.env.call_in(SETTLING_PERIOD, self._end_disturbance, None)
-        view.host_fault = view.past_host_fault = self._host_faults[-1]
+        view.host_fault = view.past_host_fault = self._last_host_fault
 
     def _end_disturbance(self, _: None) -> None:
         """Let failures count again if the swarm has settled; else check again later."""
@@ -238,11 +247,19 @@ class LiveRunner(ScenarioRunner):
         if self.undecided_reason:
             result["verdict"] = "undecided"
             result["live"]["undecided"] = self.undecided_reason
-        result["warnings"] += [f"fault of this machine: {text}" for text in self._host_faults]
-        result["warnings"] += self._closed_ports
-        unwatched = [invariant.name for invariant in self.simulation.monitor.inside]
-        result["warnings"].append(f"invariants not watched in live runs: {', '.join(unwatched)}")
         return result
+
+    def _warnings(self) -> list[str]:
+        found = super()._warnings()
+        if self._live.record.engine == "docker":  # Real networks and ports do have an effect.
+            found = [text for text in found if text != NO_EFFECT]
+        found += live_differences(self.scenario)
+        found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
+        for reason, (first, *others) in self._closed_ports.items():
+            ports = f"port {first} and {len(others)} more" if others else f"port {first}"
+            found.append(f"{ports} can't be opened on {LOOPBACK}: {reason}")
+        unwatched = [invariant.name for invariant in self.simulation.monitor.inside]
+        return [*found, f"invariants not watched in live runs: {', '.join(unwatched)}"]
 
 
 def start_swarm(
@@ -253,7 +270,7 @@ def start_swarm(
     Raises:
         FailedPrecondition: a swarm of this name is there.
     """
-    state.create(engine)
+    state.create(engine, current_engine_id() if engine == "docker" else "")
     world = LiveWorld(state, level=level)
     world.supervise()
     for config in node_configs(cluster):
@@ -261,7 +278,7 @@ def start_swarm(
     return world
 
 
-def take_over(state: StateFolder, cluster: Cluster) -> LiveWorld:
+def take_over(state: StateFolder, cluster: Cluster, engine: str) -> LiveWorld:
     """Take over a running live swarm, if it matches the scenario.
 
     Raises:
@@ -269,6 +286,10 @@ def take_over(state: StateFolder, cluster: Cluster) -> LiveWorld:
         FailedPrecondition: it doesn't match the scenario.
     """
     record = state.load()
+    if record.engine != engine:  # The scenario was checked for `engine`.
+        raise FailedPrecondition(
+            f"the live swarm '{state.name}' has another engine: pass --engine {record.engine}"
+        )
     if record.engine == "docker":
         cluster = cluster.model_copy(update={"gossip": True})
     found = [config.node for config in record.nodes]

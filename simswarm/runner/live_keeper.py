@@ -3,12 +3,13 @@
     live up ──start_keeper──> keeper ──LiveWorld.boot──> node processes
                                  └──> nodes' traces (for `live watch`), keeper.log
 
-A process of its own, `python -m simswarm.runner.live_keeper FOLDER`, which ends when the
-swarm is taken down.
+A process of its own, which works in the swarm's folder and ends when the swarm is taken down.
 
 Invariants:
     I1. It touches nothing while a run supervises the swarm: the run restarts nodes by itself.
     I2. A node that somebody stopped stays down (`StateFolder.is_stopped`).
+    I3. It follows a folder that is renamed. If the folder is deleted, it ends the swarm, because no
+        command could find the swarm any more.
 
 Not here: the delay before a restart (`live/supervisor/restarts.py`), ending the
 keeper (`live/supervisor/takedown.py`).
@@ -18,18 +19,19 @@ from __future__ import annotations
 
 import contextlib
 import os
-import subprocess
 import sys
 import time
 from pathlib import Path
 
 from simswarm.base.effects import Field
-from simswarm.base.errors import FailedPrecondition, NotFound, SimswarmError, Unavailable
+from simswarm.base.errors import FailedPrecondition, SimswarmError, Unavailable
 from simswarm.base.time import SECOND
+from simswarm.live.supervisor.processes import KEEPER_MODULE, start_process
 from simswarm.live.supervisor.restarts import Restarts
-from simswarm.live.supervisor.state import KEEPER_MODULE, StateFolder
+from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.takedown import (
     collect_children,
+    end_swarm,
     is_running,
     kill_containers,
     left_running,
@@ -43,18 +45,14 @@ POLL_SECONDS = 0.25
 
 def start_keeper(state: StateFolder) -> None:
     """Start the process that restarts a swarm's dead nodes until the swarm is taken down."""
+    record = state.load()
+    arguments = [str(state.path), record.engine_id]  # The path is for people who read `ps`.
     try:
         log = os.open(state.path / LOG_FILE, os.O_CREAT | os.O_APPEND | os.O_WRONLY, 0o600)
     except OSError:  # a full disk is no reason not to keep the swarm up
         log = os.open(os.devnull, os.O_WRONLY)
     try:
-        keeper = subprocess.Popen(
-            [sys.executable, "-m", KEEPER_MODULE, str(state.path)],
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=log,
-            start_new_session=True,
-        )
+        keeper = start_process(KEEPER_MODULE, arguments, record.label, folder=state.path, log=log)
     finally:
         os.close(log)
     left_running.append(keeper)
@@ -63,15 +61,21 @@ def start_keeper(state: StateFolder) -> None:
 class Keeper:
     """Restarts the nodes of one live swarm."""
 
-    def __init__(self, state: StateFolder) -> None:
-        self._state = state
+    def __init__(self) -> None:
+        """Keep the swarm whose folder is the current one."""
         self._restarts = Restarts()
         self._pids: dict[str, int] = {}
 
+    @property
+    def _state(self) -> StateFolder:
+        """The swarm's folder, under the name that it has now."""
+        folder = Path.cwd()
+        return StateFolder(folder.name, folder.parent)
+
     def run(self) -> None:
-        """Keep the swarm up until it is taken down."""
-        while self._state.exists:
-            with contextlib.suppress(NotFound, OSError):  # taken down, or out of descriptors
+        """Keep the swarm up while it has a folder."""
+        while Path("swarm.json").exists():
+            with contextlib.suppress(SimswarmError, OSError):  # just moved, or out of descriptors
                 self.poll()
             time.sleep(POLL_SECONDS)
 
@@ -137,5 +141,6 @@ def _log(text: str) -> None:
 
 
 if __name__ == "__main__":
-    path = Path(sys.argv[1])
-    Keeper(StateFolder(path.name, path.parent)).run()
+    *_, engine_id, label = sys.argv
+    Keeper().run()
+    end_swarm(label, engine_id, gently=False)

@@ -5,7 +5,9 @@
     partition, link, heal       in each node's transport
     unchanged   operator actions, docker command lines, notes
     container   with exit code 137: SIGKILL
-    refused     faults of images, disks and clocks; settings of simulated nodes and networks
+    refused     faults of images, disks and clocks; settings of simulated nodes and networks;
+                containers with power over the host, unless the user allows them
+    reported    settings that containers don't get (`live/container_settings.py`)
 
 Errors stop `live run`; warnings don't.
 
@@ -14,15 +16,24 @@ Not here: running it (`live.py`), what no run supports yet (`scenario/loading/su
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Iterator
 
 from simswarm.base.time import SECOND
+from simswarm.base.values import replace
+from simswarm.dockercli.commands.service import CreateCommand, UpdateCommand
+from simswarm.dockercli.errors import Refusal
+from simswarm.dockercli.spec_changes import ServiceChange, changed_service
+from simswarm.live.container_settings import ALLOW_FLAG, left_out, privileges
 from simswarm.live.engine import real_image
+from simswarm.live.supervisor.state import NODE_NAME, NODE_NAME_HINT
+from simswarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from simswarm.runner.simulation import asks_about_gossip
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.cluster import Network, NodeSettings
+from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.text.errors import Problem, sorted_problems
 from simswarm.scenario.text.positions import Path
 from simswarm.sim.traffic.requests import BY_PORT
@@ -53,14 +64,20 @@ _Finding = tuple[str, Path, str, str]
 """Code, place, message and hint."""
 
 
-def check_live(reading: Reading, has_image: Callable[[str], bool] | None) -> list[Problem]:
+def check_live(
+    reading: Reading, has_image: Callable[[str], bool] | None, *, allow_privileges: bool = False
+) -> list[Problem]:
     """List the parts of a scenario that can't run live (errors) or act differently (warnings).
 
     Args:
         reading: The scenario with its positions in the file.
         has_image: Tells if the engine has an image; None: there is no real engine.
+        allow_privileges: Containers may have power over the host.
     """
     found = [*_actions(reading.scenario), *_settings(reading.scenario)]
+    found += _left_out(reading.scenario)
+    if not allow_privileges:
+        found += _privileges(reading.scenario)
     found += _traffic(reading.scenario, has_engine=has_image is not None)
     if has_image is not None:
         found += _missing_images(reading.scenario, has_image)
@@ -68,6 +85,12 @@ def check_live(reading: Reading, has_image: Callable[[str], bool] | None) -> lis
     return sorted_problems(
         problem(code, message, path, hint, key=True) for code, path, message, hint in found
     )
+
+
+def live_differences(scenario: Scenario) -> list[str]:
+    """Return the warnings of `check_live` as texts, for a run's result."""
+    found = [*_actions(scenario), *_settings(scenario), *_left_out(scenario)]
+    return list(dict.fromkeys(message for code, _, message, _ in found if code.startswith("W")))
 
 
 def _actions(scenario: Scenario) -> Iterator[_Finding]:
@@ -89,7 +112,7 @@ def _actions(scenario: Scenario) -> Iterator[_Finding]:
                 yield "E401", path, message, "containers: run"
             case actions.Crash(graceful=True):
                 yield "E401", path, "a live node can only be killed", "lose: nothing"
-            case actions.Crash(lose="unsynced"):
+            case actions.Crash(lose="unsynced") if "lose" in event.action.model_fields_set:
                 message = "a killed process loses no writes: 'lose: unsynced' acts like 'nothing'"
                 yield "W401", path, message, ""
             case actions.ExitContainer(exit=code) if code != KILLED:
@@ -117,6 +140,9 @@ def _settings(scenario: Scenario) -> Iterator[_Finding]:
             yield "E402", path, "the duration of steps can't be set in live runs", ""
         if settings.clock != NodeSettings().clock:
             yield "E402", ("cluster", "nodes", name, "clock"), UNSUPPORTED_ACTIONS["clock"], ""
+    for name in names_of(scenario).nodes:
+        if not NODE_NAME.fullmatch(name):
+            yield "E402", ("cluster",), f"a live node can't be called '{name}'", NODE_NAME_HINT
     if scenario.images:
         message = "'images' has no effect live: real images behave as they do"
         yield "W401", ("images",), message, ""
@@ -136,9 +162,10 @@ def _traffic(scenario: Scenario, *, has_engine: bool) -> Iterator[_Finding]:
 
 def _missing_images(scenario: Scenario, has_image: Callable[[str], bool]) -> Iterator[_Finding]:
     available: dict[str, bool] = {}
-    for path, name in _images(scenario):
+    for path, service in _services(scenario):
+        name = service.task.container.image
         real = real_image(name, scenario.x_live.images)
-        if real not in available:
+        if name and real not in available:
             available[real] = has_image(real)
             if not available[real]:
                 suffix = f" (for {name})" if real != name else ""
@@ -146,15 +173,65 @@ def _missing_images(scenario: Scenario, has_image: Callable[[str], bool]) -> Ite
                 yield "E403", path, f"the engine has no image {real}{suffix}", hint
 
 
-def _images(scenario: Scenario) -> Iterator[tuple[Path, str]]:
-    """Yield every image that may run, with its path in the scenario."""
-    for service in scenario.services:
-        yield ("stack",), service.task.container.image
+def _privileges(scenario: Scenario) -> Iterator[_Finding]:
+    for path, service in _services(scenario):
+        if asked := privileges(service.task.container.options):
+            message = (
+                f"{_called(service.name)} asks for power over this machine: {', '.join(asked)}"
+            )
+            yield "E404", path, message, f"if you trust the file, pass {ALLOW_FLAG}"
+
+
+def _left_out(scenario: Scenario) -> Iterator[_Finding]:
+    for path, service in _services(scenario):
+        if settings := ", ".join(left_out(service.task)):
+            yield "W402", path, f"{_called(service.name)} runs live without {settings}", ""
+    for path, stack in _stacks(scenario):
+        for config in stack.config.services:
+            keys = [key for key, _ in config.unused if not key.startswith("x-")]
+            if config.oom_score_adj:
+                keys.append("oom_score_adj")
+            if keys:
+                listed = ", ".join(f"'{key}'" for key in keys)
+                yield "W402", path, f"{_called(config.name)} runs live without {listed}", ""
+
+
+def _called(service: str) -> str:
+    return f"service '{service}'" if service else "a service"
+
+
+def _stacks(scenario: Scenario) -> Iterator[tuple[Path, Stack]]:
+    """Yield every stack that may be deployed, with its path in the scenario."""
+    for stack in scenario.stack:
+        yield ("stack",), stack
     for index, event in enumerate(scenario.events):
-        path: Path = ("events", index, event.verb)
-        action = event.action
-        if isinstance(action, actions.Deploy):
-            for service in action.stack.services:
-                yield path, service.task.container.image
-        elif isinstance(action, actions.Update) and action.image is not None:
-            yield path, action.image
+        match event.action:
+            case actions.Deploy(stack=stack) | actions.Docker(stack=Stack() as stack):
+                yield ("events", index, event.verb), stack
+
+
+def _services(scenario: Scenario) -> Iterator[tuple[Path, ServiceSpec]]:
+    """Yield every service that may run, with its path in the scenario.
+
+    An update yields a service that has only what the update sets; its image may be empty.
+    """
+    for path, stack in _stacks(scenario):
+        for service in stack.services:
+            yield path, service
+    for index, event in enumerate(scenario.events):
+        path = ("events", index, event.verb)
+        match event.action:
+            case actions.Update(service=name, image=str(image)):
+                yield path, ServiceSpec(name, TaskSpec(ContainerSpec(image)))
+            case actions.Docker(parsed=(_, CreateCommand(spec=service))):
+                yield path, service
+            case actions.Docker(parsed=(_, UpdateCommand(name, change, rollback=False))):
+                with contextlib.suppress(Refusal):  # Docker refuses it, so it changes nothing.
+                    yield path, _additions(name, change)
+
+
+def _additions(name: str, change: ServiceChange) -> ServiceSpec:
+    """Apply what a change sets and adds to an empty service."""
+    lists = {path: replace(items, rm=()) for path, items in change.lists.items()}
+    empty = ServiceSpec(name, TaskSpec(ContainerSpec("")))
+    return changed_service(empty, replace(change, lists=lists))

@@ -1,15 +1,18 @@
 """Only the owner of a server can use it."""
 
 import http.client
+import resource
 import shutil
+import socket
 import ssl
 import subprocess
 import sys
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import pytest
 
 from simswarm.cli.app import run
+from simswarm.engineapi.server import MAX_CONNECTIONS
 from tests.engineapi.served import served
 
 
@@ -82,3 +85,19 @@ def test_tls_requires_a_certificate_of_the_client(tmp_path):
             ask("swarm.example")
         context.load_cert_chain(cert, key)
         assert (ask("swarm.example"), ask("evil.example")) == (200, 403)
+
+
+@pytest.mark.slow
+def test_idle_connections_lock_nobody_out():
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with served("--tcp", ":0") as running, ExitStack() as cleanup:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+        cleanup.callback(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
+        owner = running.connect()
+        idle = [
+            cleanup.enter_context(socket.create_connection(("127.0.0.1", running.port), 60))
+            for _ in range(MAX_CONNECTIONS + 200)
+        ]
+        assert status(http.client.HTTPConnection("127.0.0.1", running.port)) == 200
+        assert idle[0].recv(1) == b""
+        assert status(owner) == 200

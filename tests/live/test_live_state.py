@@ -18,6 +18,7 @@ from simswarm.base.errors import (
 )
 from simswarm.base.time import SECOND
 from simswarm.live.control import (
+    AllowPrivileges,
     CancelCall,
     ClientCall,
     Links,
@@ -32,7 +33,7 @@ from simswarm.live.control import (
     read_report,
 )
 from simswarm.live.supervisor.restarts import FIRST_DELAY, RESET_AFTER, Restarts
-from simswarm.live.supervisor.state import SOCKET_PATH_LIMIT, StateFolder
+from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.takedown import take_down
 from simswarm.live.system import SystemEntropy
 from simswarm.sim.network.faults import LinkFault
@@ -45,6 +46,7 @@ ORDERS: list[Order] = [
     ClientCall(1, "client", b"\x00\xff"),
     CancelCall(1),
     UseImages((("a", "b"),)),
+    AllowPrivileges(allowed=True),
     Stop(),
 ]
 
@@ -91,22 +93,13 @@ def test_a_name_that_is_no_folder_is_refused(tmp_path: Path, name: str) -> None:
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can give a folder away")
 def test_the_folder_of_another_user_is_left_alone(tmp_path: Path) -> None:
     state = StateFolder("x", tmp_path)
-    sockets = Path(state.create("none").sockets)
+    state.create("none")
     os.chown(state.path, 12345, 12345)
     with pytest.raises(FailedPrecondition, match="another user"):
         state.load()
     with pytest.raises(FailedPrecondition, match="another user"):
-        state.delete()
-    assert sockets.exists()
-
-
-def test_sockets_are_elsewhere_if_the_path_is_too_long_and_go_away_too(tmp_path: Path) -> None:
-    state = StateFolder("x", tmp_path / ("long" * 30))
-    sockets = Path(state.create("none").sockets)
-    assert sockets.is_dir()
-    assert len(str(sockets)) < SOCKET_PATH_LIMIT - 20
-    take_down(state)
-    assert not sockets.exists()
+        take_down(StateFolder("x", tmp_path))
+    assert state.exists
 
 
 def test_a_folder_whose_claim_was_interrupted_can_be_taken_down(tmp_path: Path) -> None:

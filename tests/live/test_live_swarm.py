@@ -310,8 +310,8 @@ events:
   - {at: 1s, image: {a: {healthy: never}}}
   - {at: 2s, container: {target: web.1, exit: 1}}
   - {at: 2s, container: {target: web.1, exit: 137}}
-  - {at: 3s, crash: leader}
-  - {at: 4s, crash: {target: leader, lose: nothing}}
+  - {at: 3s, crash: {target: leader, lose: unsynced}}
+  - {at: 4s, crash: leader}
   - {at: 5s, clock: {target: m1, jump: 1s}}
 """)
     assert [(code, line, column) for code, line, column, _ in found] == [

@@ -16,9 +16,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import signal
+import socket
 import subprocess
-import sys
+import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -42,13 +44,16 @@ from simswarm.live.control import (
 )
 from simswarm.live.node_process import BUG, MAX_LINE_BYTES, START_FAILED, STOPPED, TRACE_FAILED
 from simswarm.live.sharedkey import Endpoint
-from simswarm.live.supervisor.state import MODULE, StateFolder
+from simswarm.live.supervisor.processes import NODE_MODULE, start_process
+from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.takedown import is_running, left_running, send_signal
 from simswarm.live.traces import TraceReader
 
 CONNECT_SECONDS = 30.0
 """Maximum time from a process's start until its control socket is open."""
 _POLL_SECONDS = 0.02
+SOCKET_PATH_LIMIT = 100
+"""In bytes; the address of a Unix socket has room for 104 on macOS and 108 on Linux."""
 
 
 class Ending(NamedTuple):
@@ -124,16 +129,12 @@ class LiveHost:
         self.boot_number += 1
         config_file = self._state.write_config(self.name, write_config(self.process_config))
         self._state.mark_stopped(self.name, stopped=False)
-        Path(self.process_config.socket).unlink(missing_ok=True)
+        (self._state.path / self.process_config.socket).unlink(missing_ok=True)
         self._state.note(starting=self.name, boot=self.boot_number)
         with (self._state.node(self.name) / "log").open("ab") as log:
-            self._child = subprocess.Popen(
-                [sys.executable, "-m", MODULE, str(config_file)],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                # Ctrl-C in the supervisor's terminal must not reach the nodes.
-                start_new_session=True,
+            label, folder = self.process_config.swarm, self._state.path
+            self._child = start_process(
+                NODE_MODULE, [str(config_file)], label, folder=folder, log=log.fileno()
             )
         self.pid = self._child.pid
         self.up, self.should_run = True, True
@@ -270,8 +271,8 @@ class LiveHost:
     async def _connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         while True:
             with contextlib.suppress(OSError):
-                path = self.process_config.socket
-                return await asyncio.open_unix_connection(path, limit=MAX_LINE_BYTES)
+                connection = _connect_to(self._state.path / self.process_config.socket)
+                return await asyncio.open_unix_connection(sock=connection, limit=MAX_LINE_BYTES)
             await asyncio.sleep(_POLL_SECONDS)
 
     def _disconnect(self) -> None:
@@ -289,3 +290,20 @@ class LiveHost:
         self.trace.close()
         if self._child is not None and self._child.poll() is None:
             left_running.append(self._child)
+
+
+def _connect_to(path: Path) -> socket.socket:
+    """Connect to a Unix socket without waiting, however long its path is.
+
+    Raises:
+        OSError: nobody accepts connections there.
+    """
+    with contextlib.ExitStack() as cleanup:
+        if len(os.fsencode(path)) > SOCKET_PATH_LIMIT:
+            link = Path(cleanup.enter_context(tempfile.TemporaryDirectory()), "socket")
+            link.symlink_to(path)
+            path = link
+        connection = cleanup.enter_context(socket.socket(socket.AF_UNIX))
+        connection.setblocking(False)
+        connection.connect(str(path))
+        return socket.socket(fileno=connection.detach())

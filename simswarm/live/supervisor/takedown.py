@@ -4,9 +4,10 @@ It needs only the swarm's folder and labels. So it works without the supervisor 
 swarm, after Ctrl-C, a crash or a reboot, and can be repeated.
 
 Invariants:
-    I1. Only processes with this folder in their command line and containers with this swarm's label
-        are touched.
+    I1. Only processes and containers with this swarm's label are touched, and only files in its
+        folder. `StateFolder.load` makes sure that the label is the folder's own.
     I2. Processes are ended first, so that no node creates containers while they are removed.
+    I3. The folder is deleted only when no process and no container is left.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from simswarm.base.engine import ContainerConfig
 from simswarm.base.errors import Unavailable
 from simswarm.base.extras import MissingExtra, needed_by
 from simswarm.base.values import Value
+from simswarm.live.supervisor.processes import keeper_processes, node_processes
 from simswarm.live.supervisor.state import StateFolder
 
 if TYPE_CHECKING:
@@ -31,6 +33,8 @@ if TYPE_CHECKING:
 
 STOP_SECONDS = 5.0
 """Time that processes have to end by themselves."""
+KILL_SECONDS = 30.0
+"""Time that processes have to end after SIGKILL; one that waits for a disk may never do so."""
 
 
 left_running: list[subprocess.Popen[bytes]] = []
@@ -52,41 +56,51 @@ def take_down(state: StateFolder, *, keep: bool = False, gently: bool = True) ->
 
     Raises:
         NotFound: no such swarm.
+        FailedPrecondition: the folder can't be trusted (`StateFolder.load`).
     """
-    if state.path.exists() and not state.exists:  # Its supervisor died while it created the folder.
-        state.delete()
+    if state.known is None and state.delete_unfinished():
         return TakenDown(0, 0)
-    record = state.load()
-    processes = _end_processes(state, gently=gently)
-    containers, warning = 0, ""
-    if record.engine == "docker":
-        try:
-            containers = remove_containers(record.label)
-        except (Unavailable, MissingExtra) as error:
-            warning = f"containers labelled simswarm.swarm={record.label} may be left: {error}"
-    if not warning and not keep:
+    record = state.known or state.load()
+    ended = end_swarm(record.label, record.engine_id, gently=gently)
+    if not ended.warning and not keep:
         state.delete()
-    return TakenDown(processes, containers, warning)
+        if node_processes(record.label):  # A run that is under way has just started one.
+            return end_swarm(record.label, record.engine_id, gently=False)
+    return ended
 
 
-def _end_processes(state: StateFolder, *, gently: bool) -> int:
-    while keepers := state.keepers():  # Keepers first, because they restart nodes.
-        for pid in keepers:
-            send_signal(pid, signal.SIGKILL)
-        time.sleep(0.01)
-    found = state.processes()
-    for pid in found:
-        signals = [signal.SIGCONT, signal.SIGTERM] if gently else [signal.SIGKILL]
-        for number in signals:
-            send_signal(pid, number)
-    limit = time.monotonic() + STOP_SECONDS
-    while state.processes():
-        if time.monotonic() > limit:
-            for pid in state.processes():
+def end_swarm(label: str, engine_id: str, *, gently: bool = True) -> TakenDown:
+    """End a swarm's processes and remove its containers; `engine_id` is empty if it has none."""
+    processes = len(node_processes(label))
+    if left := _end_processes(label, gently=gently):
+        pids = ", ".join(map(str, left))
+        return TakenDown(max(0, processes - len(left)), 0, f"these processes don't end: {pids}")
+    try:
+        return TakenDown(processes, _remove_containers(label, engine_id) if engine_id else 0)
+    except (Unavailable, MissingExtra) as error:
+        warning = f"containers labelled simswarm.swarm={label} may be left: {error}"
+        return TakenDown(processes, 0, warning)
+
+
+def _end_processes(label: str, *, gently: bool) -> list[int]:
+    """End a swarm's processes; return those that are left."""
+    for pid in keeper_processes(label):  # Keepers first, because they restart nodes.
+        send_signal(pid, signal.SIGKILL)
+    kill_at = time.monotonic()
+    if gently:
+        kill_at += STOP_SECONDS
+        for pid in node_processes(label):
+            send_signal(pid, signal.SIGCONT)
+            send_signal(pid, signal.SIGTERM)
+    while left := [*keeper_processes(label), *node_processes(label)]:
+        if time.monotonic() > kill_at + KILL_SECONDS:
+            break
+        if time.monotonic() >= kill_at:
+            for pid in left:
                 send_signal(pid, signal.SIGKILL)
         time.sleep(0.02)
     collect_children()
-    return len(found)
+    return left
 
 
 def collect_children() -> None:
@@ -112,14 +126,25 @@ def is_running(pid: int) -> bool:
     return status.rpartition(b")")[2].split()[0] != b"Z"
 
 
-def remove_containers(label: str) -> int:
-    """Remove all containers of a swarm and return their number.
+def current_engine_id() -> str:
+    """Return the id of the Docker engine.
 
     Raises:
         Unavailable: there is no engine.
     """
     with _containers() as containers:
-        return containers.remove(label)
+        return containers.engine_id()
+
+
+def _remove_containers(label: str, engine_id: str) -> int:
+    with _containers() as containers:
+        removed = containers.remove(label)
+        if containers.engine_id() != engine_id:
+            raise Unavailable(
+                "the swarm was started on another engine; set DOCKER_HOST as it was then, or "
+                "delete the swarm's folder if that engine is gone"
+            )
+        return removed
 
 
 def kill_containers(label: str, node: str) -> list[ContainerConfig]:

@@ -36,6 +36,7 @@ from simswarm.base.records import frame_file
 from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.base.values import replace
 from simswarm.live.control import (
+    AllowPrivileges,
     Answer,
     Links,
     Listening,
@@ -49,8 +50,9 @@ from simswarm.live.control import (
 from simswarm.live.faults import HEALTHY, LinkTable
 from simswarm.live.supervisor.following import STALL, TraceFollower, Unobserved
 from simswarm.live.supervisor.host import CONNECT_SECONDS, Ending, LiveHost
+from simswarm.live.supervisor.notes import RepeatedNotes
 from simswarm.live.supervisor.restarts import Restarts
-from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.supervisor.state import NodeRecord, StateFolder
 from simswarm.live.supervisor.takedown import kill_containers, kill_task
 from simswarm.live.traces import Applied, Entry, Observed, Seen
 from simswarm.live.watch import RaftSeen
@@ -83,6 +85,8 @@ class LiveWorld(BaseWorld[LiveHost]):
         """Connect to a swarm; `level` is the trace level of nodes that are added."""
         self.state = state
         self.record = state.load()
+        state.refuse_special_files()
+        configs = [state.process_config(self.record, node) for node in self.record.nodes]
         # The trace of a swarm that is up already is read from its beginning.
         env = SimEnvironment(0 if self.record.origin else time.monotonic_ns() - LAG)
         self.observers: list[RecordSink] = []
@@ -98,19 +102,22 @@ class LiveWorld(BaseWorld[LiveHost]):
         """Called with the time and description of each fault that this machine has caused."""
         self.last_host_fault = ""
         """The last fault that this machine has caused."""
+        self.host_faults = RepeatedNotes()
+        """All faults that this machine has caused since the swarm was up."""
         self._following = TraceFollower(self.hosts, self.add_entry, self._record_host_fault)
         self._restarts = Restarts()
         self.resources = contextlib.ExitStack()
         """Closed with this world."""
         self._last_turn = 0
-        self._images: dict[str, str] = {}
+        self._container_orders: tuple[UseImages | AllowPrivileges, ...] = ()
+        """Sent to every process that this supervisor starts or takes over."""
         self._level = level
         self._loop = asyncio.new_event_loop()
         self._loop.set_exception_handler(self._on_bug)
         self._failure: BaseException | None = None
         self._starting: dict[str, None] = {}
         self._next_check: Instant = 0
-        for config in self.record.nodes:
+        for config in configs:
             self._adopt(config)
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
@@ -121,25 +128,21 @@ class LiveWorld(BaseWorld[LiveHost]):
         `identity` is the record of the identity file, for a node that has its certificates already
         (`node/credentials.py`).
         """
+        node = NodeRecord(self._with_gossip(config), self._level)
+        process = self.state.process_config(self.record, node)
+        self.state.node(config.name)
         if identity:
             folder = self.state.disk_folder(config.name)
             folder.mkdir(parents=True, exist_ok=True, mode=0o700)
             (folder / IDENTITY_FILE).write_bytes(frame_file((identity,)))
-        process = ProcessConfig(
-            swarm=self.record.label,
-            node=self._with_gossip(config),
-            folder=str(self.state.node(config.name)),
-            socket=f"{self.record.sockets}/{config.name}.sock",
-            engine=self.record.engine,
-            level=self._level,
-        )
-        self._save(nodes=(*self.record.nodes, process))
+        self._save(nodes=(*self.record.nodes, node))
         return self._adopt(process)
 
     def _use(self, config: NodeConfig) -> None:
         host = self.host(config.name)
         host.use(replace(host.process_config, node=self._with_gossip(config)))
-        self._save(nodes=tuple(host.process_config for host in self.hosts.values()))
+        configs = [host.process_config for host in self.hosts.values()]
+        self._save(nodes=tuple(NodeRecord(config.node, config.level) for config in configs))
 
     def _with_gossip(self, config: NodeConfig) -> NodeConfig:
         """Turn gossip on if containers are real, because published ports need it."""
@@ -174,6 +177,7 @@ class LiveWorld(BaseWorld[LiveHost]):
                 host.trace.skip()
             if name in running:
                 host.attach(self._loop, running[name])
+                self._send_container_orders(host)
         return [name for name in self.hosts if name not in running]
 
     def boot(self, name: str) -> bool:
@@ -194,7 +198,7 @@ class LiveWorld(BaseWorld[LiveHost]):
             return True
         kind = "process.restart" if host.boot_number > 1 else "process.boot"
         self._fault(name, kind, boot=host.boot_number)
-        host.send(self._use_images())
+        self._send_container_orders(host)
         self._starting[name] = None
         return True
 
@@ -259,14 +263,17 @@ class LiveWorld(BaseWorld[LiveHost]):
     def use_profile(self, profile: object) -> None:
         """Do nothing: the network is this machine's."""
 
-    def use_images(self, images: Mapping[str, str]) -> None:
-        """Set the real images to run in place of those in services' specs, on all nodes."""
-        self._images = dict(images)
+    def configure_containers(self, images: Mapping[str, str], *, allow_privileges: bool) -> None:
+        """Tell all nodes which real images replace those in services' specs, and whether
+        containers may have power over the host."""
+        replacements = UseImages(tuple(sorted(images.items())))
+        self._container_orders = (replacements, AllowPrivileges(allow_privileges))
         for host in self.hosts.values():
-            host.send(self._use_images())
+            self._send_container_orders(host)
 
-    def _use_images(self) -> UseImages:
-        return UseImages(tuple(sorted(self._images.items())))
+    def _send_container_orders(self, host: LiveHost) -> None:
+        for order in self._container_orders:
+            host.send(order)
 
     async def _kill_containers(self, name: str) -> None:
         work = self._loop.run_in_executor(None, kill_containers, self.record.label, name)
@@ -425,7 +432,7 @@ class LiveWorld(BaseWorld[LiveHost]):
         self._fault(host.name, "process.crash", lose="nothing", reason=ending.reason)
         self._ended(host)
         if not self.state.exists:
-            raise Unobserved(f"the live swarm '{self.record.name}' was taken down")
+            raise Unobserved(f"the live swarm '{self.record.name}' was taken down or moved")
         if ending.is_trace_incomplete or host.trace.is_torn:
             raise Unobserved(f"the trace of {host.name} ends early: {ending.reason}")
         if ending.was_stopped or self.state.is_stopped(host.name):
@@ -443,8 +450,10 @@ class LiveWorld(BaseWorld[LiveHost]):
         """Record a fault that this machine has caused."""
         self.last_host_fault = text
         if self._recorder.origin is not None:
-            self.observe("", "live.host_fault", text=text)
-            self.on_host_fault(time.monotonic_ns() - self.origin, text)
+            at = time.monotonic_ns() - self.origin
+            if self.host_faults.add(text, at):
+                self.observe("", "live.host_fault", text=text)
+            self.on_host_fault(at, text)
 
     def missing(self) -> list[str]:
         """Return the nodes that should run but don't."""

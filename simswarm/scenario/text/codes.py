@@ -113,7 +113,11 @@ LIVE_EXPLANATIONS: dict[str, str] = {
     "processes on this machine; use events for faults.",
     "E403": "The engine does not have the image, and nothing is pulled. Load it, or name another "
     "one that stands in for it under x-live.",
+    "E404": "Added capabilities, sysctls and some ulimits give a container power over the machine "
+    "that runs it. Pass --allow-privileges only for a file that you trust.",
     "W401": "A live run carries this out in another way than a simulated one, or without effect.",
+    "W402": "A live container doesn't get this setting. Without its volumes it starts with the "
+    "image's files, and what it writes is lost with it.",
 }
 """Codes of `live check`."""
 
