@@ -149,7 +149,9 @@ class TasksAreSpreadEvenly(HistoryInvariant):
             return
         tree = _Tree(nodes, levels, on_nodes)
         chosen = max((id for id in tasks if id in nodes), key=tree.task_counts, default="")
-        for id in nodes if chosen else ():
+        if not chosen:
+            return
+        for id in nodes:
             task = tasks[chosen][-1]
             depth = tree.first_differing_level(chosen, id)
             here, there = tree.place(chosen, depth), tree.place(id, depth)

@@ -98,11 +98,12 @@ def format_inspect(
             raise NotInspected(failed[0])
         return "\n".join(map(describe, found))
     shown, form = [], parsed.last("format")
-    for item in found if form else ():
-        try:
-            shown.append(render(form or "", Struct(_TYPES[kind], item) if kind in _TYPES else item))
-        except BadTemplate as error:
-            failed.append(template_error(error))
+    if form:
+        for item in found:
+            try:
+                shown.append(render(form, Struct(_TYPES[kind], item) if kind in _TYPES else item))
+            except BadTemplate as error:
+                failed.append(template_error(error))
     output = "\n".join(shown) if form else json.dumps(found, indent=4, ensure_ascii=False)
     if failed:
         raise NotInspected(_status(kind, "\n".join(failed), 1), output)

@@ -130,7 +130,8 @@ def changed_service(
     networks = partial(_networks, ids=network_ids or {})
     for path, items in change.lists.items():
         spec = edit_field(spec, path, _EDITS.get(path, networks), items)
-    spec = edit_field(spec, "task.force_update", operator.add, change.force)
+    if change.force:
+        spec = edit_field(spec, "task.force_update", operator.add, 1)
     if change.replicas is None:
         return spec
     if not isinstance(spec.mode, Replicated):

@@ -156,8 +156,9 @@ def _syntax_error(error: json.JSONDecodeError) -> str:
     rest = error.doc[error.pos :]
     if not rest or error.msg.startswith("Unterminated"):
         return "unexpected EOF"
-    for literal in ("null", "true", "false") if error.msg == "Expecting value" else ():
-        for found, expected in zip(rest, literal, strict=False) if rest[0] == literal[0] else ():
+    literal = {"n": "null", "t": "true", "f": "false"}.get(rest[0])
+    if literal is not None and error.msg == "Expecting value":
+        for found, expected in zip(rest, literal, strict=False):
             if found != expected:
                 return f"invalid character '{found}' in literal {literal} (expecting '{expected}')"
     places = (place for start, place in _SYNTAX_ERRORS.items() if error.msg.startswith(start))

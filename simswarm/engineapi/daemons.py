@@ -221,8 +221,9 @@ class Engines:
         if container is None:
             return  # a client has removed it
         state = container.state
-        for network in _networks_of(host, state) if action == "start" else ():
-            daemon.connect(container, network, host.wall(now))
+        if action == "start":
+            for network in _networks_of(host, state):
+                daemon.connect(container, network, host.wall(now))
         if action == "die" and state.sigterm_at is not None:
             daemon.report("kill", state, host.wall(state.sigterm_at), signal="15")
         more = {"signal": "9"} if action == "kill" else {}

@@ -144,8 +144,11 @@ class SwarmCopy:
         stack = self._stack()
         files = {SCENARIO_FILE: as_file(self._scenario(stack)).encode()}
         files[STACK_FILE] = _quote_booleans(as_file(_escaped(stack))).encode()
-        for config in self._snapshot.configs if self._with_configs else ():
-            files[_config_file(config["Spec"]["Name"])] = base64.b64decode(config["Spec"]["Data"])
+        if self._with_configs:
+            for config in self._snapshot.configs:
+                files[_config_file(config["Spec"]["Name"])] = base64.b64decode(
+                    config["Spec"]["Data"]
+                )
         return files
 
     # ── the scenario ─────────────────────────────────────────────────────────────────────────

@@ -70,8 +70,9 @@ def drop_newer_fields(body: Json, api_version: tuple[int, ...]) -> None:
         ((1, 41), task.get("Resources", {}).get("Limits", {}), ("Pids",)),
         ((1, 41), body["Mode"], ("ReplicatedJob", "GlobalJob")),
     ):
-        for key in keys if api_version < since else ():
-            parent.pop(key, None)
+        if api_version < since:
+            for key in keys:
+                parent.pop(key, None)
 
 
 def enum_field(

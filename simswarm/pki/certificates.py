@@ -238,7 +238,9 @@ def issuer_in(trust: bytes, key: bytes) -> tuple[bytes, bytes]:
     Raises:
         InvalidSpec: `trust` doesn't contain certificates.
     """
-    for root in parse_chain(trust) if trust else ():
+    if not trust:
+        return b"", b""
+    for root in parse_chain(trust):
         if x509.SubjectKeyIdentifier.from_public_key(root.public_key()).digest == key:
             form = serialization.PublicFormat.SubjectPublicKeyInfo
             public = root.public_key().public_bytes(serialization.Encoding.DER, form)

@@ -351,9 +351,10 @@ class EventExecutor:
     def _end_fault(self, event: Event, fault: int) -> None:
         """End a fault. A node that had stopped because of its disk boots again."""
         nodes = self._machine_faults.end(fault)
-        for name in nodes if isinstance(event.action, actions.DiskFault) else ():
-            if name in self._view.truth.halted and self._machine_faults.has_healthy_disk(name):
-                self._boot(event, name)
+        if isinstance(event.action, actions.DiskFault):
+            for name in nodes:
+                if name in self._view.truth.halted and self._machine_faults.has_healthy_disk(name):
+                    self._boot(event, name)
 
     # ── network ──────────────────────────────────────────────────────────────────────────────
 

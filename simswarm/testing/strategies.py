@@ -156,8 +156,10 @@ def _events(
 
 def _draw_events(choose: Chooser, kinds: tuple[Kind, ...], maximum: int) -> list[Event]:
     """Draw events of these kinds, each of them at some time or not at all."""
+    if not kinds:
+        return []
     found = []
-    for _ in range(choose.number(0, maximum)) if kinds else ():
+    for _ in range(choose.number(0, maximum)):
         off = not choose.draw(st.booleans())
         slot, kind = choose.number(0, SLOTS), choose.among(*kinds)
         event = kind(choose)

@@ -131,7 +131,8 @@ def _change_container(parsed: Parsed, context: CommandContext) -> Script[str]:
     if any("=" not in option for text in parsed.all("driver-opt") for option in text.split(",")):
         raise Refusal("invalid key/value pair format in driver options")
     result = yield ListTasks()
-    for task in result.tasks if isinstance(result, TaskList) else ():
+    tasks = result.tasks if isinstance(result, TaskList) else ()
+    for task in tasks:
         status = task.status.container
         if status is not None and container in (task.name, status.id, status.id[:SHORT_ID]):
             raise Refusal(
@@ -157,7 +158,8 @@ def _prune(parsed: Parsed, context: CommandContext) -> Script[str]:
             del context.local_networks[name]
             said.append(name)
     found = yield ListNetworks()
-    for network in found.networks if isinstance(found, NetworkList) else ():
+    networks = found.networks if isinstance(found, NetworkList) else ()
+    for network in networks:
         if network.spec.ingress or network.spec.is_predefined:
             continue
         if select([network_json(network)], parsed.filters, known):

@@ -140,7 +140,7 @@ def _prefix(logs: LogLines, names: Mapping[str, str], parsed: Parsed, width: int
         task += f".{logs.task_id if parsed.is_set('no-trunc') else logs.task_id[:SHORT_ID]}"
     padding = " " * (width - len(str(logs.slot)))
     # the details are all in the name already: what is left of them is a space
-    details = " " * parsed.is_set("details")
+    details = " " if parsed.is_set("details") else ""
     return f"{task}@{names.get(logs.node_id, logs.node_id)}{padding}    | {details}"
 
 

@@ -35,7 +35,7 @@ def _options(request: ApiRequest, *, is_of_swarm: bool) -> LogOptions:
     if not (request.flag("stdout") or request.flag("stderr")):
         status = 500 if is_of_swarm else 400
         raise ApiError(status, "Bad parameters: you must choose at least one stream")
-    since = request.instant("since", "could not parse since timestamp: " * is_of_swarm)
+    since = request.instant("since", "could not parse since timestamp: " if is_of_swarm else "")
     text, tail = request.query("tail"), request.count("tail")
     if is_of_swarm and tail is None and text not in ("", "all"):
         if text.startswith("-") and text[1:].isdecimal():

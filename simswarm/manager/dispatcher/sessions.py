@@ -226,7 +226,8 @@ class AssignmentStream:
             # the node has released it, as it was told before
             known = self._volumes.pop(volume.id, None)
             modified = known is not None and self._release(volume.id, secrets)
-            self.modifications += modified
+            if modified:
+                self.modifications += 1
             return modified
         if self._volumes.get(volume.id) is publication.state:
             return False

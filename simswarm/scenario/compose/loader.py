@@ -163,9 +163,10 @@ def _version(content: Mapping[str, Any], client: Client) -> str:
 
 def _services(content: Mapping[str, Any]) -> Iterator[tuple[str, Mapping[str, Any]]]:
     services = content.get("services")
-    for name, service in services.items() if isinstance(services, Mapping) else ():
-        if isinstance(service, Mapping):
-            yield name, service
+    if isinstance(services, Mapping):
+        for name, service in services.items():
+            if isinstance(service, Mapping):
+                yield name, service
 
 
 def _explained(keys: Iterable[str], reasons: Mapping[str, str]) -> str:
@@ -204,7 +205,9 @@ def _limit_ports(content: Mapping[str, Any]) -> None:
     count = 0
     for name, service in _services(content):
         ports = service.get("ports")
-        for entry in ports if isinstance(ports, list) else ():
+        if not isinstance(ports, list):
+            continue
+        for entry in ports:
             count += sum(abs(int(end) - int(start)) for start, end in _RANGE.findall(str(entry)))
             if count > MOST_PORTS:
                 message = f"more than {MOST_PORTS:,} published ports are not supported"

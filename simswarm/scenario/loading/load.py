@@ -320,7 +320,9 @@ class _Loader:
         """Check that every value of a sweep's grid is valid at its path."""
         sweep = reading.scenario.sweep
         found: list[Problem] = []
-        for path in sweep.grid if sweep is not None else ():
+        if sweep is None:
+            return found
+        for path in sweep.grid:
             values = reading.value(("sweep", "grid", path))
             for index, value in enumerate(values if isinstance(values, list) else []):
                 where: Path = ("sweep", "grid", path, index)
