@@ -26,7 +26,6 @@ from time import process_time
 from benchmarks.machine import bare_calls, describe, pin
 from simswarm.base.time import SECOND
 from simswarm.base.values import replace
-from simswarm.campaign.executor import collect_seldom
 from simswarm.hunt.draw import plan_of
 from simswarm.hunt.plan import Crash, Fault, Isolate, Pause, Plan
 from simswarm.hunt.run import Outcome, play
@@ -231,7 +230,6 @@ def main() -> None:
     parser.add_argument("--out", type=Path, default=Path("results/members.md"))
     args = parser.parse_args()
     pin()
-    collect_seldom()
     play(plan(10, 100))
     oracles = share_of_oracles(args.seconds, args.rounds)
     text = page(rows_of(args.seconds, args.rounds), oracles)

@@ -33,7 +33,6 @@ from benchmarks.running import ROOT
 from benchmarks.sampling import Sampler
 from benchmarks.swarms import CALL_TIMEOUT, Swarm
 from simswarm.base.time import SECOND, Duration
-from simswarm.campaign.executor import collect_seldom
 from simswarm.model.objects import Node, NodeState, Service, Task, TaskState
 from simswarm.model.specs import (
     ContainerSpec,
@@ -184,7 +183,6 @@ def measure(workers: int, tasks: int) -> Measurement:
     Raises:
         RuntimeError: a phase does not end, or an invariant is violated.
     """
-    collect_seldom()  # as in sweeps; else garbage collection would slow down a random phase
     large = LargeSwarm(workers, tasks)
     world, phases = large.world, []
     for name, begin, is_over in large.phases():

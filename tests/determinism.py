@@ -17,7 +17,6 @@ condition is also changed alone, which shows the cause of a difference.
 from __future__ import annotations
 
 import argparse
-import gc
 import io
 import json
 import os
@@ -228,7 +227,6 @@ def main() -> int:
     files = options.files or shipped()
     if options.job == "matrix":
         return matrix(files)
-    gc.set_threshold(200_000)  # as the command line does
     print(json.dumps({file: JOBS[options.job](file, options) for file in files}))
     return 0
 

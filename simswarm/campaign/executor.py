@@ -18,7 +18,6 @@ Not here: the jobs (`job.py`, `hunt/search.py`).
 from __future__ import annotations
 
 import contextlib
-import gc
 import multiprocessing
 import os
 import signal
@@ -137,12 +136,7 @@ def _run_in_worker(
     if identity() != expected:
         raise FailedPrecondition(f"a worker has {identity()}; here is {expected}: update it")
     with _one_at_a_time:
-        thresholds = gc.get_threshold()  # a Dask worker may do other people's jobs, too
-        collect_seldom()
-        try:
-            return function(*args, **kwargs)
-        finally:
-            gc.set_threshold(*thresholds)
+        return function(*args, **kwargs)
 
 
 def open_workers(
@@ -181,7 +175,6 @@ def process_pool(count: int | None = None, *, fork: bool = False) -> Workers:
     """
     count = count or os.cpu_count() or 1
     if fork and sys.platform == "linux" and threading.active_count() == 1:
-        gc.freeze()  # a collection in a worker would copy every page
         pool = ProcessPoolExecutor(count, multiprocessing.get_context("fork"), _init_worker)
         pool.submit(identity)  # forks all workers now, before a progress bar starts its thread
         return Workers(pool, count)
@@ -198,7 +191,6 @@ def _init_worker() -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     threading.Thread(target=_end_with_parent, daemon=True).start()
-    collect_seldom()
 
 
 def _end_with_parent() -> None:
@@ -207,12 +199,6 @@ def _end_with_parent() -> None:
     if parent is not None:
         wait([parent.sentinel])
         os._exit(1)
-
-
-def collect_seldom() -> None:
-    """Run Python's garbage collector less often: runs leave few cycles, and the search takes a
-    tenth of the time."""
-    gc.set_threshold(20_000, 20, 100)
 
 
 # ── a cluster ────────────────────────────────────────────────────────────────────────────────

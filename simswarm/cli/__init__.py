@@ -7,11 +7,9 @@ stdout. `exits` turns errors into exit codes.
 
 from __future__ import annotations
 
-import gc
 import io
 import os
 import sys
-from contextlib import suppress
 
 
 def main() -> None:
@@ -24,8 +22,6 @@ def main() -> None:
 
         print(f"simswarm {__version__} (engine {ENGINE})")
         return
-    # Imports create some 100,000 objects and runs leave few cycles: short runs need no collection.
-    gc.set_threshold(200_000)
     # pydantic would look through all installed packages for plugins of its own
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")
     # numpy would start a thread for each core, which spins for 0.07 s and is never needed
@@ -34,13 +30,7 @@ def main() -> None:
     from simswarm.cli.state import state
 
     state.owns_process = True
-    code = run(sys.argv[1:])
-    if "multiprocessing.resource_tracker" in sys.modules:
-        sys.exit(code)  # workers that weren't forked have semaphores, which a normal exit removes
-    with suppress(OSError):
-        sys.stdout.flush()
-        sys.stderr.flush()
-    os._exit(code)  # freeing every object would take a tenth of a short run
+    sys.exit(run(sys.argv[1:]))
 
 
 def _prepare_streams() -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import signal
 import threading
 from collections.abc import Iterator, Mapping, Sequence
@@ -213,8 +212,6 @@ def perform(
     from simswarm.runner.runner import ScenarioRunner
 
     show.header(scenario, scenario.seed if seed is None else seed, predict=predict)
-    if state.owns_process:
-        gc.freeze()  # searching the imported objects for garbage would take 3 % of a short run
     with activity("creating the machines"):
         runner = ScenarioRunner(scenario, seed=seed, until=until, views=True)
     is_formed, done = False, None

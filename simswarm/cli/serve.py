@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import math
 import re
 import shlex
@@ -67,7 +66,6 @@ def serve(
         _check_writable(record, scenario.file if file else "")
     say(f"starting {scenario.cluster.managers + scenario.cluster.workers} nodes")
     with closing(Session(scenario, factor)) as session:
-        gc.freeze()  # a full collection of a large swarm would delay an answer
         server = Server(session, addresses)
         try:
             server.run(lambda: _announce(addresses, server.tcp_port))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -81,19 +80,8 @@ def sweep(
             say("the same command continues")
             running.write()
             raise
-        if state.owns_process:
-            _do_without_numpy()
         written = running.write()
     _report(running, written, repeat_arguments(file, set, env, env_file))
-
-
-def _do_without_numpy() -> None:
-    """Keep pyarrow from importing numpy and pandas, which takes twice as long as its own import.
-
-    It needs neither to write a table. No later import of numpy succeeds in this process.
-    """
-    if "numpy" not in sys.modules:
-        sys.modules["numpy"] = None  # type: ignore[assignment]  # Python's way to refuse a module
 
 
 def read_seeds(text: str | None) -> list[int] | None:

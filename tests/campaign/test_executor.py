@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import json
 import os
 import shutil
@@ -89,17 +88,6 @@ def where() -> int:
 def small_sweep(folder: Path) -> Sweep:
     scenario = load_scenario(find_scenario("leader-crash"), {"until": "25s"}, runnable=True)
     return Sweep(plan(scenario, range(1, 9)), folder)
-
-
-def test_jobs_collect_garbage_seldom_and_leave_the_workers_settings_alone():
-    before = gc.get_threshold()
-    gc.set_threshold(700)
-    try:
-        with Workers(ThreadPoolExecutor(1), 1) as workers:
-            assert workers.submit(gc.get_threshold).result()[0] > 700
-        assert gc.get_threshold()[0] == 700
-    finally:
-        gc.set_threshold(*before)
 
 
 @pytest.mark.slow
