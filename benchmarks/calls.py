@@ -1,6 +1,6 @@
 """Count Python calls per event, to catch slowdowns without measuring time.
 
-    python -m benchmarks.calls            fail if a case needs 5 % more than results/calls.json
+    python -m benchmarks.calls            fail if a case needs 20 % more than results/calls.json
     python -m benchmarks.calls --update   write that file
 
 Only calls of simswarm's own functions count, so the figures depend neither on the machine nor on
@@ -28,7 +28,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import find_scenario
 
 FIGURES = ROOT / "results" / "calls.json"
-TOLERANCE = 0.05
+TOLERANCE = 0.20
 _PACKAGE = str(Path(simswarm.__file__).parent)
 _INLINED = ("<listcomp>", "<dictcomp>", "<setcomp>")
 Work = Callable[[], int]

@@ -23,6 +23,7 @@ from simswarm.model.specs import (
     ServiceSpec,
     TaskSpec,
 )
+from simswarm.runner.runner import LARGE_SWARM_NODES
 from simswarm.sim.machine.clock import WALL_EPOCH
 from simswarm.sim.network.faults import LinkFault
 from simswarm.sim.network.profiles import lan
@@ -48,6 +49,7 @@ class Swarm:
         self, managers: int, workers: int, *, tick: Duration = SECOND, watched: bool = True
     ) -> None:
         self.world = World(SEED, profile=lan())
+        self.world.object_pool.is_on = managers + workers >= LARGE_SWARM_NODES
         self.monitor: Monitor | None = None
         self.violations: list[str] = []
         if watched:

@@ -112,10 +112,6 @@ class Phase(Enum):
     OPEN = 3
 
 
-_WAITING, _OPEN = Phase.WAITING, Phase.OPEN
-"""Looking up an enum's member is slow before Python 3.12."""
-
-
 class SessionOwner(Protocol):
     """Callbacks of a session to its agent."""
 
@@ -208,7 +204,7 @@ class Session:
 
     def on_timer(self) -> None:
         """Handle the session's timer; its meaning depends on the phase (I1)."""
-        if self.phase is _WAITING:
+        if self.phase is Phase.WAITING:
             self._open()
         elif self.phase is Phase.OPENING:
             self.close("session initiation timed out")
@@ -223,7 +219,7 @@ class Session:
             self.close("connection lost")
 
     def receive(self, source: Address, message: dispatcher.ToAgent) -> None:
-        if source != self.target or self.phase is _WAITING:
+        if source != self.target or self.phase is Phase.WAITING:
             return
         # The most frequent messages first, and without `match`, which is slow for these classes.
         if type(message) is dispatcher.HeartbeatReply:
@@ -252,7 +248,7 @@ class Session:
     # ── parts ────────────────────────────────────────────────────────────────────────────────
 
     def _is_current(self, session_id: str) -> bool:
-        return self.phase is _OPEN and session_id == self.id
+        return self.phase is Phase.OPEN and session_id == self.id
 
     def _open(self) -> None:
         if self._next_times_out:
@@ -374,7 +370,7 @@ class Reporter:
 
     def send_next(self, session: Session, after: Token) -> None:
         """Send the next report if none is under way; it waits until `after` is durable."""
-        if session.phase is not _OPEN:
+        if session.phase is not Phase.OPEN:
             return
         if self._released:
             released = VolumesReleased(self._node_id, session.id, tuple(self._released))

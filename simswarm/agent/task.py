@@ -123,10 +123,6 @@ class Pause(Enum):
     """Other nodes have yet to remove the task from their DNS records."""
 
 
-_NO_PAUSE = Pause.NONE
-"""Looking up an enum's member is slow before Python 3.12."""
-
-
 class TaskHost(Protocol):
     """The services that a worker provides to its tasks."""
 
@@ -316,7 +312,7 @@ class TaskManager:
 
     def advance(self) -> None:
         """Take steps until one has to wait for the engine or a pause, or nothing is left to do."""
-        while self._running is None and self._pause is _NO_PAUSE and not self.removed:
+        while self._running is None and self._pause is Pause.NONE and not self.removed:
             if self._removing:
                 self._run_removal()
             elif not self._take_step():

@@ -19,8 +19,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from functools import lru_cache
-from typing import TypeVar
 
 from simswarm.agent.container import VOLUME_OWNER, NodeDependencies, NodeVolumes
 from simswarm.agent.session import Reporter
@@ -45,30 +43,11 @@ from simswarm.base.values import replace
 from simswarm.model.defaults import TASK_RETRY_DELAY
 from simswarm.model.expansion import expand_templates
 from simswarm.model.objects import NodeDescription, Task, tasks_equal_stable
-from simswarm.model.specs import TaskSpec
 from simswarm.model.volumes import node_data
 from simswarm.wire.dispatcher import Assignments, AssignmentsKind, AssignTask, RemoveTask
 
 LIST_TIMER = TimerKey("agent", 0, "list")
 TASK_OWNER = "task"
-_Part = TypeVar("_Part", TaskSpec, str)
-
-
-def _compact(task: Task) -> Task:
-    """Return an equal task that shares parts with others, which saves 1 KB per task."""
-    return replace(
-        task,
-        spec=_shared(task.spec),
-        service_id=_shared(task.service_id),
-        service_name=_shared(task.service_name),
-        node_id=_shared(task.node_id),
-    )
-
-
-@lru_cache(maxsize=16_384)
-def _shared(part: _Part) -> _Part:
-    """Return one object for equal parts."""
-    return part
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -133,9 +112,7 @@ class Worker:
         if self._list_command >= 0:
             self._early_assignments.append(message)
             return
-        assigned = [
-            _compact(change.task) for change in message.changes if isinstance(change, AssignTask)
-        ]
+        assigned = [change.task for change in message.changes if isinstance(change, AssignTask)]
         self.dependencies.apply(message, assigned)
         self.volumes.take(message.changes)
         for task in assigned:

@@ -25,7 +25,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import IntEnum
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple, Protocol, TypeAlias, TypeVar
 
 from simswarm.base.engine import EngineCommand, EngineOccurrence, Outcome
 from simswarm.base.time import Duration, Instant, Now
@@ -221,10 +221,6 @@ class WriteMode(IntEnum):
     REMOVE = 2
 
 
-_REMOVE = WriteMode.REMOVE
-"""Shortcut: looking up an enum member is slow before Python 3.12."""
-
-
 class Write(Value, frozen=True, tag="write"):
     """Make records durable in a file; answered by `Written(token)`."""
 
@@ -317,6 +313,22 @@ Effect = (
 Encode = Callable[[Value], bytes]
 """Encodes a message as a frame."""
 
+T = TypeVar("T")
+
+
+class Share(Protocol):
+    """Exchanges a value that a node will keep for an equal one that other nodes hold already.
+
+    Only the nodes of a large simulated swarm have anything to share (`sim/object_pool.py`).
+    """
+
+    def __call__(self, value: T) -> T: ...
+
+
+def share_nothing(value: T) -> T:
+    """Return the value itself."""
+    return value
+
 
 class Outbox:
     """Collects the effects that the components of one node request during a step.
@@ -325,9 +337,10 @@ class Outbox:
     codec.
     """
 
-    def __init__(self, encode: Encode, now: Now) -> None:
+    def __init__(self, encode: Encode, now: Now, share: Share = share_nothing) -> None:
         self.now = now
         self.encode = encode
+        self.share = share
         self._effects: list[Effect] = []
         self.files: dict[str, None] = {}
         """The names of all files on this node's disk, as a set in a fixed order."""
@@ -367,7 +380,7 @@ class Outbox:
         `owner` is the component that gets the `Written`.
         """
         self._token += 1
-        if mode is _REMOVE:
+        if mode is WriteMode.REMOVE:
             self.files.pop(file, None)
         elif file not in self.files:
             self.files[file] = None
@@ -399,10 +412,6 @@ class Outbox:
     def observe(self, kind: str, **fields: Field) -> None:
         """Add a record to the trace."""
         self._effects.append(Observe(kind, tuple(fields.items())))
-
-    def observe_fields(self, kind: str, fields: tuple[tuple[str, Field], ...]) -> None:
-        """Like `observe`, but cheaper for frequent records with many fields."""
-        self._effects.append(Observe(kind, fields))
 
     def halt(self, reason: str) -> None:
         """Stop this node, because it can't continue correctly."""

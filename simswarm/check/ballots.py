@@ -79,7 +79,7 @@ class Ballots:
     def sent(self, member: str, send: Send, durable: Token) -> None:
         """Record the vote in a message: a granted vote, or the sender's own in a request for votes.
         `durable`: the member's last durable write."""
-        message = codec.peek(send.frame)
+        message = codec.decode(send.frame)
         if isinstance(message, RequestVote):
             ballot = Ballot(message.term, message.source, send.after)
         elif isinstance(message, RequestVoteReply) and message.granted:

@@ -27,8 +27,6 @@ RACE_WINDOW = 2 * SECOND
 when it writes the assignment of a pending task (scheduler.go:applySchedulingDecisions)."""
 SlotKey = tuple[str, int, str]
 """Service id, slot, and the node id for tasks of global services."""
-_ASSIGNED, _RUNNING, _COMPLETE = TaskState.ASSIGNED, TaskState.RUNNING, TaskState.COMPLETE
-"""Looking up an enum's member is slow before Python 3.12."""
 
 
 def wait_of_fast_clock(duration: Duration) -> Duration:
@@ -49,12 +47,12 @@ def slot_of(task: Task) -> SlotKey:
 
 def is_desired(task: Task) -> bool:
     """Return True if a task is desired to run or to complete, whatever its state is."""
-    return task.desired_state <= _COMPLETE
+    return task.desired_state <= TaskState.COMPLETE
 
 
 def occupies_node(task: Task) -> bool:
     """Return True if a task uses resources of a node, and may run there."""
-    return task.node_id != "" and _ASSIGNED <= task.status.state <= _RUNNING
+    return task.node_id != "" and TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
 
 
 def is_up_and_undrained(node: Node | None) -> bool:
@@ -187,7 +185,7 @@ class CommittedHistory:
         self.task_changes.append((task, old, False))
         if not occupies_node(old) and occupies_node(task):
             self.assigned.append(task)
-        if old.desired_state <= _COMPLETE < task.desired_state:
+        if old.desired_state <= TaskState.COMPLETE < task.desired_state:
             self.stopped.append((task, old))
         self.tasks[task.id] = task
         self._previous.setdefault(task.id, old)

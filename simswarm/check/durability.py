@@ -17,10 +17,10 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 
-from simswarm.base.effects import Send, Token, Write, Written
+from simswarm.base.effects import Send, Token, Write, WriteMode, Written
 from simswarm.base.time import Instant
 from simswarm.check.invariant import Invariant
-from simswarm.check.raft_safety import APPEND, WAL, EntryHead, Heads, LogBegins, record_heads
+from simswarm.check.raft_safety import WAL, EntryHead, Heads, LogBegins, record_heads
 from simswarm.raft.messages import (
     AppendEntriesReply,
     HardState,
@@ -101,7 +101,7 @@ class DurableBeforeAcknowledged(Invariant):
         disk = self._disks.get(manager)
         if disk is None or write.file != WAL:
             return
-        if write.mode is not APPEND:
+        if write.mode is not WriteMode.APPEND:
             disk.floor, disk.snapshot_token, disk.entries = 0, 0, []
         disk.take(record_heads(write.records) if heads is None else heads, write.token)
         disk.pending.append(write.token)
@@ -120,7 +120,7 @@ class DurableBeforeAcknowledged(Invariant):
         disk = self._disks.get(manager)
         if disk is None:
             return
-        reply = codec.peek(send.frame)
+        reply = codec.decode(send.frame)
         if type(reply) is not AppendEntriesReply:
             self._check_ballot(manager, disk, reply, max(disk.durable, send.after))
             return

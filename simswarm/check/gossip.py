@@ -49,7 +49,6 @@ TOMBSTONES = "tombstones last as long as their owner says"
 RETRANSMITS = "gossip is repeated a limited number of times"
 _GOSSIP = codec.tags(Packet, StateExchange, BulkSync)
 _ALIVE, _SUSPECT, _DEAD, _ = MemberState
-_DATAGRAM, _DELETE = Channel.GOSSIP, Change.DELETE
 _NEWS = (Alive, Suspect, Dead)
 
 _View = tuple[int, MemberState]
@@ -217,7 +216,7 @@ class GossipMonitor:
             if entry is None:
                 # It may have been stored and queued, and then removed with its owner's death.
                 node.sent[place] = 0
-            if event.change is _DELETE if entry is None else entry.time >= event.time:
+            if event.change is Change.DELETE if entry is None else entry.time >= event.time:
                 continue
             is_peer = event.owner != db.name and _is_attached(db, event.owner, place.network)
             may_ignore = not is_peer or not _is_attached(db, db.name, place.network)
@@ -260,7 +259,11 @@ class GossipMonitor:
     def _check_sent(self, node: _Followed, effects: Sequence[Effect]) -> None:
         frames: list[bytes] = []  # One tick sends the same packet to several peers.
         for effect in effects:
-            if type(effect) is Send and effect.channel is _DATAGRAM and effect.frame not in frames:
+            if (
+                type(effect) is Send
+                and effect.channel is Channel.GOSSIP
+                and effect.frame not in frames
+            ):
                 frames.append(effect.frame)
                 if events := _read(node.agent, effect.frame).events:
                     self._count_sent(node, events)

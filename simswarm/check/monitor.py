@@ -42,13 +42,11 @@ from simswarm.raft.ready import Role
 from simswarm.raftmember.wal import WriteAheadLog
 from simswarm.sim.driver import Host
 from simswarm.store import Change
-from simswarm.wire.codec import TAG_AT, tag_of, tags, term_of
+from simswarm.wire.codec import tag_of, tags, term_of
 from simswarm.wire.dispatcher import Assignments
 
 _ASSIGNMENTS, _ACKNOWLEDGEMENT = tags(Assignments, AppendEntriesReply)
 _FOR_AGENTS = frozenset((_ASSIGNMENTS, SESSION))
-_LEADER = Role.LEADER
-"""Looking a member up in its class is slow before Python 3.12."""
 
 
 @dataclass(slots=True)
@@ -233,22 +231,15 @@ class Monitor:
         if member is None or member.lifecycle.manager is not member.manager:
             self._on_other_step(host, given, effects, tag)
             return
-        if member is self._leader and member.wal.deferred is None:
+        if member is self._leader and not member.wal.is_deferring:
             self.leader_works(member.log)
-        raft = member.raft
         try:
             if type(given) is Written:
                 self._check_written(host, member, given, effects)
                 return
             if effects:
                 self._performed(host, member, effects, tag)
-            # most steps are heartbeats and their answers, which change nothing that is checked
-            if (
-                member.leads is not (raft.role is _LEADER)
-                or raft.log.committed != member.log.commit
-                or (member.leads and raft.log.last_index != member.followed.last)
-            ):
-                self._check_member(host, member)
+            self._check_member(host, member)
             if tag == _ACKNOWLEDGEMENT and member.leads and type(given) is Deliver:
                 self._check_acknowledgement(member, given)
         except Exception as error:
@@ -313,9 +304,9 @@ class Monitor:
 
     def _check_member(self, host: Host, member: _Member) -> None:
         log, raft = member.log, member.raft
-        if member.leads is not (raft.role is _LEADER):
+        if member.leads is not (raft.role is Role.LEADER):
             self._on_leadership_change(member, host.name)
-        if member.wal.deferred is not None:
+        if member.wal.is_deferring:
             return  # a leader's snapshot is being written to the disk
         if raft.log.committed != log.commit or (member.leads and raft.term != log.led_term):
             self.raft.follow(member.name, raft.log.committed, raft.term, leads=member.leads)
@@ -407,11 +398,7 @@ class Monitor:
                 if invariant.watched_kinds is None or not kinds.isdisjoint(invariant.watched_kinds)
             ]
         for invariant in self._interested[kinds]:
-            try:  # as `notify` does, which would take as long as most of these checks
-                if not invariant.stopped:
-                    invariant.on_committed(changes, index)
-            except Exception as error:
-                stop([invariant], error)
+            notify(invariant, invariant.on_committed, changes, index)
 
     def _performed(
         self, host: Host, member: _Member | None, effects: list[Effect], cause: int
@@ -420,7 +407,7 @@ class Monitor:
         has received in it, or 0."""
         for effect in effects:
             if type(effect) is Send:
-                tag = effect.frame[TAG_AT]
+                tag = tag_of(effect.frame)
                 if tag in PROMISE_TAGS:
                     if member is not None:
                         self.rules.sent(member.name, effect)

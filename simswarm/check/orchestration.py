@@ -49,8 +49,6 @@ MISSED_HEARTBEATS = 3
 """Number of heartbeat periods without a heartbeat after which a node is down."""
 MAX_RENEWALS = 30
 """Source: swarmkit ca/reconciler.go IssuanceStateRotateMaxBatchSize."""
-_REMOVE = TaskState.REMOVE
-"""Looking up an enum's member is slow before Python 3.12."""
 
 
 class TasksKeepNodeAndSpec(HistoryInvariant):
@@ -81,7 +79,7 @@ def _invalid_change(task: Task, old: Task) -> str:
         return "moved to another node"
     if task.spec != old.spec:
         return "got another spec"
-    if state == _REMOVE:
+    if state == TaskState.REMOVE:
         return "reports REMOVE, which is only a desired state"
     if not task.node_id and TaskState.ASSIGNED <= state <= TaskState.COMPLETE:
         return f"is {STATE_NAMES[state]} without a node"
@@ -175,7 +173,7 @@ class ScaleDownPrefersUnassignedTasks(HistoryInvariant):
         removed: dict[str, Task] = {}
         for task, old in history.stopped:
             if (
-                task.desired_state == _REMOVE
+                task.desired_state == TaskState.REMOVE
                 and old.desired_state <= TaskState.RUNNING
                 and task.status.state == TaskState.RUNNING
                 and task.service_id in history.services

@@ -50,8 +50,6 @@ from simswarm.wire import codec
 
 BALLOTS = codec.tags(RequestVote, RequestVoteReply)
 """Tags of votes and of requests for votes; a request implies the sender's vote for itself."""
-_LEADER = Role.LEADER
-"""Looking a member up in its class is slow before Python 3.12."""
 
 
 RULES = (
@@ -148,7 +146,7 @@ class RaftRules:
 
     def sent(self, name: str, send: Send) -> None:
         """Check a message that a manager sends."""
-        tag = send.frame[codec.TAG_AT]
+        tag = codec.tag_of(send.frame)
         if tag in PROMISE_TAGS:
             self._durability.sent(name, send)
             if tag in BALLOTS:
@@ -170,7 +168,7 @@ class RaftRules:
         raft = member.raft
         log = raft.log
         led = member.led
-        if raft.role is not _LEADER:
+        if raft.role is not Role.LEADER:
             member.led = 0
         elif led != raft.term:
             self._rules["leader append-only"].checked += 1

@@ -5,9 +5,9 @@
     leader completeness    a committed entry is in the log of every later leader
     state machine safety   all managers commit and apply the same entry at each index
 
-Each manager's log is followed by its writes, as a chain of CRC-32 values: `chain[i]` covers entry i
-and `chain[i-1]`. So two logs are equal up to i if their chains are equal at i (but for one case in
-four billion), and every check is one comparison.
+Each manager's log is followed by its writes, as a chain of 64-bit hashes: `chain[i]` covers entry i
+and `chain[i-1]`. So two logs are equal up to i if their chains are equal at i, and every check is
+one comparison.
 
 A log that begins with a snapshot (`LogBegins`) takes its chain from the committed entries, because
 snapshots contain nothing else.
@@ -25,10 +25,10 @@ Source: PAPER figure 3. Not here: durability (`durability.py`).
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Callable, Sequence
+from hashlib import blake2b
 from typing import Any
-from zlib import crc32
 
 import msgspec
 
@@ -70,11 +70,7 @@ def record_heads(records: Sequence[bytes]) -> Heads:
     return list(map(_heads.decode, records))
 
 
-RECENT_ENTRIES = 64
-"""Number of entries whose changes are kept for comparison with other managers."""
 _encode = msgspec.msgpack.Encoder().encode
-_LEADER, APPEND = Role.LEADER, WriteMode.APPEND
-"""Looking up an enum member is slow before Python 3.12."""
 
 
 class FollowedLog:
@@ -123,9 +119,8 @@ class RaftSafety:
         self._commit_terms: list[tuple[Term, Index]] = []
         """The last index that each term committed; terms ascending."""
         self._leaders: dict[Term, str] = {}
-        self._applied: dict[Index, Sequence[Change] | int] = {}
-        """Index → the changes that the first manager applied; of older entries only their hash."""
-        self._recent: deque[Index] = deque()
+        self._applied: dict[Index, int] = {}
+        """Index → the hash of the changes that the first manager applied."""
 
     @property
     def invariants(self) -> tuple[Invariant, ...]:
@@ -160,7 +155,6 @@ class RaftSafety:
         self._commit_terms = [(0, len(self._committed))]
         self._seen = {key: value for key, value in self._seen.items() if key[0] <= index}
         self._applied = {at: value for at, value in self._applied.items() if at <= index}
-        self._recent = deque(at for at in self._recent if at <= index)
         # old leaders count for the statistics, but not for the terms to come
         self._leaders = {-place: name for place, name in enumerate(self._leaders.values(), 1)}
 
@@ -182,13 +176,13 @@ class RaftSafety:
         log = self._logs.get(manager)
         if log is None or write.file != WAL:
             return
-        if write.mode is not APPEND:
+        if write.mode is not WriteMode.APPEND:
             log.floor, log.base, log.known, log.chain = 0, 0, True, []
         self._append(log, write.records, heads)
 
     def stepped(self, manager: str, raft: Raft) -> None:
         """Check a manager's commit index and leadership after a step."""
-        self.follow(manager, raft.log.committed, raft.term, leads=raft.role is _LEADER)
+        self.follow(manager, raft.log.committed, raft.term, leads=raft.role is Role.LEADER)
 
     def follow(self, manager: str, commit: Index, term: Term, *, leads: bool) -> None:
         """Check a manager's commit index, and its log if it has won an election."""
@@ -204,14 +198,8 @@ class RaftSafety:
     def on_applied(self, manager: str, changes: Sequence[Change], index: int) -> None:
         """Compare the changes of an applied entry with those that the first manager applied."""
         self.machines.checked += 1
-        first = self._applied.get(index)
-        if first is None:
-            self._applied[index] = changes
-            self._recent.append(index)
-            if len(self._recent) > RECENT_ENTRIES:
-                oldest = self._recent.popleft()
-                self._applied[oldest] = _hash_changes(self._applied[oldest])
-        elif first != changes and _hash_changes(first) != _hash_changes(changes):
+        applied = _hash_changes(changes)
+        if applied != self._applied.setdefault(index, applied):
             message = f"{manager} applied other changes at index {index} than the first manager"
             self.machines.fail(message)
 
@@ -221,7 +209,7 @@ class RaftSafety:
         chain = log.chain
         if heads is None:
             heads = record_heads(records)
-        for number, entry in enumerate(heads):
+        for payload, entry in zip(records, heads, strict=True):
             if type(entry) is not EntryHead:
                 if type(entry) is LogBegins:
                     self._begin(log, entry)
@@ -235,7 +223,7 @@ class RaftSafety:
                 chain.clear()
                 continue
             del chain[place:]
-            value = crc32(records[number], chain[-1] if chain else log.base)
+            value = _hash(b"%d " % (chain[-1] if chain else log.base) + payload)
             if log.known:
                 self._match(log, entry, value)
             chain.append(value)
@@ -321,11 +309,12 @@ def _valid_records(records: Sequence[bytes], heads: Heads) -> tuple[list[bytes],
     return payloads, valid
 
 
-def _hash_changes(changes: Sequence[Change] | int) -> int:
-    """Hash the changes of an entry; a number is their hash already."""
-    if isinstance(changes, int):
-        return changes
-    return crc32(_encode([(type(change).__name__, change.object) for change in changes]))
+def _hash(content: bytes) -> int:
+    return int.from_bytes(blake2b(content, digest_size=8).digest(), "little")
+
+
+def _hash_changes(changes: Sequence[Change]) -> int:
+    return _hash(_encode([(type(change).__name__, change.object) for change in changes]))
 
 
 def _first_difference(log: FollowedLog, committed: Sequence[int], upto: Index) -> Index:

@@ -57,8 +57,6 @@ T = TypeVar("T")
 DEFAULT_DELAY: Duration = 5 * SECOND
 TIME_LIMIT: Duration = MINUTE
 """The longest time that a replacement waits for its predecessor's end."""
-_REJECTED = TaskState.REJECTED
-"""Looking up an enum's member is slow before Python 3.12."""
 
 
 def is_updating(service: Service) -> bool:
@@ -346,7 +344,7 @@ class NoReplacementWithoutReason(HistoryInvariant):
             elif type(item) is Task and type(change) is Created:
                 self._check(item)
         for task, old, _ in self._history.task_changes:
-            if old is None or task.status.state != _REJECTED:
+            if old is None or task.status.state != TaskState.REJECTED:
                 continue
             # nodes reject only tasks that they haven't started
             if TaskState.STARTING <= old.status.state <= TaskState.RUNNING:

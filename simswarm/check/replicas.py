@@ -57,8 +57,6 @@ STOP = "stop "
 TIME_TO_STOP: Duration = MINUTE
 """Longer than a node needs to stop a container and report it, even if it loses its session. The
 container's stop grace period comes on top."""
-_READY, _ANY = TaskState.READY, RestartCondition.ANY
-"""Looking up an enum's member is slow before Python 3.12."""
 
 
 class ServicesHaveDesiredTasks(HistoryInvariant):
@@ -227,7 +225,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
 
 def _always_restarts(spec: TaskSpec) -> bool:
     policy = spec.restart
-    return policy is None or (policy.condition == _ANY and policy.max_attempts == 0)
+    return policy is None or (policy.condition == RestartCondition.ANY and policy.max_attempts == 0)
 
 
 @dataclass(slots=True)
@@ -259,7 +257,7 @@ class DelayedTasksAreStarted(HistoryInvariant):
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         waits, history = self._waits, self._history
         for task, old, is_deleted in history.task_changes:
-            if task.desired_state == _READY and not is_deleted:
+            if task.desired_state == TaskState.READY and not is_deleted:
                 if task.id not in waits:
                     waits[task.id] = self._new_wait(task)
                     self._expect(task)

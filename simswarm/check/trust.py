@@ -101,7 +101,7 @@ class RemovedNodesAreNotServed(HistoryInvariant):
         since, now = removed.get(id_of(target)), self._history.now
         if since is None or since == now:  # the message may have been under way already
             return
-        message = codec.peek(frame)
+        message = codec.decode(frame)
         if type(message) is not Assignments or message.kind is AssignmentsKind.COMPLETE:
             self.fail(f"{manager} still serves the removed node {target.name}")
 

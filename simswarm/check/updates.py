@@ -40,11 +40,8 @@ from simswarm.model.specs import FailureAction, Replicated, UpdateConfig, Update
 from simswarm.store import Change, Created, Updated
 
 DEFAULT_MONITOR: Duration = 5 * SECOND
-_RUNNING = TaskState.RUNNING
-"""Looking up an enum's member is slow before Python 3.12."""
-_NONE = UpdateState.UNKNOWN
 _NEXT = {
-    _NONE: {UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED},
+    UpdateState.UNKNOWN: {UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED},
     UpdateState.UPDATING: {
         UpdateState.PAUSED,
         UpdateState.COMPLETED,
@@ -103,7 +100,7 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
 
     def _check(self, service: Service, old: Service) -> None:
         was, now = _state(old), _state(service)
-        if was == now or now == _NONE:
+        if was == now or now == UpdateState.UNKNOWN:
             return
         self.checked += 1
         # an automatic rollback clears the previous spec; a manual one sets it
@@ -154,7 +151,7 @@ class UpdatesTolerateFailures(HistoryInvariant):
             item = change.object
             if isinstance(item, Task):
                 tally = self._tallies.get(item.service_id)
-                if tally is not None and item.status.state > _RUNNING:
+                if tally is not None and item.status.state > TaskState.RUNNING:
                     service = self._history.services.get(item.service_id)
                     if service is not None and service.spec_version == item.spec_version:
                         tally.ended[item.id] = None
@@ -292,18 +289,18 @@ class UpdatesRespectParallelism(HistoryInvariant):
         if run is None:
             return
         state = task.status.state
-        if state > _RUNNING and task.id in run.running:
+        if state > TaskState.RUNNING and task.id in run.running:
             self._failed(run, task, run.running.pop(task.id))
         if task.id not in run.under_way:
             return
-        if state == _RUNNING:
+        if state == TaskState.RUNNING:
             run.running[task.id] = self._history.now
-        elif state > _RUNNING:
+        elif state > TaskState.RUNNING:
             self._failed(run, task, self._history.now)
-        if state >= _RUNNING or not is_desired(task):
+        if state >= TaskState.RUNNING or not is_desired(task):
             del run.under_way[task.id]
             run.last = self._history.now
-            if state >= _RUNNING:
+            if state >= TaskState.RUNNING:
                 run.delayed.append(run.last)
 
     def _failed(self, run: _Run, task: Task, since: Instant) -> None:
@@ -373,7 +370,7 @@ _COMPLETE = (UpdateState.COMPLETED, UpdateState.ROLLBACK_COMPLETED)
 
 
 def _state(service: Service) -> UpdateState:
-    return _NONE if service.update_status is None else service.update_status.state
+    return UpdateState.UNKNOWN if service.update_status is None else service.update_status.state
 
 
 def _config(service: Service) -> UpdateConfig:

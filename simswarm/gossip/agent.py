@@ -77,7 +77,6 @@ _MESSAGE_HEADER = 2
 _USER_HEADER = 1
 _PING_BYTES = 50
 _TABLE_PACKET_HEADER, _TABLE_MESSAGE_HEADER = 5, 4
-_ACTIVE = NodeState.ACTIVE  # Python 3.11 is slow at looking up the members of an enum.
 
 Part: TypeAlias = (
     Alive
@@ -459,7 +458,7 @@ class GossipAgent:
             packet = Packet(self.name, tuple(events), self.keys.primary)
             for peer in targets:
                 node = self.db.nodes.get(peer)
-                if node is None or node.state is not _ACTIVE:
+                if node is None or node.state is not NodeState.ACTIVE:
                     break
                 self._transmit(node.address, packet, False)
 
@@ -540,7 +539,9 @@ class GossipAgent:
     def _rejoin(self) -> None:
         """Join the first managers again if none of them is in this node's group."""
         if self._bootstrap and not any(
-            node.address in self._bootstrap and node.state is _ACTIVE and node.name != self.name
+            node.address in self._bootstrap
+            and node.state is NodeState.ACTIVE
+            and node.name != self.name
             for node in self.db.nodes.values()
         ):
             self._contact(self._bootstrap)

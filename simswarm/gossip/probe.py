@@ -24,7 +24,6 @@ from simswarm.gossip.timing import PROBE_TIMEOUT
 
 _KNOWS_NACKS = 4
 """The first version of the protocol with nacks."""
-_ALIVE = MemberState.ALIVE
 
 
 class Ping(Value, frozen=True, tag=7):
@@ -97,7 +96,7 @@ class Probe:
         self._is_reachable = False
         self.deadline: Instant | None = now + PROBE_TIMEOUT
         send(target, Ping(sequence, target.name))
-        if target.state is not _ALIVE and members.tuning.buddy_system:
+        if target.state is not MemberState.ALIVE and members.tuning.buddy_system:
             # It can refute the suspicion at once.
             send(target, Suspect(target.name, target.incarnation, members.name))
 
@@ -138,7 +137,7 @@ class Probe:
             self._entropy,
             self._list.probe_order,
             self._list.tuning.indirect_checks,
-            lambda one: one.state is _ALIVE and one.name not in excluded,
+            lambda one: one.state is MemberState.ALIVE and one.name not in excluded,
         )
         for relay in relays:
             wants_nack = relay.protocol >= _KNOWS_NACKS

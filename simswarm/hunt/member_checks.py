@@ -43,7 +43,7 @@ from simswarm.raft.messages import (
     PreVoteReply,
     ReadProbe,
 )
-from simswarm.raft.progress import PROBE
+from simswarm.raft.progress import ProgressState
 from simswarm.wire import codec
 from simswarm.wire.codec import tag_of, tags, term_of
 from simswarm.wire.consensus import SnapshotChunk
@@ -191,10 +191,12 @@ class ProbeChecker:
         if known is None:
             known = self._followers[key] = _FollowerProgress(progress.next)
         elif (
-            progress.state is PROBE and progress.next < known.next and progress.match == known.match
+            progress.state is ProgressState.PROBE
+            and progress.next < known.next
+            and progress.match == known.match
         ):
             self._rejected(name, raft, known)
-        if progress.state is not PROBE or progress.match != known.match:
+        if progress.state is not ProgressState.PROBE or progress.match != known.match:
             known.rejections = 0
         known.next, known.match = progress.next, progress.match
 

@@ -34,7 +34,7 @@ from simswarm.base.effects import (
     Written,
 )
 from simswarm.base.entropy import Entropy
-from simswarm.base.errors import RemoteProtocolError, StorageCorrupt
+from simswarm.base.errors import StorageCorrupt
 from simswarm.base.time import MILLISECOND, Now
 from simswarm.base.values import Value
 from simswarm.hunt.kv_state_machine import (
@@ -182,10 +182,7 @@ class HuntNode:
         return effects
 
     def _on_message(self, delivery: Deliver) -> None:
-        try:
-            message: Any = codec.decode(delivery.frame)
-        except RemoteProtocolError:
-            return
+        message: Any = codec.decode(delivery.frame)
         if type(message) in _RAFT:
             self.consensus.receive(delivery.source, message)
         elif isinstance(message, TransportMessage):
@@ -344,7 +341,7 @@ class MemberBooter:
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
     ) -> tuple[HuntNode | HaltedMember, list[Effect]]:
         """Create a member from its disk, and return it with its first effects."""
-        out = Outbox(codec.encode_shared, now)
+        out = Outbox(codec.encode, now)
         plan, name = self._plan, config.name
         boots = self._boots[name] = self._boots.get(name, 0) + 1
         pre_vote = plan.pre_vote != (plan.toggle_pre_vote and boots % 2 == 0)

@@ -468,7 +468,8 @@ class Manager:
             return
         try:
             inner = codec.decode(message.frame)
-        except RemoteProtocolError:
+        except RemoteProtocolError as error:
+            self._out.observe("net.malformed", source=source, message=error.message)
             return
         kind, route = type(inner), Route(message.origin, source)
         if kind not in _FROM_AGENT and kind not in _TO_CA:

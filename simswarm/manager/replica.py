@@ -27,7 +27,6 @@ members (`raft_membership.py`).
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import lru_cache
 from typing import Protocol
 
 import msgspec
@@ -79,14 +78,7 @@ def encode_objects(
     for at in range(slice_objects, len(objects), slice_objects):
         yield
         slices.append(_encode(tuple(objects[at : at + slice_objects])))
-    return _shared(frame_file(tuple(slices)))
-
-
-@lru_cache(maxsize=1)
-def _shared(snapshot: bytes) -> bytes:
-    """Return one object for the equal snapshots of a simulation's managers: each takes 70 MB with
-    100,000 tasks."""
-    return snapshot
+    return frame_file(tuple(slices))
 
 
 def objects_of(data: bytes) -> tuple[StoredObject, ...]:
@@ -115,8 +107,6 @@ TOO_LARGE = "raft: raft message is too large and can't be sent"
 """Source: swarmkit manager/state/raft/raft.go ErrRequestTooLarge."""
 
 _PROPOSALS_PER_TERM = 1 << 32
-_LEADER, _NORMAL = Role.LEADER, EntryKind.NORMAL
-"""Looking up an enum's member is slow before Python 3.12."""
 
 
 class LeadershipOwner(Protocol):
@@ -228,7 +218,9 @@ class Replica:
             raise NoHistory("last version is out of bounds")
         if after < log.compacted_index:
             raise NoHistory("requested index is unavailable due to compaction")
-        commits = [Commit(entry.index, _changes(entry)) for entry in log.entries(after + 1, to)]
+        commits = [
+            Commit(entry.index, self._changes(entry)) for entry in log.entries(after + 1, to)
+        ]
         return [commit for commit in commits if commit.changes]
 
     def hand_over(self) -> Member | None:
@@ -271,7 +263,7 @@ class Replica:
         self._proposals += 1
         term = self._raft.term
         proposal = Proposal(term * _PROPOSALS_PER_TERM + self._proposals, name, tuple(changes))
-        data = codec.encode_proposal(proposal)
+        data = self._out.share(codec.encode_proposal(self._out.share(proposal)))
         if len(data) > MAX_PROPOSAL_BYTES:
             self.store.drop(ProposalTooLarge(TOO_LARGE))
             return
@@ -331,11 +323,11 @@ class Replica:
             self.store.apply(own.changes, entry.index)
             self.store.finish()
         else:
-            self.store.apply(_changes(entry), entry.index)
+            self.store.apply(self._changes(entry), entry.index)
 
     def capture(self) -> Capture:
         """Return an encoder of the store's current state."""
-        return encode_objects(self.store.capture()[1])
+        return self._encode_snapshot(self.store.capture()[1])
 
     def restore(self, index: Index, data: bytes) -> None:
         """Replace the tables with the content of a snapshot.
@@ -344,6 +336,20 @@ class Replica:
             StorageCorrupt: the data is damaged.
         """
         self.store.restore(objects_of(data), index)
+
+    def _encode_snapshot(self, tables: Sequence[Mapping[str, StoredObject]]) -> Capture:
+        data = yield from encode_objects(tables)
+        return self._out.share(data)
+
+    def _changes(self, entry: Entry) -> tuple[ObjectChange, ...]:
+        """Return an entry's changes.
+
+        Raises:
+            StorageCorrupt: this version doesn't know the entry's kind: stop, never skip.
+        """
+        if entry.kind is not EntryKind.NORMAL or not entry.data:
+            return ()
+        return self._out.share(codec.decode_proposal(entry.data)).changes
 
     def _now(self) -> Now:
         return self._out.now
@@ -369,14 +375,3 @@ def _settings(config: NodeConfig, raft_member: RaftMemberConfig) -> GroupSetting
         snapshot_interval=settings.snapshot_interval,
         snapshot_keep=settings.snapshot_keep,
     )
-
-
-def _changes(entry: Entry) -> tuple[ObjectChange, ...]:
-    """Return an entry's changes.
-
-    Raises:
-        StorageCorrupt: this version doesn't know the entry's kind: stop, never skip.
-    """
-    if entry.kind is not _NORMAL or not entry.data:
-        return ()
-    return codec.decode_proposal(entry.data).changes

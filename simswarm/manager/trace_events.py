@@ -88,7 +88,7 @@ class TraceObserver:
             ("slot", self._slot(task)),
             ("assigned", self._node_name(task.node_id)),
         )
-        self._out.observe_fields(kind, identity + fields)
+        self._out.observe(kind, **dict(identity + fields))
 
     def _slot(self, task: Task) -> int | None:
         """Return the slot to show. None: the service has one task per node. Jobs count from 0."""

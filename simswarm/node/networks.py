@@ -36,7 +36,6 @@ _NEXT = TimerKey(NETWORKS_OWNER, 0, "gossip")
 ENDPOINTS, PEERS = "endpoint_table", "overlay_peer_table"
 """Names of the gossiped tables, as in libnetwork."""
 INGRESS = "ingress"
-_DATAGRAM, _STREAM = Channel.GOSSIP, Channel.GOSSIP_STREAM
 
 
 class EndpointRow(Value, frozen=True):
@@ -339,7 +338,7 @@ class NodeNetworks:
         return self.overlays[network]
 
     def _send(self, target: Address, message: GossipMessage, is_stream: bool) -> None:
-        self._out.send(target, message, _STREAM if is_stream else _DATAGRAM)
+        self._out.send(target, message, Channel.GOSSIP_STREAM if is_stream else Channel.GOSSIP)
 
 
 def _row(task: Task, attachment: Attachment, *, is_disabled: bool = False) -> EndpointRow:

@@ -35,16 +35,17 @@ from simswarm.base.effects import (
     Channel,
     Deliver,
     Effect,
-    Encode,
     EngineEvent,
     EngineResult,
     Input,
     Outbox,
     PeerLost,
     Posted,
+    Share,
     Shutdown,
     TimerFired,
     Written,
+    share_nothing,
 )
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import RemoteProtocolError, StorageCorrupt
@@ -86,9 +87,9 @@ class Node:
     """A machine: its lifecycle in the swarm, and the engine's events."""
 
     def __init__(
-        self, config: NodeConfig, entropy: Entropy, now: Now, encode: Encode = codec.encode
+        self, config: NodeConfig, entropy: Entropy, now: Now, share: Share = share_nothing
     ) -> None:
-        self._out = Outbox(encode, now)
+        self._out = Outbox(codec.encode, now, share)
         self._events = EngineEvents(self._out)
         self.lifecycle = SwarmLifecycle(config, self._out, entropy, self._events)
         self._stepping = False
@@ -102,14 +103,14 @@ class Node:
         disk: Mapping[str, bytes],
         entropy: Entropy,
         now: Now,
-        encode: Encode = codec.encode,
+        share: Share = share_nothing,
     ) -> tuple[Node, list[Effect]]:
         """Start a machine from its disk; return it and its first effects.
 
         `entropy` must differ in every boot. If the disk is damaged in a way that no
         crash explains, the only effect is `Halt`.
         """
-        node = cls(config, entropy, now, encode)
+        node = cls(config, entropy, now, share)
         try:
             node.lifecycle.boot(disk)
         except StorageCorrupt as error:
@@ -152,8 +153,7 @@ class Node:
             return []
         self._stepping = True
         _HANDLERS[type(input)](self, input)
-        if self.lifecycle.has_step_end_work:
-            self.lifecycle.on_step_end()
+        self.lifecycle.on_step_end()
         if self._stopping and not self._halted and (self.agent is None or not self.agent.unwritten):
             self._halt("shutdown")
         self._stepping = False
@@ -172,7 +172,7 @@ class Node:
     def _deliver(self, delivery: Deliver) -> None:
         source, identity, lifecycle = delivery.source, delivery.identity, self.lifecycle
         try:
-            message = codec.decode(delivery.frame)
+            message = self._out.share(codec.decode(delivery.frame))
         except RemoteProtocolError as error:
             self._out.observe("net.malformed", source=source, message=error.message)
             return

@@ -98,8 +98,6 @@ class SwarmLifecycle:
     networks: NodeNetworks | None = None
     """Present while there is an agent, if the configuration asks for gossip."""
     idle: Idle | None = None
-    has_step_end_work: bool = True
-    """False while `on_step_end` has nothing to do, as on most nodes most of the time."""
     _config_changes: int = 0
     """Number of changes of the configuration in this boot."""
     _boots: int = 0
@@ -268,7 +266,7 @@ class SwarmLifecycle:
 
     def on_removed(self) -> None:
         """Stop the manager at the end of this step: it is no longer a member of the Raft group."""
-        self._removed = self.has_step_end_work = True
+        self._removed = True
 
     def on_loops_started(self) -> None:
         """Renew this manager's certificate if it leads alone: nobody else can."""
@@ -331,13 +329,11 @@ class SwarmLifecycle:
     def on_step_end(self) -> None:
         """Continue waiting commands, and publish the running tasks by gossip."""
         calls = self._join_call or self._force_new_call or self._leave_call
-        is_waiting = calls or self._removed or self._removes_tasks_first or self.idle is not None
-        if is_waiting:
+        if calls or self._removed or self._removes_tasks_first or self.idle is not None:
             self._continue_commands()
         if self.networks is not None and self.agent is not None:
             self.networks.follow(self.agent.running_tasks())
             self.networks.schedule()
-        self.has_step_end_work = bool(is_waiting) or self.config.gossip
 
     def _continue_commands(self) -> None:
         """Continue commands whose condition now holds: a session is open, or all tasks are gone."""
@@ -397,7 +393,6 @@ class SwarmLifecycle:
         Raises:
             StorageCorrupt: the disk that was unlocked is damaged.
         """
-        self.has_step_end_work = True
         try:
             match codec.decode(call.frame):
                 case GetInfo():

@@ -55,8 +55,6 @@ class MaybeEncryptedRecord(Value, frozen=True):
     data: bytes
 
 
-_CHACHA, _NONE = Algorithm.CHACHA20_POLY1305, Algorithm.NONE
-"""Shortcuts: looking up an enum member is slow before Python 3.12."""
 _encode: Callable[[MaybeEncryptedRecord], bytes] = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(MaybeEncryptedRecord).decode
 
@@ -84,7 +82,7 @@ def decrypt_record(record: MaybeEncryptedRecord, context: bytes, keys: tuple[byt
     Raises:
         StorageCorrupt: encrypted with another key or for another context, or damaged.
     """
-    if record.algorithm is not _CHACHA or len(record.nonce) != NONCE_BYTES:
+    if record.algorithm is not Algorithm.CHACHA20_POLY1305 or len(record.nonce) != NONCE_BYTES:
         raise StorageCorrupt("a record that is not encrypted is among encrypted ones")
     for key in reversed(keys):
         try:
@@ -118,7 +116,9 @@ class KeyEncrypter:
         nonce = self._prefix + _COUNTER(self._count)
         self._count += 1
         return MaybeEncryptedRecord(
-            _CHACHA, nonce, _cipher(self.keys[-1]).encrypt(nonce, plain, context)
+            Algorithm.CHACHA20_POLY1305,
+            nonce,
+            _cipher(self.keys[-1]).encrypt(nonce, plain, context),
         )
 
     def decrypt(self, encrypted: bytes, context: bytes) -> bytes:
@@ -135,7 +135,7 @@ class Plain:
 
     def encrypt(self, plain: bytes, context: bytes) -> bytes:
         """Encode a record for the disk without encrypting it."""
-        return _encode(MaybeEncryptedRecord(_NONE, b"", plain))
+        return _encode(MaybeEncryptedRecord(Algorithm.NONE, b"", plain))
 
     def decrypt(self, encrypted: bytes, context: bytes) -> bytes:
         """Return the record.
@@ -144,7 +144,7 @@ class Plain:
             StorageCorrupt: it is encrypted, or not a record.
         """
         record = parse_record(encrypted)
-        if record.algorithm is not _NONE or record.nonce:
+        if record.algorithm is not Algorithm.NONE or record.nonce:
             raise StorageCorrupt("a record is encrypted, and there is no key")
         return record.data
 

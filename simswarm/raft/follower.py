@@ -103,15 +103,13 @@ def on_vote_request(raft: Raft, message: RequestVote) -> None:
     if granted:
         raft.vote = message.source
         raft.election_elapsed = 0
-    raft.state_changed = True
     raft.send_durable(RequestVoteReply(raft.term, raft.id, message.source, granted))
 
 
 def hear_leader(raft: Raft, leader: RaftID) -> None:
     """Follow this leader and restart the election timer."""
     raft.election_elapsed = raft.leader_elapsed = 0
-    if raft.leader != leader:
-        raft.leader, raft.state_changed = leader, True
+    raft.leader = leader
 
 
 def _acknowledge(raft: Raft, leader: RaftID, index: Index) -> None:

@@ -20,8 +20,6 @@ Not here: linearizable reads (`reads`), the effects of a membership change (`rec
 
 from __future__ import annotations
 
-from operator import attrgetter
-
 from simswarm.raft import quorum, reads
 from simswarm.raft.messages import (
     NO_LEADER,
@@ -36,12 +34,10 @@ from simswarm.raft.messages import (
     RaftID,
     TimeoutNow,
 )
-from simswarm.raft.progress import PROBE, REPLICATE, SNAPSHOT, Progress
+from simswarm.raft.progress import Progress, ProgressState
 from simswarm.raft.raft import Raft
 
 NO_OP = b""
-_match = attrgetter("match")
-"""For `map`, which takes a quarter less time than a comprehension on Python 3.11."""
 
 
 def start_leadership(raft: Raft) -> None:
@@ -124,13 +120,13 @@ def on_append_reply(raft: Raft, message: AppendEntriesReply) -> None:
     if message.rejected:
         _on_rejection(raft, message, progress)
         return
-    probing = progress.state is PROBE
+    probing = progress.state is ProgressState.PROBE
     if progress.on_acknowledged(message.index):
         if message.index > log.committed:
             maybe_commit(raft)
     elif not (probing and message.index == progress.match):
         return
-    if progress.state is SNAPSHOT and not _snapshot_arrived(raft, progress):
+    if progress.state is ProgressState.SNAPSHOT and not _snapshot_arrived(raft, progress):
         return
     if probing:
         progress.become_replicate()
@@ -144,11 +140,11 @@ def on_heartbeat_reply(raft: Raft, message: LeaderHeartbeatReply) -> None:
     """Note that a follower is alive; if it lacks entries, send again, since appends may be lost."""
     progress = raft.progress[message.source]
     progress.heard = raft.ticks
-    if progress.state is SNAPSHOT and not _snapshot_overdue(raft, progress):
+    if progress.state is ProgressState.SNAPSHOT and not _snapshot_overdue(raft, progress):
         return
     progress.paused = False
     # With a full window this sends no entries; the answer still shows whether all were lost.
-    if progress.match < raft.log.last_index or progress.state is PROBE:
+    if progress.match < raft.log.last_index or progress.state is ProgressState.PROBE:
         _send_append(raft, message.source, progress)
     elif raft.transferee == message.source:
         _offer_leadership(raft)
@@ -166,9 +162,10 @@ def on_persisted(raft: Raft) -> None:
 
 def maybe_commit(raft: Raft) -> None:
     """Raise the commit index to the highest index that a majority holds, if it is of this term."""
-    index = quorum.committed_index(map(_match, raft.voting))
+    index = quorum.committed_index([voter.match for voter in raft.voting])
     if raft.outgoing_voting:
-        index = min(index, quorum.committed_index(map(_match, raft.outgoing_voting)))
+        outgoing = quorum.committed_index([voter.match for voter in raft.outgoing_voting])
+        index = min(index, outgoing)
     log = raft.log
     if index > log.committed and log.term_at(index) == raft.term:
         log.commit_to(index)
@@ -181,7 +178,7 @@ def maybe_commit(raft: Raft) -> None:
 def report_unreachable(raft: Raft, peer: RaftID) -> None:
     """Go back to probing a follower, because appends to it were probably lost."""
     progress = raft.progress[peer]
-    if progress.state is REPLICATE:
+    if progress.state is ProgressState.REPLICATE:
         progress.become_probe()
 
 
@@ -192,7 +189,7 @@ def report_snapshot(raft: Raft, peer: RaftID, arrived: bool) -> None:
     out.
     """
     progress = raft.progress[peer]
-    if progress.state is SNAPSHOT:
+    if progress.state is ProgressState.SNAPSHOT:
         after = progress.snapshot
         progress.become_probe()
         if arrived:
@@ -240,7 +237,9 @@ def _send_append(raft: Raft, peer: RaftID, progress: Progress) -> bool:
     if previous_term is None:
         return _send_snapshot(raft, peer, progress)
     entries: tuple[Entry, ...] = ()
-    if previous < log.last_index and (progress.state is PROBE or not progress.is_full()):
+    if previous < log.last_index and (
+        progress.state is ProgressState.PROBE or not progress.is_full()
+    ):
         entries = log.batch(progress.next, raft.config.max_message_bytes)
     raft.send(
         AppendEntries(raft.term, raft.id, peer, previous, previous_term, log.committed, entries)
@@ -287,7 +286,7 @@ def _send_heartbeats(raft: Raft) -> None:
     for peer in raft.peers:
         progress = raft.progress[peer]
         # Never more than the follower is known to hold: the rest of its log may differ.
-        commit = progress.match if progress.match < committed else committed
+        commit = min(progress.match, committed)
         progress.sent_commit = commit
         raft.send(LeaderHeartbeat(term, own, peer, commit))
 

@@ -29,9 +29,6 @@ from msgspec import Struct
 from simswarm.base.errors import StorageCorrupt
 from simswarm.raft.messages import Entry, EntryKind, Index, Snapshot, Term
 
-_CONFIG = EntryKind.CONFIG
-"""Looking a member up in its class is slow before Python 3.12."""
-
 
 class Log:
     """The entries after `compacted_index`, up to `last_index`."""
@@ -118,8 +115,8 @@ class Log:
     def batch(self, first: Index, max_bytes: int) -> tuple[Entry, ...]:
         """Return the entries from `first` on that fit in `max_bytes`, but at least one if any."""
         entries = self._entries
-        if first >= self.last_index:
-            return (entries[-1],) if first == self.last_index else ()
+        if first > self.last_index:
+            return ()
         start = first - self.compacted_index - 1
         room = max_bytes - len(entries[start].data)
         for end in range(start + 1, len(entries)):
@@ -150,7 +147,8 @@ class Log:
         """True if an entry in after + 1 .. last changes the configuration."""
         compacted = self.compacted_index
         return any(
-            entry.kind is _CONFIG for entry in self._entries[after - compacted : last - compacted]
+            entry.kind is EntryKind.CONFIG
+            for entry in self._entries[after - compacted : last - compacted]
         )
 
     def commit_proven_changes(self) -> None:
@@ -160,7 +158,7 @@ class Log:
         member that lost its commit index in a crash could vote and campaign in a configuration that
         is several changes old, whose majorities need not overlap with the current ones.
         """
-        changes = [entry.index for entry in self._entries if entry.kind is _CONFIG]
+        changes = [entry.index for entry in self._entries if entry.kind is EntryKind.CONFIG]
         if len(changes) > 1:
             self.commit_to(changes[-2])
 
@@ -176,10 +174,6 @@ class Log:
         Only a real conflict (same index, different term) removes entries: an old or duplicated
         message must not (PAPER figure 2, AppendEntries 3 and 4).
         """
-        if entries and entries[0].index > self.last_index:  # the usual case: all are new
-            self._entries += entries
-            self.last_index += len(entries)
-            return
         own, compacted = self._entries, self.compacted_index
         for position, entry in enumerate(entries):
             index = entry.index
@@ -222,19 +216,16 @@ class Log:
         if max_bytes:
             last = min(self.applied + len(self.batch(first, max_bytes)), last)
         self.applied = last
-        if first == last:  # slices of one entry, here and below, would be 3 % of a commit
-            return (self._entries[first - self.compacted_index - 1],)
         return self.entries(first, last)
 
     def take_unwritten(self) -> tuple[Entry, ...]:
         """Return the entries not given to the disk yet, and count them as being written."""
-        submitted, last = self.submitted_index, self.last_index
-        if submitted == last:
+        if self.submitted_index == self.last_index:
             return ()
-        newest = self._entries[-1]
-        self.submitted_index = last
-        self._writes.append(_WriteUnderWay(newest.term, last, last))
-        return (newest,) if submitted + 1 == last else self.entries(submitted + 1)
+        unwritten = self.entries(self.submitted_index + 1)
+        last = self.submitted_index = self.last_index
+        self._writes.append(_WriteUnderWay(unwritten[-1].term, last, last))
+        return unwritten
 
     def compact(self, index: Index) -> None:
         """Remove the entries up to `index`; a snapshot replaces them."""

@@ -45,11 +45,6 @@ class ProgressState(IntEnum):
     SNAPSHOT = 2
 
 
-PROBE, REPLICATE = ProgressState.PROBE, ProgressState.REPLICATE
-SNAPSHOT = ProgressState.SNAPSHOT
-"""Shortcuts: looking up an enum member is slow before Python 3.12."""
-
-
 class Progress:
     """A leader's knowledge of one member. For the leader itself only `match` is used."""
 
@@ -63,7 +58,7 @@ class Progress:
         """Highest index known to be durable on the member."""
         self.next: Index = next
         """Index of the first entry to send next."""
-        self.state: ProgressState = PROBE
+        self.state: ProgressState = ProgressState.PROBE
         self.paused = False
         """Send nothing before the next answer: a probe is under way, or the window is full."""
         self.inflight: deque[Index] = deque()
@@ -87,16 +82,16 @@ class Progress:
 
     def become_probe(self) -> None:
         """Find out again where the logs agree."""
-        self._enter(PROBE)
+        self._enter(ProgressState.PROBE)
         self.sent_commit = min(self.sent_commit, self.match)
 
     def become_replicate(self) -> None:
         """Stream entries: the logs agree up to `match`."""
-        self._enter(REPLICATE)
+        self._enter(ProgressState.REPLICATE)
 
     def become_snapshot(self, index: Index, ticks: int) -> None:
         """Stop sending while a snapshot up to `index` is under way."""
-        self._enter(SNAPSHOT)
+        self._enter(ProgressState.SNAPSHOT)
         self.paused = True
         self.snapshot = index
         self.snapshot_sent = ticks
@@ -113,7 +108,7 @@ class Progress:
 
     def on_sent(self, entries: int) -> None:
         """Note that an append with this number of entries was sent."""
-        if self.state is PROBE:
+        if self.state is ProgressState.PROBE:
             # An empty probe may be repeated: it is cheap and carries the commit index.
             if entries:
                 self.paused = True
@@ -130,7 +125,7 @@ class Progress:
         self.match = index
         if self.next <= index:
             self.next = index + 1
-        self.paused = self.state is SNAPSHOT
+        self.paused = self.state is ProgressState.SNAPSHOT
         inflight = self.inflight
         while inflight and inflight[0] <= index:
             inflight.popleft()
@@ -142,9 +137,9 @@ class Progress:
         Returns False for a stale rejection, which changes nothing. A rejection is valid while
         replicating if `index` is above `match`, and while probing if it answers the last probe.
         """
-        if self.state is SNAPSHOT:
+        if self.state is ProgressState.SNAPSHOT:
             return False
-        if self.state is REPLICATE:
+        if self.state is ProgressState.REPLICATE:
             if index <= self.match:
                 return False
             self.become_probe()
@@ -180,7 +175,7 @@ class Progress:
 
     def check_invariants(self) -> None:
         """Assert I1, I3 and I4."""
-        assert self.paused or self.state is not SNAPSHOT
+        assert self.paused or self.state is not ProgressState.SNAPSHOT
         assert 0 <= self.match < self.next
         assert len(self.inflight) <= self.window
         assert not self.inflight or self.match < self.inflight[0]

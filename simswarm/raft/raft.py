@@ -40,8 +40,6 @@ from simswarm.raft.progress import Progress
 from simswarm.raft.ready import Outgoing, Reads, Role
 
 NO_VOTE: RaftID = 0
-_LEADER, _FOLLOWER = Role.LEADER, Role.FOLLOWER
-"""Shortcuts: looking up an enum member is slow before Python 3.12."""
 
 
 class Raft:
@@ -53,9 +51,9 @@ class Raft:
         "heartbeat_elapsed", "holds_reads", "id", "ignored", "is_voter", "leader", "leader_elapsed",
         "log", "membership", "messages", "outgoing_voting", "peers", "pending_change",
         "pending_snapshot", "progress", "quorum_checked", "rare_output_due", "reads", "reads_busy",
-        "role", "sent_timeout_now", "snapshot", "state_changed", "steps_down_at", "term",
-        "term_unwritten", "ticks", "transfer_ends", "transferee", "unapplied_bytes", "uses_leases",
-        "vote", "voter_peers", "votes", "voting", "watches_entries",
+        "role", "sent_timeout_now", "snapshot", "steps_down_at", "term", "term_unwritten", "ticks",
+        "transfer_ends", "transferee", "unapplied_bytes", "uses_leases", "vote", "voter_peers",
+        "votes", "voting", "watches_entries",
     )  # fmt: skip
 
     def __init__(
@@ -78,10 +76,6 @@ class Raft:
         self._restore(hard_state)
         self.role = Role.FOLLOWER
         self.leader: RaftID
-        self.state_changed: bool
-        """Term, vote, role or leader may have changed since the last `Ready`. Comparing them only
-        then saves about 6 % of a commit's instructions.
-        """
         self.votes: dict[RaftID, bool] = {}
         """Voters' answers in the current election, one each."""
         self.snapshot: Snapshot | None = None
@@ -256,7 +250,6 @@ class Raft:
             self.term = term
             self.vote = NO_VOTE
         self.leader = NO_LEADER
-        self.state_changed = True
         self.ticks = 0
         self.quorum_checked = 0
         self.transferee = NO_LEADER
@@ -306,7 +299,7 @@ class Raft:
         log.check_invariants()
         assert log.compacted_index <= (self.snapshot.index if self.snapshot is not None else 0)
         assert log.last_term <= self.term
-        if self.role is _LEADER:
+        if self.role is Role.LEADER:
             assert self.leader == self.id
             assert self.vote == self.id
             assert self.progress[self.id].match == log.persisted
@@ -320,6 +313,6 @@ class Raft:
             assert not self.progress
             assert not self.append_due
             assert self.transferee == NO_LEADER
-            if self.role is not _FOLLOWER:
+            if self.role is not Role.FOLLOWER:
                 assert self.leader == NO_LEADER
                 assert self.vote == self.id or self.role is Role.PRECANDIDATE

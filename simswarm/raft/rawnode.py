@@ -42,10 +42,7 @@ from simswarm.raft.messages import (
 )
 from simswarm.raft.raft import Raft
 from simswarm.raft.ready import Ready, Role, SoftState
-from simswarm.raft.step import RULES, admit, on_unhandled
-
-_LEADER = Role.LEADER
-"""Shortcut: looking up an enum member is slow before Python 3.12."""
+from simswarm.raft.step import step
 
 
 class RawNode:
@@ -92,7 +89,7 @@ class RawNode:
 
     def tick(self) -> None:
         """Advance the clock by one tick."""
-        if self.raft.role is _LEADER:
+        if self.raft.role is Role.LEADER:
             leader.tick(self.raft)
         else:
             candidate.tick(self.raft)
@@ -103,16 +100,12 @@ class RawNode:
         Ignored by a leader and, with lease reads, by a member that may have granted a lease.
         """
         raft = self.raft
-        if raft.role is not _LEADER and not (raft.uses_leases and raft.in_lease):
+        if raft.role is not Role.LEADER and not (raft.uses_leases and raft.in_lease):
             candidate.campaign(raft)
 
     def step(self, message: RaftMessage) -> None:
         """Handle a message from a peer. Never raises, whatever the message contains."""
-        raft = self.raft
-        if (
-            message.term == raft.term and message.target == raft.id and message.source in raft.peers
-        ) or admit(raft, message):
-            RULES[raft.role].get(type(message), on_unhandled)(raft, message)
+        step(self.raft, message)
 
     def propose(self, data: bytes) -> Index | None:
         """Append an entry if this member leads; return its index, or None. It may still get lost.
@@ -122,7 +115,7 @@ class RawNode:
         """
         assert data, "empty data is the no-op's"
         raft = self.raft
-        if raft.role is not _LEADER or raft.transferee or raft.steps_down_at:
+        if raft.role is not Role.LEADER or raft.transferee or raft.steps_down_at:
             return None
         if raft.config.max_uncommitted_bytes and not leader.reserve_bytes(raft, len(data)):
             return None
@@ -185,7 +178,7 @@ class RawNode:
 
     def report_snapshot(self, peer: RaftID, *, arrived: bool) -> None:
         """Report that a snapshot was delivered to this peer's host, or could not be."""
-        if self.raft.role is _LEADER and peer in self.raft.peers:
+        if self.raft.role is Role.LEADER and peer in self.raft.peers:
             leader.report_snapshot(self.raft, peer, arrived)
 
     def transfer_leadership(self, target: RaftID) -> bool:
@@ -195,7 +188,7 @@ class RawNode:
         call replaces the target; a transfer to this member itself changes nothing.
         """
         raft = self.raft
-        if raft.role is not _LEADER:
+        if raft.role is not Role.LEADER:
             return False
         if target == raft.id:
             return True
@@ -234,21 +227,21 @@ class RawNode:
         lease.
         """
         raft = self.raft
-        if raft.role is _LEADER or raft.leader == NO_LEADER or raft.uses_leases:
+        if raft.role is Role.LEADER or raft.leader == NO_LEADER or raft.uses_leases:
             return False
-        raft.leader, raft.state_changed = NO_LEADER, True
+        raft.leader = NO_LEADER
         return True
 
     def report_unreachable(self, peer: RaftID) -> None:
         """Report that messages to this peer were lost: a leader goes back to probing it."""
-        if self.raft.role is _LEADER and peer in self.raft.peers:
+        if self.raft.role is Role.LEADER and peer in self.raft.peers:
             leader.report_unreachable(self.raft, peer)
 
     def persisted(self, term: Term, index: Index) -> None:
         """Report that the write that ended with this entry, and all before it, are durable."""
         raft = self.raft
         raft.log.on_persisted(term, index)
-        if raft.role is _LEADER:
+        if raft.role is Role.LEADER:
             leader.on_persisted(raft)
 
     def has_ready(self) -> bool:
@@ -261,7 +254,7 @@ class RawNode:
             log.applied != log.committed
             or log.submitted_index != log.last_index
             or raft.rare_output_due
-            or (raft.state_changed and self._is_state_new())
+            or self._is_state_new()
         )
 
     def _is_state_new(self) -> bool:
@@ -287,12 +280,9 @@ class RawNode:
             # Applying these entries may lead to a proposal at once, which can then carry the commit
             # index: hold it back until the next batch.
             leader.replicate(raft, tell_commit=not committed)
-        entries = log.take_unwritten() if log.submitted_index != log.last_index else ()
+        entries = log.take_unwritten()
         messages, raft.messages = tuple(raft.messages), []
-        hard_state = soft = None
-        if entries or raft.state_changed:
-            hard_state = self._take_hard_state(entries)
-            soft = self._take_soft_state() if raft.state_changed else None
+        hard_state, soft = self._take_hard_state(entries), self._take_soft_state()
         if raft.rare_output_due or (raft.holds_reads and committed):
             raft.rare_output_due = False
             states = reads.take_results(raft)
@@ -309,7 +299,7 @@ class RawNode:
     def _prepare_rare_output(self) -> Snapshot | None:
         raft = self.raft
         reconfigure.leave_joint(raft)
-        if raft.role is _LEADER:
+        if raft.role is Role.LEADER:
             reads.serve(raft)
         snapshot, raft.pending_snapshot = raft.pending_snapshot, None
         if snapshot is not None:
@@ -331,12 +321,10 @@ class RawNode:
 
     def _take_soft_state(self) -> SoftState | None:
         raft = self.raft
-        raft.state_changed = False
         before, self._soft = self._soft, SoftState(raft.role, raft.leader, raft.term)
         return None if self._soft == before else self._soft
 
     def check_invariants(self) -> None:
         """Assert everything that must hold between two calls."""
         self.raft.check_invariants()
-        assert self.raft.state_changed or not self._is_state_new()
         assert self.raft.term >= self._stored.term

@@ -37,8 +37,6 @@ from simswarm.raft.messages import NO_LEADER, Entry, EntryKind, Index, Membershi
 from simswarm.raft.raft import Raft
 from simswarm.raft.ready import Role
 
-_CONFIG = EntryKind.CONFIG
-
 
 def refusal(raft: Raft, wanted: ConfChange) -> str:
     """Return why this member can't propose the change now; empty if it can."""
@@ -66,7 +64,7 @@ def propose(raft: Raft, wanted: ConfChange) -> Index | None:
     if refusal(raft, wanted):
         return None
     data = members.encode_change(wanted)
-    index = leader.append(raft, data, _CONFIG)
+    index = leader.append(raft, data, EntryKind.CONFIG)
     raft.unapplied_bytes += len(data)
     raft.pending_change = index
     return index
@@ -75,7 +73,7 @@ def propose(raft: Raft, wanted: ConfChange) -> Index | None:
 def apply(raft: Raft, committed: Sequence[Entry]) -> None:
     """Put the changes among these entries in force, as the owner applies them."""
     for entry in committed:
-        if entry.kind is _CONFIG:
+        if entry.kind is EntryKind.CONFIG:
             after = outcome(raft, raft.membership, entry)
             if after is not None:
                 _put_in_force(raft, after)
@@ -100,7 +98,7 @@ def force_new_cluster(raft: Raft) -> bool:
         log.remove_uncommitted()
         for peer in raft.peers:
             data = members.encode_change(members.remove(peer))
-            log.append(Entry(raft.term, log.last_index + 1, data, _CONFIG))
+            log.append(Entry(raft.term, log.last_index + 1, data, EntryKind.CONFIG))
         log.commit_to(log.last_index)
     return True
 
@@ -110,7 +108,7 @@ def recover(raft: Raft) -> None:
     log = raft.log
     base = raft.snapshot.index if raft.snapshot is not None else 0
     for entry in log.entries(max(base, log.compacted_index) + 1, log.applied):
-        if entry.kind is _CONFIG:
+        if entry.kind is EntryKind.CONFIG:
             after = outcome(raft, raft.membership, entry)
             if after is not None:
                 raft.adopt(after)

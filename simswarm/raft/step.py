@@ -86,22 +86,21 @@ RULES: Mapping[Role, Mapping[type, Rule]] = {
 term when it hears from it; all other messages are outdated and dropped."""
 
 
-def admit(raft: Raft, message: RaftMessage) -> bool:
-    """Check a message's sender and handle its term; True if its content is to be handled, too."""
-    if message.target != raft.id or (
-        message.source not in raft.peers and not _may_be_new(raft, message)
-    ):
+def step(raft: Raft, message: RaftMessage) -> None:
+    """Handle one message from a peer."""
+    is_known = message.source in raft.peers or _may_be_new(raft, message)
+    if message.target != raft.id or not is_known:
         raft.ignored += 1
-        return False
+        return
     if message.term < raft.term:
         _on_smaller_term(raft, message)
-        return False
-    return message.term == raft.term or _adopt_term(raft, message)
-
-
-def on_unhandled(raft: Raft, message: RaftMessage) -> None:
-    """Handle a message of this term that the role has no rule for."""
-    if isinstance(message, FROM_LEADER) and raft.role is not Role.LEADER:
+        return
+    if message.term > raft.term and not _adopt_term(raft, message):
+        return
+    rule = RULES[raft.role].get(type(message))
+    if rule is not None:
+        rule(raft, message)
+    elif isinstance(message, FROM_LEADER) and raft.role is not Role.LEADER:
         # A candidate follows the leader that has won this term.
         raft.become_follower(raft.term, message.source)
         RULES[Role.FOLLOWER][type(message)](raft, message)

@@ -84,8 +84,6 @@ _TICK = TimerKey(RAFT_TIMER, 0, "tick")
 _SLICE = TimerKey(RAFT_TIMER, 0, SLICE)
 REMOVED = "raft: this member was removed from its group"
 """The reason with which the owner halts a removed member."""
-_LEADER, _FOLLOWER, _NORMAL = Role.LEADER, Role.FOLLOWER, EntryKind.NORMAL
-"""Shortcuts: looking up an enum member is slow before Python 3.12."""
 CONSENSUS_OWNERS = (LOG_OWNER, SNAPSHOTS_OWNER, KEYS_OWNER)
 """The `owner` of all writes that are started here."""
 _REMOVED_LEADER_TIMEOUTS = 4
@@ -406,7 +404,7 @@ class Consensus:
             elif raw.has_ready():
                 self._process(raw.ready())
                 had_ready = True
-            elif not (had_ready and self._role is _LEADER and self._owner.on_idle()):
+            elif not (had_ready and self._role is Role.LEADER and self._owner.on_idle()):
                 break
         if not self.halted:
             if self._removed and not self._is_needed():
@@ -425,11 +423,11 @@ class Consensus:
         log doesn't contain its removal isn't needed.
         """
         raft = self.raw.raft
-        if raft.is_voter or raft.role is _LEADER:
+        if raft.is_voter or raft.role is Role.LEADER:
             return not raft.is_voter
         if raft.ticks >= _REMOVED_LEADER_TIMEOUTS * raft.config.election_ticks:
             return False
-        return raft.role is not _FOLLOWER or (
+        return raft.role is not Role.FOLLOWER or (
             self._only_one_to_know and raft.commit < raft.last_index
         )
 
@@ -528,12 +526,11 @@ class Consensus:
 
     def _apply(self, committed: Sequence[Entry]) -> None:
         last, state_machine, snapshots = committed[-1], self._state_machine, self.snapshots
-        fields = ("index", last.index), ("term", last.term)
-        if self._records and self._role is _LEADER:
-            self._out.observe_fields("raft.commit", fields)
+        if self._records and self._role is Role.LEADER:
+            self._out.observe("raft.commit", index=last.index, term=last.term)
         for entry in committed:
             try:
-                if entry.kind is not _NORMAL:
+                if entry.kind is not EntryKind.NORMAL:
                     self._change(entry)
                 state_machine.apply(entry)
             except StorageCorrupt as error:
@@ -543,7 +540,7 @@ class Consensus:
                 capture = self.group.capture(state_machine.capture())
                 snapshots.begin(entry.index, entry.term, self.membership, capture)
         if self._records:
-            self._out.observe_fields("raft.apply", fields)
+            self._out.observe("raft.apply", index=last.index, term=last.term)
 
     def _change(self, entry: Entry) -> None:
         """Apply a change of membership."""
@@ -552,9 +549,9 @@ class Consensus:
         before = self.membership
         after = self.membership = self.group.change(before, decode_change(entry.data))
         if not self._removed and self.raw.raft.id in self.group.removed:
-            self._removed, self._only_one_to_know = True, self._role is _LEADER
+            self._removed, self._only_one_to_know = True, self._role is Role.LEADER
         self._owner.on_members_changed()
-        if self._role is _LEADER:
+        if self._role is Role.LEADER:
             self._observe_members(before, after)
 
     def _observe_members(self, before: Membership, after: Membership) -> None:

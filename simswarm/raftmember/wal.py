@@ -279,8 +279,6 @@ WAL = "wal"
 """The file name under which checkers see the log: one file of unencrypted records."""
 _REWRITTEN = 100
 """Entries per batch when the log is rewritten."""
-_APPEND, _REPLACE = WriteMode.APPEND, WriteMode.REPLACE
-"""Shortcuts: looking up an enum member is slow before Python 3.12."""
 _encode_head: Callable[[SegmentHeader], bytes] = msgspec.msgpack.Encoder().encode
 
 
@@ -391,7 +389,7 @@ class WriteAheadLog:
             self._count = len(stored.last)
             self._size = sum(map(len, stored.last))
         if stored.torn_bytes:
-            token = self._out.write(self._file, _REPLACE, stored.last, LOG_OWNER)
+            token = self._out.write(self._file, WriteMode.REPLACE, stored.last, LOG_OWNER)
             self.under_way.append(Batch(token, None))
         self.remove(stored.obsolete)
 
@@ -405,9 +403,9 @@ class WriteAheadLog:
         if self.deferred is not None:
             self.deferred.take(payloads, entries, hard_state)
             return
-        mode, records = _APPEND, []
+        mode, records = WriteMode.APPEND, []
         if self._size >= self._limit and not self.under_way:
-            mode = _REPLACE
+            mode = WriteMode.REPLACE
             records.append(self._begin(self._next, starts=not self._heads))
         if hard_state is not None:
             self._hard = hard_state
@@ -444,7 +442,7 @@ class WriteAheadLog:
             records.append(self._encrypt(payloads))
         if deferred is not None:
             self._next += deferred.entries
-        token = self._out.write(self._file, _REPLACE, tuple(records), LOG_OWNER)
+        token = self._out.write(self._file, WriteMode.REPLACE, tuple(records), LOG_OWNER)
         shown = (codec.encode_beginning(snapshot.index, snapshot.term), *payloads)
         self.under_way.append(Batch(token, None, shown, obsolete, last_entries, restarts=True))
         return token
@@ -476,7 +474,7 @@ class WriteAheadLog:
         head = self._begin(first, starts=True)
         batches = range(0, len(payloads), _REWRITTEN)
         records = [head, *(self._encrypt(payloads[at : at + _REWRITTEN]) for at in batches)]
-        token = self._out.write(self._file, _REPLACE, tuple(records), LOG_OWNER)
+        token = self._out.write(self._file, WriteMode.REPLACE, tuple(records), LOG_OWNER)
         # No payloads: the entries stay the same, so checkers must not see them appended again.
         self.under_way.append(Batch(token, None, (), obsolete))
         return token
@@ -499,7 +497,7 @@ class WriteAheadLog:
         if write.owner == LOG_OWNER:
             for batch in reversed(self.under_way):
                 if batch.token == write.token:
-                    mode = _REPLACE if batch.restarts else _APPEND
+                    mode = WriteMode.REPLACE if batch.restarts else WriteMode.APPEND
                     return Write(WAL, mode, batch.payloads, write.token)
         return None
 

@@ -64,6 +64,8 @@ SLICE: Duration = SECOND
 SHORT_SLICE: Duration = SLICE // 50
 VIEW_PERIOD: Duration = 10 * SECOND
 VIEWS_KEPT = 64
+LARGE_SWARM_NODES, LARGE_SWARM_TASKS = 100, 1_000
+"""A swarm with this many nodes or tasks is large."""
 REFUSALS = ("code = InvalidArgument", "code = Unimplemented")
 """Errors of a deploy that a retry can't change."""
 NOT_FOUND = ("not found", "could not be found")
@@ -87,6 +89,7 @@ class ScenarioRunner:
         world: World | None = None,
         digest: bool = True,
         hashes_trace: bool = True,
+        shares_objects: bool = True,
     ) -> None:
         """Prepare a run.
 
@@ -96,6 +99,8 @@ class ScenarioRunner:
             world: Use this world instead of a new simulated one.
             digest: False saves the time for computing digests.
             hashes_trace: False leaves only `trace_digest` empty.
+            shares_objects: Let the nodes share equal objects once the swarm is large, to save
+                memory. Hunts, tests and checks of determinism do without.
         """
         self.seed = scenario.seed if seed is None else seed
         scenario = expand(scenario, self.seed)
@@ -105,6 +110,7 @@ class ScenarioRunner:
         self.scenario = scenario
         self.until = scenario.until if until is None else until
         self.world: World = world or build_world(scenario, self.seed, record_steps, digest=digest)
+        self._shares_objects = shares_objects and world is None
         self._hashes_trace = digest and hashes_trace
         self.simulation = Simulation(self.world, scenario, self.seed)
         if world is None:
@@ -125,6 +131,7 @@ class ScenarioRunner:
             FormationFailed: it does not come up.
         """
         scenario, world = self.scenario, self.world
+        self._share_objects_if_large()
         # a small swarm is up at once, so that even the earliest Ctrl-C leaves a run to keep
         on_wait = partial(progress, 0, 0) if progress is not None and self._is_large else None
         bootstrap = SwarmBootstrap(world, scenario.cluster, self.simulation.view.committed, on_wait)
@@ -186,6 +193,7 @@ class ScenarioRunner:
         Raises:
             ScenarioError: the swarm refused the scenario's own stack.
         """
+        self._share_objects_if_large()
         self.world.run(self.world.origin + to + 1)
         self.end = to
         if self._refused:
@@ -206,7 +214,12 @@ class ScenarioRunner:
     @property
     def _is_large(self) -> bool:
         """True if a simulated second can take longer than people wait for progress or Ctrl-C."""
-        return len(self.world.hosts) >= 100 or len(self.simulation.view.committed.times) >= 1000
+        tasks = len(self.simulation.view.committed.times)
+        return len(self.world.hosts) >= LARGE_SWARM_NODES or tasks >= LARGE_SWARM_TASKS
+
+    def _share_objects_if_large(self) -> None:
+        if self._shares_objects and self._is_large:
+            self.world.object_pool.is_on = True
 
     def run(self, progress: Progress | None = None) -> Run:
         """Form the swarm, run to the end, and return the result."""

@@ -1,19 +1,17 @@
 """The execution digest: a hash chain over all steps, which proves that two runs are equal.
 
 Every step adds (time, node, the input, the messages, writes and replies, the engine commands) to
-one SHA-256. A message is hashed whole when it is sent; on arrival, its sender and its CRC-32 say
-which one it is. Two kinds of effects are left out: observations, so that neither the trace level
-nor a new observation changes a digest; and the setting of timers, because a timer shows when it
-fires. A checkpoint of the hash is kept every `INTERVAL` steps, so that the first different step of
-two runs can be found without storing all steps:
+one SHA-256. Two kinds of effects are left out: observations, so that neither the trace level nor a
+new observation changes a digest; and the setting of timers, because a timer shows when it fires. A
+checkpoint of the hash is kept every `INTERVAL` steps, so that the first different step of two runs
+can be found without storing all steps:
 
   1. find the first different checkpoint by bisection: once different, all later ones differ too;
   2. repeat both runs with `record_steps` = the interval before it, and compare step by step.
 
 Invariants:
     I1. Equal executions give equal digests, and equal digests mean equal executions.
-    I2. The bytes of each step are delimited: a MessagePack array that begins with the time, and one
-        for each effect, which begins with its kind.
+    I2. The bytes of each step are delimited: they are one MessagePack value.
 
 Source: madsim, which compares a log of random draws with a second run; here it is a log of steps.
 Not here: the digest of the trace (`recorder.py`).
@@ -24,11 +22,10 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Sequence
 from hashlib import sha256
-from zlib import crc32
 
 import msgspec
 
-from simswarm.base.effects import CancelTimer, Deliver, Effect, Input, Observe, SetTimer
+from simswarm.base.effects import CancelTimer, Effect, Input, Observe, SetTimer
 from simswarm.base.time import Instant
 from simswarm.base.values import Value
 
@@ -63,59 +60,31 @@ class Digest:
         self.hashes = hashes
         """If False, only count steps, to save time in runs that won't be compared."""
         self._hash = sha256(b"simswarm execution 1")
-        self._waiting: list[object] = []
-        """Steps and their effects that aren't hashed yet: encoding many at once is cheaper."""
         self._first, self._last = record_steps or (0, -1)
         self.steps = 0
-        self._quiet_until = 0
-        """Steps before this one need neither a checkpoint nor a description."""
         self.checkpoints: list[Checkpoint] = []
         self.records: list[StepRecord] = []
         """The steps of the requested window, including its first and last step."""
 
     def add(self, step: object) -> bool:
         """Add a step of immutable values; True if it must be described as well."""
-        self._waiting.append(step)
-        self.steps += 1
-        return self.steps >= self._quiet_until and self._on_notable_step()
-
-    def add_step(self, t: Instant, node: int, given: Input | str, effects: list[Effect]) -> bool:
-        """Add a node's step, like `add`; if nothing is hashed, only count it."""
         self.steps += 1
         if not self.hashes:
             return False
-        waiting = self._waiting
-        if type(given) is Deliver:  # its bytes were hashed when it was sent
-            waiting.append((t, node, given.source, crc32(given.frame)))
-        else:
-            waiting.append((t, node, given))
-        waiting += effects
-        return self.steps >= self._quiet_until and self._on_notable_step()
+        self._hash.update(_encode(step))
+        if self.steps % INTERVAL == 0:
+            self.checkpoints.append((self.steps, self._hash.digest()[:_PREFIX]))
+        return self._first <= self.steps <= self._last
 
-    def _on_notable_step(self) -> bool:
-        """Keep a checkpoint if one is due; True if the last step is in the requested window."""
-        steps = self.steps
-        if steps % INTERVAL == 0:
-            self._catch_up()
-            self.checkpoints.append((steps, self._hash.digest()[:_PREFIX]))
-        if steps > self._last:
-            self._quiet_until = steps - steps % INTERVAL + INTERVAL
-        return self._first <= steps <= self._last
+    def add_step(self, t: Instant, node: int, given: Input | str, effects: list[Effect]) -> bool:
+        """Add a node's step, like `add`."""
+        hashed = [effect for effect in effects if type(effect) not in _UNHASHED]
+        return self.add((t, node, given, hashed))
 
     @property
     def value(self) -> str:
         """The digest as results show it; empty if nothing is hashed."""
-        if not self.hashes:
-            return ""
-        self._catch_up()
-        return "sha256:" + self._hash.hexdigest()
-
-    def _catch_up(self) -> None:
-        hashed = [item for item in self._waiting if type(item) not in _UNHASHED]
-        self._waiting.clear()
-        # The digest covers only the items, not the header of the array that contains them.
-        header = 1 if len(hashed) < 1 << 4 else 3 if len(hashed) < 1 << 16 else 5
-        self._hash.update(memoryview(_encode(hashed))[header:])
+        return "sha256:" + self._hash.hexdigest() if self.hashes else ""
 
 
 def differing_interval(

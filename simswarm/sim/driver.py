@@ -14,6 +14,8 @@ Invariants:
         not yet performed; it keeps the disk as `disk.py` describes. The next boot has its own
         entropy.
     I4. The digest includes a step when the step is taken, whatever happens to its effects.
+    I5. A frame that its receiver can't decode ends the run as a bug: the network damages no bytes,
+        so the wire format is wrong. The node alone would drop the frame, and a retry might hide it.
 
 Source: the rules in `base/effects.py`. Its counterpart for real nodes is `live/driver.py`. Not
 here: faults and the control of nodes (`world.py`).
@@ -237,7 +239,7 @@ class Host:
         self._commands.clear()
         for item in self._inbox:
             if isinstance(item, _UnreadFrame):
-                item.flow.queued -= 1
+                item.flow.consumed()
         self._inbox.clear()
         self._stalled = []
         self._blocked = self._serving = self.paused = False
@@ -277,7 +279,7 @@ class Host:
         if self._blocked:
             self._inbox.append(_UnreadFrame(flow, frame))
             return
-        flow.queued -= 1
+        flow.consumed()
         source, verified = flow.source, flow.verified_peer
         if verified.chain is not source.chain or verified.trust is not self.port.trust:
             wall = self.wall(self._env.now)
@@ -325,13 +327,11 @@ class Host:
             return
         if self._blocked:
             self._inbox.append(given)
-        elif type(given) is Call:  # frequent in hunts, and needs nothing of `_take`
-            self._step(given)
         else:
             self._take(given)
 
     def _take(self, item: _Item) -> None:
-        """Give the node an input that has waited."""
+        """Give the node an input, unless it was cancelled while it waited."""
         if type(item) is Written:
             self._release_held_effects(item)
             self._step(item)
@@ -366,10 +366,7 @@ class Host:
         except Exception as error:
             error.add_note(f"in {self.name}, step {shared.digest.steps + 1}: {given!r:.500}")
             raise
-        digest = shared.digest
-        if not digest.hashes:
-            digest.steps += 1  # as `add_step` does, whose call would be 1 % of a hunt
-        elif digest.add_step(t, self.port.index, given, effects):
+        if shared.digest.add_step(t, self.port.index, given, effects):
             self._describe(given, effects)
         for observer in shared.observers:
             observer.on_step(self, given, effects)
@@ -435,16 +432,12 @@ class Host:
         for effect in effects:
             # Not `isinstance`: for msgspec classes a mismatch costs ten times as much as a match.
             if type(effect) is Send:
-                if (effect.after or barrier.held) and barrier.holds(effect):
-                    continue
-                if flow := self.port.outgoing[effect.channel].get(effect.target):
-                    flow.send(effect.frame)  # it is open already, as for almost all frames
-                else:
+                if not barrier.holds(effect):
                     self._send(effect)
             elif type(effect) is SetTimer:
                 self._timers.set(effect.key, effect.at)
             elif type(effect) is Observe:
-                self._shared.recorder.record(self.name, effect.kind, effect.fields)
+                self._record(effect)
             elif type(effect) is Write:
                 barrier.writing(effect.token)
                 self.disk.write(effect)
@@ -456,6 +449,13 @@ class Host:
                 return
             else:
                 self._perform_other(effect)
+
+    def _record(self, observed: Observe) -> None:
+        self._shared.recorder.record(self.name, observed.kind, observed.fields)
+        if observed.kind == "net.malformed":
+            fields = dict(observed.fields)
+            sender, reason = fields["source"], fields["message"]
+            raise AssertionError(f"{self.name} can't decode a frame from {sender}: {reason}")
 
     def _record_and_crash(self, lose: Lose, reason: str) -> None:
         fields: Fields = (("targets", (self.name,)), ("lose", lose), ("reason", reason))

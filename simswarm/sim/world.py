@@ -49,10 +49,9 @@ from simswarm.sim.network.links import Link
 from simswarm.sim.network.network import Network
 from simswarm.sim.network.profiles import Profile, lan
 from simswarm.sim.network.tap import MessageTap
+from simswarm.sim.object_pool import ObjectPool
 from simswarm.sim.recorder import Level, Recorder
 from simswarm.wire import codec
-
-_boot_node: Boot = partial(Node.boot, encode=codec.encode_shared)
 
 
 class World(BaseWorld[Host]):
@@ -64,7 +63,7 @@ class World(BaseWorld[Host]):
         *,
         profile: Profile | None = None,
         level: Level = "normal",
-        boot: Boot = _boot_node,
+        boot: Boot | None = None,
         record_steps: tuple[int, int] | None = None,
         answers: ReadAnswer = codec.decode,
         hashes: bool = True,
@@ -75,7 +74,7 @@ class World(BaseWorld[Host]):
             seed: Determines all random choices.
             profile: The behaviour of the network and disks; by default a LAN.
             level: `full` also records every message in the trace.
-            boot: Creates a node from its disk.
+            boot: Creates a node from its disk; by default a node of Swarm.
             record_steps: The first and last step to describe in `recorded_steps`.
             answers: Decodes the replies to calls.
             hashes: False saves the time for the digest.
@@ -84,6 +83,9 @@ class World(BaseWorld[Host]):
         self.level = level
         self.profile = profile or lan()
         env, entropy = SimEnvironment(), Entropy(seed)
+        self.object_pool = ObjectPool()
+        """Switch it on to save memory in a large swarm."""
+        boot = boot or partial(Node.boot, share=self.object_pool.share)
         shared = self._shared = WorldServices(env, entropy, boot)
         self.observers: list[Observer] = shared.observers
         """Append to this list before the first boot."""
@@ -121,9 +123,7 @@ class World(BaseWorld[Host]):
     def add_step(self, node: str, step: object) -> None:
         """Add an immutable value to the digest that is no step of a node, such as a request."""
         digest = self._digest
-        if not digest.hashes:
-            digest.steps += 1
-        elif digest.add((self.now, step)):
+        if digest.add((self.now, step)):
             digest.records.append(StepRecord(digest.steps, self.now, node, repr(step), ()))
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────

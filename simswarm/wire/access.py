@@ -67,8 +67,6 @@ ACCESS: Mapping[type, Access] = {
 }
 """The senders that each message is accepted from."""
 assert set(ACCESS) == set(get_args(Message)), "every message is in the table"
-_ANYONE, _CALL, _MEMBER = Access.ANYONE, Access.CALL, Access.MEMBER
-"""Aliases for speed: looking up an enum member costs 0.1 µs before Python 3.12."""
 
 
 def may_send(identity: Identity, kind: type, cluster_id: str) -> bool:
@@ -77,10 +75,10 @@ def may_send(identity: Identity, kind: type, cluster_id: str) -> bool:
     An empty `cluster_id` means that the receiver knows its swarm only by the root certificate.
     """
     access = ACCESS[kind]
-    if access is _ANYONE:
+    if access is Access.ANYONE:
         return True
-    if access is _CALL or not identity.node_id:
+    if access is Access.CALL or not identity.node_id:
         return False
     if cluster_id and identity.cluster_id != cluster_id:
         return False
-    return access is _MEMBER or identity.role == "manager"
+    return access is Access.MEMBER or identity.role == "manager"

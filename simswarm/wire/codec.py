@@ -16,7 +16,6 @@ Not here: how records are framed in files (`base/records.py`).
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable
 from typing import Any, get_args
 
@@ -87,32 +86,9 @@ _batches: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(tuple[LogRecord
 _proposals = msgspec.msgpack.Decoder(Proposal)
 
 
-FRAMES_KEPT = 1024
-"""The limit of messages kept for their receivers. At it, all are dropped, and then decoded."""
-PROPOSALS_KEPT = 128
-"""The number of this process's last proposals that are kept for the managers that apply them."""
-_under_way: dict[bytes, Any] = {}
-"""The messages that simulated nodes have sent, by frame, until they arrive."""
-_proposed: OrderedDict[bytes, Proposal] = OrderedDict()
-"""The last proposals of this process, by their entries' data."""
-
-
 def encode(message: Value) -> bytes:
     """Encode a message as a frame."""
     return _HEAD + _encode(message)
-
-
-def encode_shared(message: Value) -> bytes:
-    """Encode a simulated node's message, and let `decode` return the same object.
-
-    By I1 that changes no result. Nodes then share entries and tasks, which saves memory and
-    time. Not for clients' requests: only decoding checks their types.
-    """
-    frame = _HEAD + _encode(message)
-    if len(_under_way) >= FRAMES_KEPT:
-        _under_way.clear()  # messages that were lost would stay for ever
-    _under_way[frame] = message
-    return frame
 
 
 def decode(frame: bytes) -> Message:
@@ -121,17 +97,6 @@ def decode(frame: bytes) -> Message:
     Raises:
         RemoteProtocolError: another format version, or not the encoding of any message.
     """
-    message: Message | None = _under_way.pop(frame, None)
-    return _decode(frame) if message is None else message
-
-
-def peek(frame: bytes) -> Message:
-    """Decode a frame that its receiver has yet to decode."""
-    message: Message | None = _under_way.get(frame)
-    return _decode(frame) if message is None else message
-
-
-def _decode(frame: bytes) -> Message:
     if len(frame) < 3 or frame[0] != FORMAT_VERSION:
         raise RemoteProtocolError("frame of an unknown format version")
     try:
@@ -154,9 +119,11 @@ def tags(*kinds: Any) -> bytes:
     return bytes([kind.__struct_config__.tag for kind in kinds])
 
 
-def term_of(frame: bytes) -> int:
-    """Read the term of a Raft message, its first field. One below 128 is one byte of the frame."""
-    return frame[4] if frame[4] < 128 else int(_messages.decode(frame[2:]).term)
+def term_of(frame: bytes) -> Term:
+    """Return the term of the Raft message in a frame."""
+    message = decode(frame)
+    assert isinstance(message, RaftMessage), "only Raft's messages have a term"
+    return message.term
 
 
 encode_record: Callable[[LogRecord], bytes] = _encode
@@ -187,22 +154,16 @@ def decode_records(batch: bytes) -> tuple[LogRecord, ...]:
 def encode_proposal(proposal: Proposal) -> bytes:
     """Encode a proposal as a log entry's data."""
     # a copy for the log, because msgspec's result occupies up to half as much again
-    data = bytes(memoryview(_encode(proposal)))
-    _proposed[data] = proposal
-    if len(_proposed) > PROPOSALS_KEPT:
-        _proposed.popitem(last=False)
-    return data
+    return bytes(memoryview(_encode(proposal)))
 
 
 def decode_proposal(data: bytes) -> Proposal:
     """Decode the proposal in a log entry.
 
-    Simulated followers get the leader's objects instead of copies, which saves 2 KB per task.
-
     Raises:
         StorageCorrupt: a change that this version doesn't know. Stop then; never skip it.
     """
     try:
-        return _proposed.get(data) or _proposals.decode(data)
+        return _proposals.decode(data)
     except DECODE_ERRORS as error:
         raise StorageCorrupt(f"log entry of an unknown kind: {error}") from None

@@ -107,8 +107,8 @@ def test_a_follower_that_keeps_conflicting_entries(monkeypatch):
 
 
 def test_a_follower_that_applies_half_an_entry(monkeypatch):
-    whole = replica._changes
-    monkeypatch.setattr(replica, "_changes", lambda entry: whole(entry)[:-1])
+    whole = replica.Replica._changes
+    monkeypatch.setattr(replica.Replica, "_changes", lambda self, entry: whole(self, entry)[:-1])
     swarm = Cluster(3, 1)
     convergence(swarm)
     assert broken(swarm) == {"state machine safety"}

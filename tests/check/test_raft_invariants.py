@@ -7,7 +7,7 @@ from types import SimpleNamespace
 from simswarm.base.effects import Channel, Send, Write, WriteMode, Written
 from simswarm.check.durability import DurableBeforeAcknowledged
 from simswarm.check.invariant import KEPT, Invariant
-from simswarm.check.raft_safety import RECENT_ENTRIES, RaftSafety
+from simswarm.check.raft_safety import RaftSafety
 from simswarm.raft.messages import (
     AppendEntriesReply,
     Entry,
@@ -123,10 +123,10 @@ def test_managers_that_apply_different_changes_are_caught():
     assert len(safety.machines.violations) == 1
 
 
-def test_changes_are_still_compared_when_only_their_hash_is_left():
+def test_changes_are_compared_long_after_the_first_manager_has_applied_them():
     safety = watch()
     for manager in ("m1", "m2"):
-        for index in range(1, 2 * RECENT_ENTRIES):
+        for index in range(1, 200):
             safety.on_applied(manager, [Created(task(f"t{index}"))], index)
     assert safety.machines.holds
     safety.on_applied("m3", [Created(task("t2"))], 1)

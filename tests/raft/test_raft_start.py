@@ -71,7 +71,6 @@ def test_a_new_member_knows_nothing_and_has_nothing_to_do():
             "reads_busy": False,
             "role": Role.FOLLOWER,
             "snapshot": None,
-            "state_changed": True,
             "term": 0,
             "ticks": 0,
             "transfer_ends": 0,
@@ -155,7 +154,7 @@ def test_each_kind_of_work_is_work_by_itself():
     node = member(terms=(1,))
     drain(node)
     assert node.has_ready() is False
-    node.raft.vote, node.raft.state_changed = 2, True
+    node.raft.vote = 2
     assert node.has_ready() is True
     node.raft.vote = NO_VOTE
     assert node.has_ready() is False

@@ -38,12 +38,12 @@ class End:
         if self.asleep:
             self.unread.append(flow)
         else:
-            flow.queued -= 1
+            flow.consumed()
 
     def read_all(self):
         unread, self.unread = self.unread, []
         for flow in unread:
-            flow.queued -= 1
+            flow.consumed()
 
     def lost(self, target, channel):
         self.told.append((self.env.now, "lost", target, channel))

@@ -138,7 +138,9 @@ class _Letter:
 
     source = SimpleNamespace(name="nowhere", chain=b"")
     verified_peer = NOT_VERIFIED
-    queued = 1
+
+    def consumed(self) -> None:
+        pass
 
 
 def test_a_crash_drops_what_was_held():

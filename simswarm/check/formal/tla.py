@@ -31,7 +31,6 @@ TRACE_MODULE = "RunTrace"
 _IDLE = ('[k |-> "word"', '[k |-> "beat"')
 """Messages without effect until they are received."""
 _OWN = ("say", "send")
-_NORMAL = EntryKind.NORMAL
 
 Head = tuple[int, int]
 """An entry in the specification: its term, and a number that stands for its content."""
@@ -59,7 +58,7 @@ class Contents:
 
     def formed(self, entry: Entry) -> Head:
         """Return an entry from the time when managers were still joining."""
-        if entry.kind is _NORMAL:
+        if entry.kind is EntryKind.NORMAL:
             return self.head(entry)
         content = b"change %d" % entry.index
         number = self._numbers.setdefault(content, len(self._numbers))
@@ -72,7 +71,7 @@ class Contents:
         Raises:
             Unsupported: the entry changes the membership.
         """
-        if entry.kind is not _NORMAL:
+        if entry.kind is not EntryKind.NORMAL:
             if entry.index in self._changes:
                 return entry.term, self._changes[entry.index]
             raise Unsupported("the managers changed: the specification has the same voters always")

@@ -15,7 +15,7 @@ from typing import Any
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.values import replace
 from simswarm.hunt.mutants.patch import bug, then_set
-from simswarm.raft import Entry, Role, quorum, reconfigure
+from simswarm.raft import Entry, EntryKind, Role, quorum, reconfigure
 from simswarm.raft import membership as members
 from simswarm.raft.membership import ConfChange
 from simswarm.raft.messages import Membership, RaftMessage, RequestVote
@@ -69,7 +69,7 @@ def _takes_changes(raft: Raft) -> bool:
 def _change_before_own_commit(original: Any, raft: Raft, wanted: ConfChange) -> str:
     if _takes_changes(raft) and raft.log.term_at(raft.log.committed) != raft.term:
         own = [entry for entry in raft.log.entries() if entry.term == raft.term]
-        under_way = any(entry.kind is reconfigure._CONFIG for entry in own)
+        under_way = any(entry.kind is EntryKind.CONFIG for entry in own)
         return "raft: another change is under way" if under_way else _valid(raft, wanted)
     return str(original(raft, wanted))
 
@@ -126,7 +126,7 @@ def _new_half_decides(_: Any, votes: Mapping[int, bool], membership: Membership)
 )
 def _joint_is_left_once(original: Any, raft: Raft) -> None:
     log = raft.log
-    if log.compacted_index < log.applied and log.entry(log.applied).kind is reconfigure._CONFIG:
+    if log.compacted_index < log.applied and log.entry(log.applied).kind is EntryKind.CONFIG:
         original(raft)
 
 
@@ -140,7 +140,7 @@ def _joint_is_left_once(original: Any, raft: Raft) -> None:
 )
 def _removed_leader_stays(_: Any, raft: Raft, committed: Sequence[Entry]) -> None:
     for entry in committed:
-        if entry.kind is reconfigure._CONFIG:
+        if entry.kind is EntryKind.CONFIG:
             after = reconfigure.outcome(raft, raft.membership, entry)
             if after is not None:
                 reconfigure._put_in_force(raft, after)

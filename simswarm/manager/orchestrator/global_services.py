@@ -40,9 +40,6 @@ from simswarm.model.objects import Node, Service, Task, TaskState
 from simswarm.model.specs import Availability, Global
 from simswarm.store import Change, Updated, by_mode, by_node, by_service
 
-_RUNNING = TaskState.RUNNING
-"""Looking up an enum's member is slow before Python 3.12."""
-
 
 class GlobalOrchestrator(ServiceOrchestrator):
     """Runs the tasks of global services; a control loop of the leader."""
@@ -156,7 +153,7 @@ class GlobalOrchestrator(ServiceOrchestrator):
             return
         self.restarts.on_task(task)
         self.updates.on_task(task)
-        ended = task.status.state > _RUNNING >= task.desired_state
+        ended = task.status.state > TaskState.RUNNING >= task.desired_state
         if ended and is_global(self._store.get(Service, task.service_id)):
             self.to_restart[task.id] = None
 

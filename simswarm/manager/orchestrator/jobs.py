@@ -46,7 +46,6 @@ from simswarm.model.objects import Node, Service, Task, TaskState
 from simswarm.model.specs import GlobalJob, ReplicatedJob
 from simswarm.store import Change, Created, Deleted, by_service
 
-COMPLETE = TaskState.COMPLETE
 _UNSIGNED = 1 << 64
 
 
@@ -70,7 +69,7 @@ class JobsOrchestrator(ServiceOrchestrator):
         service = self._store.get(Service, task.service_id)
         if service is None or not isinstance(service.spec.mode, GlobalJob):
             return
-        if task.desired_state <= COMPLETE and not is_valid_node(
+        if task.desired_state <= TaskState.COMPLETE and not is_valid_node(
             self._store.get(Node, task.node_id)
         ):
             self.removals.set_desired_later(task.id, TaskState.SHUTDOWN)
@@ -113,11 +112,11 @@ class JobsOrchestrator(ServiceOrchestrator):
         self, batch: Batch, service: Service, mode: ReplicatedJob, tasks: Sequence[Task]
     ) -> bool:
         current, others = _split_by_iteration(service, tasks)
-        complete = [task for task in current if task.status.state == COMPLETE]
+        complete = [task for task in current if task.status.state == TaskState.COMPLETE]
         running = [
             task
             for task in current
-            if task.status.state != COMPLETE and task.desired_state <= COMPLETE
+            if task.status.state != TaskState.COMPLETE and task.desired_state <= TaskState.COMPLETE
         ]
         missing = to_create(mode, len(complete), len(running))
         if missing is None:
@@ -137,7 +136,7 @@ class JobsOrchestrator(ServiceOrchestrator):
 
     def _reconcile_global(self, batch: Batch, service: Service, tasks: Sequence[Task]) -> bool:
         current, others = _split_by_iteration(service, tasks)
-        wanted = [task for task in current if task.desired_state <= COMPLETE]
+        wanted = [task for task in current if task.desired_state <= TaskState.COMPLETE]
         on_nodes = {task.node_id: task for task in wanted}
         invalid_nodes: list[Node] = []
         for node in batch.tx.find(Node):
@@ -165,13 +164,13 @@ class JobsOrchestrator(ServiceOrchestrator):
             return False
         for _ in range(self._loops):
             made = new_task(batch.tx, service, self._entropy, slot=slot, node_id=node_id)
-            batch.tx.create(replace(made, desired_state=COMPLETE))
+            batch.tx.create(replace(made, desired_state=TaskState.COMPLETE))
         return True
 
     def _restart_ended(self, batch: Batch, service: Service, tasks: Sequence[Task]) -> bool:
         """Restart tasks that have failed. False: the batch is full."""
         for task in tasks:
-            if task.status.state > COMPLETE:
+            if task.status.state > TaskState.COMPLETE:
                 if not batch.takes(RESTART_CHANGES):
                     return False
                 self.restarts.restart(batch.tx, service, task)
@@ -186,7 +185,7 @@ class JobsOrchestrator(ServiceOrchestrator):
         if type(change) is Created:
             return
         self.restarts.on_task(task)
-        if task.desired_state <= COMPLETE <= task.status.state:
+        if task.desired_state <= TaskState.COMPLETE <= task.status.state:
             service = self._store.get(Service, task.service_id)
             if service is not None and is_job(service):
                 self._mark(service)

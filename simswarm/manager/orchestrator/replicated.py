@@ -34,9 +34,6 @@ from simswarm.model.objects import Node, Service, Task, TaskState
 from simswarm.model.specs import Replicated
 from simswarm.store import Change, Created, Deleted, by_node, by_service
 
-_RUNNING = TaskState.RUNNING
-"""Looking up an enum's member is slow before Python 3.12."""
-
 
 class ReplicatedOrchestrator(ServiceOrchestrator):
     """Runs the tasks of replicated services; a control loop of the leader."""
@@ -47,7 +44,7 @@ class ReplicatedOrchestrator(ServiceOrchestrator):
         return is_replicated(service)
 
     def check_task(self, task: Task) -> None:
-        if task.desired_state > _RUNNING:
+        if task.desired_state > TaskState.RUNNING:
             return
         node = self._store.get(Node, task.node_id) if task.node_id else None
         if is_ended_or_lost(task, node) and self.owns(self._store.get(Service, task.service_id)):

@@ -37,8 +37,6 @@ MAX_FAILURES = 5
 """From this number of failures of one service version within the window on, the node is used
 last."""
 
-_READY, _ACTIVE, _COMPLETE = NodeState.READY, Availability.ACTIVE, TaskState.COMPLETE
-"""Looking up an enum's member is slow before Python 3.12."""
 
 ServiceVersion = tuple[str, int]
 
@@ -50,7 +48,7 @@ def service_version(task: Task) -> ServiceVersion:
 
 def is_ready_and_active(node: Node) -> bool:
     """True if the node is ready and its availability is active."""
-    return node.status.state is _READY and node.spec.availability is _ACTIVE
+    return node.status.state is NodeState.READY and node.spec.availability is Availability.ACTIVE
 
 
 def host_ports(task: Task) -> tuple[Port, ...]:
@@ -200,7 +198,7 @@ def hash_of(id: str) -> int:
 
 
 def _is_active(task: Task) -> bool:
-    return task.desired_state <= _COMPLETE
+    return task.desired_state <= TaskState.COMPLETE
 
 
 class _Use(NamedTuple):

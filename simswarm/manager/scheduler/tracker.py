@@ -31,8 +31,6 @@ from simswarm.store import Change, Created, Deleted, Store
 GroupKey = tuple[bool, str, int, str]
 """(is alone, service id, spec version, task id). A task without a spec version is a group of its
 own; such groups are placed last."""
-_PENDING, _RUNNING = TaskState.PENDING, TaskState.RUNNING
-"""Looking up an enum's member is slow before Python 3.12."""
 
 
 def group_key(task: Task) -> GroupKey:
@@ -200,16 +198,16 @@ class Tracker:
 
     def _on_task(self, task: Task, *, created: bool, now: Instant) -> bool:
         state = task.status.state
-        if state < _PENDING:
+        if state < TaskState.PENDING:
             return False
         known = self.tasks.get(task.id)
-        if state > _RUNNING:
+        if state > TaskState.RUNNING:
             if known is None or created:
                 return False
             self._record_failure(task, known, now)
             self.forget(known)
             return True
-        if known is not None and (task.node_id == "" or state == _PENDING):
+        if known is not None and (task.node_id == "" or state == TaskState.PENDING):
             self.forget(known)
         return self._track(task)
 
@@ -219,7 +217,7 @@ class Tracker:
         if task.node_id == "":
             self.groups.setdefault(group_key(task), {})[task.id] = task
             return True
-        if task.status.state == _PENDING:
+        if task.status.state == TaskState.PENDING:
             self._preassigned[task.id] = None
             self.pending[task.id] = task
             return False

@@ -40,8 +40,6 @@ Lose = Literal["nothing", "unsynced", "disk"]
 """The data that a crash loses: none (the process was killed), unsynced writes (power loss), or the
 whole disk.
 """
-_APPEND = WriteMode.APPEND
-"""Shortcut: looking up an enum member is slow before Python 3.12."""
 _NO_SPACE = "No space left on device"
 _IO_ERROR = "Input/output error"
 _HALF = 500_000
@@ -122,9 +120,9 @@ class Disk:
     def _sync(self, file: File) -> None:
         """Begin an fsync for the waiting writes: consecutive appends together, others alone."""
         count = 1
-        if len(file.pending) > 1 and file.pending[0].mode is _APPEND:
+        if len(file.pending) > 1 and file.pending[0].mode is WriteMode.APPEND:
             for write in list(file.pending)[1:]:
-                if write.mode is not _APPEND:
+                if write.mode is not WriteMode.APPEND:
                     break
                 count += 1
         file.in_flight = count
@@ -213,7 +211,7 @@ class Disk:
         kept = self._draws.next() % (len(units) + 1)
         for unit in units[:kept]:
             file.apply(unit)
-        if kept == len(units) or units[kept].mode is not _APPEND:
+        if kept == len(units) or units[kept].mode is not WriteMode.APPEND:
             return b""
         file.exists = True
         return frame(units[kept].records[0])

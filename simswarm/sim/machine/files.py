@@ -15,9 +15,6 @@ from simswarm.base.effects import Write, WriteMode
 from simswarm.base.records import HEADER, frame
 from simswarm.sim.machine.spill_file import Records, SpillFile
 
-_APPEND = WriteMode.APPEND
-"""Shortcut: looking up an enum member is slow before Python 3.12."""
-
 
 class File:
     """One file."""
@@ -41,7 +38,7 @@ class File:
     def apply(self, write: Write) -> None:
         """Make a write durable."""
         self.tail = b""
-        if write.mode is _APPEND:
+        if write.mode is WriteMode.APPEND:
             self.exists = True
             self.records.add(write.records)
         else:
@@ -72,9 +69,9 @@ def split_appends(writes: Sequence[Write]) -> list[Write]:
     """Split appends of several records into single ones."""
     units: list[Write] = []
     for write in writes:
-        if write.mode is _APPEND:
+        if write.mode is WriteMode.APPEND:
             file, token = write.file, write.token
-            units += [Write(file, _APPEND, (record,), token) for record in write.records]
+            units += [Write(file, WriteMode.APPEND, (record,), token) for record in write.records]
         else:
             units.append(write)
     return units

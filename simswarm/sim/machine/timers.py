@@ -34,7 +34,7 @@ _NEVER = -1
 class Timer:
     """One timer of the current boot."""
 
-    __slots__ = ("_late", "_timers", "armed", "deadline", "due", "fired", "key", "waiting")
+    __slots__ = ("_late", "_timers", "armed", "deadline", "fired", "key", "waiting")
 
     def __init__(self, timers: Timers, key: TimerKey) -> None:
         self._timers = timers
@@ -43,8 +43,6 @@ class Timer:
         self.key = key
         self.deadline = _NEVER
         """On the node's monotonic clock."""
-        self.due = _NEVER
-        """The simulated time of the deadline."""
         self.fired = TimerFired(key)
         self.waiting = False
         """It has fired, but the node hasn't processed that yet."""
@@ -69,9 +67,10 @@ class Timer:
         if self.deadline == _NEVER:
             timers.forget(self)
             return
-        if self.due > at:
+        due = timers.clock.instant(self.deadline)
+        if due > at:
             self._late = False
-            self.arm(self.due)
+            self.arm(due)
         elif timers.lateness is not None and not self._late:
             self._late = True
             self.arm(at + timers.lateness_of_next())
@@ -110,11 +109,9 @@ class Timers:
         timer = self._timers.get(key)
         if timer is None:
             timer = self._timers[key] = Timer(self, key)
-        timer.deadline = at if at >= 0 else 0
+        timer.deadline = max(at, 0)
         timer.waiting = False
-        due = timer.due = self.clock.instant(at)
-        now = self.env.now
-        timer.arm(due if due > now else now)
+        timer.arm(max(self.env.now, self.clock.instant(at)))
 
     def cancel(self, key: TimerKey) -> None:
         """Cancel a timer; ignored if it isn't set."""
@@ -135,8 +132,7 @@ class Timers:
         for timer in self._timers.values():
             if timer.deadline != _NEVER:
                 timer.disarm()
-                timer.due = self.clock.instant(timer.deadline)
-                timer.arm(max(now, timer.due))
+                timer.arm(max(now, self.clock.instant(timer.deadline)))
 
     def drop(self) -> None:
         """Remove all timers, because the node went down."""

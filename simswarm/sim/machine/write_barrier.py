@@ -42,9 +42,6 @@ class WriteBarrier:
         """Return the effects that may leave after a write has ended, in order."""
         self._pending.pop(token, None)
         free: list[Send | Reply] = []
-        if not self.held or not (self._pending or failed):
-            free, self.held = self.held, free
-            return free
         kept: list[Send | Reply] = []
         blocked: dict[tuple[str | int, int], None] = {}
         for effect in self.held:

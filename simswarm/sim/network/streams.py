@@ -84,7 +84,7 @@ class Receiver(Protocol):
     """The receiving node at the end of a stream."""
 
     def deliver(self, flow: Stream | Datagrams, frame: bytes) -> None:
-        """Take a frame that has arrived. Lower `flow.queued` once it is read."""
+        """Take a frame that has arrived. Call `flow.consumed()` once it is read."""
         ...
 
     def lost(self, target: str, channel: Channel) -> None:
@@ -198,14 +198,8 @@ class Stream:
         if self.queued > STREAM_QUEUE_LIMIT:
             self._overflow(frame)
             return
-        link = self.link
-        if self._held or link.cut:
+        if self._held or self.link.cut:
             self._hold(frame)
-        elif link.plain:  # as in `_transmit`, but one call less for almost every frame
-            at = self._env.now + link.delay()
-            if at > self.tail:
-                self.tail = at
-            self._env.call_at(self.tail, self._arrive, frame)
         else:
             self._transmit(frame)
 
@@ -226,10 +220,8 @@ class Stream:
                 return
             self._free = link.leaves(len(frame), now, self._free)
             at = self._free + delay
-        if at < self.tail:
-            at = self.tail
-        self.tail = at
-        env.call_at(at, self._arrive, frame)
+        self.tail = max(at, self.tail)
+        env.call_at(self.tail, self._arrive, frame)
 
     def _delay(self) -> Duration:
         """Return how long a frame takes on a link with losses or reordering."""
@@ -311,7 +303,7 @@ class Stream:
         """Drop a frame of a filtered kind, or hold one that is too large; False if neither."""
         if self.link.drops(frame):
             self._drop(frame, "filtered")
-            self.queued -= 1
+            self.consumed()
             return True
         if self.link.is_too_large(frame):
             self._hold(frame)
@@ -374,7 +366,7 @@ class Stream:
             self._held.remove(frame)
             self._returned = max(0, self._returned - 1)
             self._drop(frame, "too late")
-            self.queued -= 1
+            self.consumed()
 
     def _on_timeout(self, since: Instant) -> None:
         if self._held and self._held_since == since and not self.broken:
@@ -438,6 +430,10 @@ class Stream:
         """Tell the target that the connection was closed."""
         if self.target.incarnation == incarnation and self.target.running and not self.link.cut:
             self.target.receiver.lost(self.source.name, self.channel)
+
+    def consumed(self) -> None:
+        """Note that a frame has left the queue: it was read or dropped."""
+        self.queued -= 1
 
     def _drop(self, frame: bytes, why: str) -> None:
         if self._tap is not None:
@@ -514,6 +510,10 @@ class Datagrams:
             if self._tap is not None:
                 self._tap("net.delivered", self, frame, "")
             self.target.receiver.deliver(self, frame)
+
+    def consumed(self) -> None:
+        """Note that a frame has left the queue: it was read or dropped."""
+        self.queued -= 1
 
     def _drop(self, frame: bytes, why: str) -> None:
         if self._tap is not None:

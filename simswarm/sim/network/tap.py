@@ -71,7 +71,7 @@ def describe_frame(frame: bytes) -> tuple[str, str | None]:
     """Return the name of a frame's message (`?` if it can't be read), and its summary if it is a
     Raft message."""
     try:
-        message = codec.peek(frame)
+        message = codec.decode(frame)
     except RemoteProtocolError:
         return "?", None
     return type(message).__name__, raft_summary(message)
