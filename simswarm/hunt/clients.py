@@ -24,7 +24,7 @@ from simswarm.base.time import MILLISECOND
 from simswarm.base.values import replace
 from simswarm.check.history import Operation, Register, Verdict, check
 from simswarm.hunt.found import InvariantViolated
-from simswarm.hunt.kv_state_machine import GET, OPEN, OPS, READ, Command, Done, Expired, Redirect
+from simswarm.hunt.kv_state_machine import GET, OPEN, READ, Command, Done, Expired, Redirect
 from simswarm.hunt.plan import Plan
 from simswarm.sim.world import World
 
@@ -67,18 +67,19 @@ class Client:
 
     def next(self, _: None) -> None:
         """Send a random command."""
+        if not self._clients.closing:
+            key = f"k{self._entropy.integer(1, self._clients.plan.keys)}"
+            self._begin(self._operation(), key)
+
+    def _begin(self, op: str, key: str) -> None:
         clients = self._clients
-        if clients.closing:
-            return
         self._number += 1
-        self._command = command = self._draw_command()
+        self._command = command = self._make_command(op, key)
         clients.open[self.name] = (command, clients.world.now)
         self._ask(command)
 
-    def _draw_command(self) -> Command:
-        draw, plan = self._entropy, self._clients.plan
-        key = f"k{draw.integer(1, plan.keys)}"
-        op = self._operation()
+    def _make_command(self, op: str, key: str) -> Command:
+        plan = self._clients.plan
         if op in (READ, GET):
             return Command(self.name, self._number, op, key)
         value = f"{self.name}.{self._number}"
@@ -91,8 +92,6 @@ class Client:
 
     def _operation(self) -> str:
         draw, plan = self._entropy, self._clients.plan
-        if self._clients.evenly:
-            return draw.choice(OPS)
         if self._reads or draw.integer(1, 100) <= plan.share_of_reads:
             return GET if plan.reads != "log" else READ
         return draw.choice(WRITES)
@@ -185,11 +184,9 @@ class Client:
 class Clients:
     """All clients of a run, and their common history."""
 
-    def __init__(self, world: World, plan: Plan, entropy: Entropy, *, evenly: bool = False) -> None:
-        """`evenly`: all operations are equally likely; `plan.share_of_reads` is ignored."""
+    def __init__(self, world: World, plan: Plan, entropy: Entropy) -> None:
         self.world = world
         self.plan = plan
-        self.evenly = evenly
         self.machines = plan.machines
         self.history: list[Operation] = []
         self.open: dict[int, tuple[Command, int]] = {}

@@ -217,20 +217,15 @@ def check_stable(world: World, leads: Callable[[], tuple[str, int]], window: int
         raise InvariantViolated("a stable leader", message)
 
 
-def read_all(
-    world: World,
-    clients: Clients,
-    core: tuple[str, ...],
-    leader: Callable[[World], str] = leader_of,
-) -> None:
-    """Read every register that clients have used; `leader` returns the member to ask first.
+def read_all(world: World, clients: Clients, core: tuple[str, ...]) -> None:
+    """Read every register that clients have used.
 
     Raises:
         InvariantViolated: a register can't be read.
     """
     keys = dict.fromkeys(str(operation.key) for operation in clients.history)
     probes = [
-        Probe(world, clients, core, Command(-number, 1, "read", key), leader)
+        Probe(world, clients, core, Command(-number, 1, "read", key))
         for number, key in enumerate(keys, 2)
     ]
     until = world.now + RECOVERY_TIMEOUTS * clients.timeout
@@ -251,8 +246,6 @@ class Probe:
     clients: Clients
     core: tuple[str, ...]
     command: Command
-    leader: Callable[[World], str] = leader_of
-    """Returns the member to ask first."""
     output: Done | None = None
 
     def __post_init__(self) -> None:
@@ -262,7 +255,7 @@ class Probe:
         self._ask(0)
 
     def _ask(self, _: int) -> None:
-        target = self.leader(self.world)
+        target = leader_of(self.world)
         if target not in self.core:
             self._turn += 1
             target = self.core[self._turn % len(self.core)]

@@ -9,9 +9,9 @@
     print(lab.hunt(MyNode, members=3, seeds=200))
 
 Reading order: `vocabulary` (the inputs and effects of a node), `adapter` (their translation for the
-simulator), `watching` (the checks), `run` (one run), `planning`, `search`, `recorder`, `report`.
-`programs` runs members as processes, and `grading` grades hand-ins. `students` holds three Rafts
-with one mistake each, and an adapter for them.
+simulator), `watching` and `sharing` (the checks), `clients`, `recovery`, `run` (one run),
+`planning`, `search`, `recorder`, `report`. `programs` runs members as processes, and `grading`
+grades hand-ins. `students` holds three Rafts with one mistake each, and an adapter for them.
 """
 
 import importlib
@@ -37,20 +37,7 @@ from simswarm.lab.vocabulary import Timer as Timer
 from simswarm.lab.vocabulary import View as View
 
 if TYPE_CHECKING:
-    from simswarm.hunt.plan import BadClock as BadClock
-    from simswarm.hunt.plan import BadDisk as BadDisk
-    from simswarm.hunt.plan import Crash as Crash
-    from simswarm.hunt.plan import CrashOnEvent as CrashOnEvent
-    from simswarm.hunt.plan import Isolate as Isolate
-    from simswarm.hunt.plan import Late as Late
-    from simswarm.hunt.plan import Link as Link
-    from simswarm.hunt.plan import Partition as Partition
-    from simswarm.hunt.plan import Pause as Pause
     from simswarm.hunt.plan import Plan as Plan
-    from simswarm.hunt.plan import PowerLoss as PowerLoss
-    from simswarm.hunt.plan import Replay as Replay
-    from simswarm.hunt.plan import Reset as Reset
-    from simswarm.hunt.plan import Slow as Slow
     from simswarm.hunt.run import Outcome as Outcome
     from simswarm.lab.planning import read_plan as read_plan
     from simswarm.lab.programs import program as program
@@ -61,12 +48,8 @@ if TYPE_CHECKING:
     from simswarm.lab.search import shrink as shrink
     from simswarm.lab.strategies import plans as plans
 
-_PLAN_NAMES = (
-    *("BadClock", "BadDisk", "Crash", "CrashOnEvent", "Isolate", "Late", "Link", "Partition"),
-    *("Pause", "Plan", "PowerLoss", "Replay", "Reset", "Slow"),
-)
 _LAZY_MODULES = {
-    **dict.fromkeys(_PLAN_NAMES, "simswarm.hunt.plan"),
+    "Plan": "simswarm.hunt.plan",
     "Outcome": "simswarm.hunt.run",
     "read_plan": "simswarm.lab.planning",
     "program": "simswarm.lab.programs",
@@ -78,21 +61,9 @@ _LAZY_MODULES = {
     "plans": "simswarm.lab.strategies",
 }
 """Names that are loaded on first use: the process of a hand-in doesn't need the simulator."""
-_FORMER_NAMES = {
-    "Ask": "Request",
-    "Catch": "Counterexample",
-    "Elsewhere": "NotLeader",
-    "Given": "Input",
-    "Strike": "CrashOnEvent",
-    "Wanted": "Effect",
-    "make_small": "shrink",
-}
-"""Names that programs written for earlier versions still use."""
 
 
 def __getattr__(name: str) -> Any:
-    if name in _FORMER_NAMES:
-        return getattr(importlib.import_module(__name__), _FORMER_NAMES[name])
     if name in _LAZY_MODULES:
         return getattr(importlib.import_module(_LAZY_MODULES[name]), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -46,7 +46,6 @@ from simswarm.model.config import NodeConfig
 from simswarm.wire import codec
 
 _CHANNELS = {"stream": effects.Channel.CONSENSUS, "datagram": effects.Channel.DATAGRAM}
-_APPEND, _REPLACE = effects.WriteMode.APPEND, effects.WriteMode.REPLACE
 
 
 class Adapter:
@@ -156,7 +155,7 @@ class Adapter:
             case Save(records, replace, file):
                 if not all(isinstance(record, bytes) for record in records):
                     raise self._misuse("records are bytes", records)
-                mode = _REPLACE if replace else _APPEND
+                mode = effects.WriteMode.REPLACE if replace else effects.WriteMode.APPEND
                 self._last = out.write(file, mode, tuple(records))
                 self._files.setdefault(file, []).append(self._last)
             case NotLeader(id, leader):

@@ -5,6 +5,7 @@ Not here: the random choice of faults (`hunt/draw.py`).
 
 from __future__ import annotations
 
+from math import ceil
 from pathlib import Path
 from textwrap import dedent
 from typing import Any, NamedTuple
@@ -42,12 +43,14 @@ MIXED_PLANS = 4
 ELECTION_TICKS = 4
 MAX_ELECTION_TIMEOUT = 400
 """Milliseconds."""
+TIMEOUT_RANGE = (2 * ELECTION_TICKS, 60_000)
+"""The lowest and highest value of `max_election_timeout`, in milliseconds."""
 FAULTS = (
     *(Crash, CrashOnEvent, PowerLoss, Pause, Partition, Isolate, Link),
     *(BadDisk, BadClock, Slow, Late, Reset, Replay),
 )
 """Faults that work with any node."""
-_TIMES = frozenset(("at", "span", "down", "latency", "jitter", "slow", "lateness", "delay"))
+_TIMES = frozenset(("at", "span", "down", "latency", "jitter", "slow", "step", "lateness", "delay"))
 
 
 class PlanOptions(NamedTuple):
@@ -67,26 +70,49 @@ def plan_for_seed(seed: int, options: PlanOptions) -> Plan:
     plan = fit(plan_of(seed, options.profile), options)
     sequences = SEQUENCES if options.members > 1 else SEQUENCES_FOR_ONE
     turn = seed % (len(sequences) + MIXED_PLANS)
-    if options.profile != "swarm" or turn >= len(sequences):
+    if options.profile != "swarm":
+        return _with_core_in_turn(plan, seed)
+    if turn >= len(sequences):
         return plan
     return sequences[turn](PlanChooser(Entropy(seed, "/lab").integer, plan))
+
+
+def _with_core_in_turn(plan: Plan, seed: int) -> Plan:
+    """Heal only a majority for every second seed, and the next majority each time. Then a few seeds
+    in a row are sure to find a group that depends on one member."""
+    turn, heals_all = divmod(seed, 2)
+    return replace(plan, core=0 if heals_all else plan.majority, core_first=turn % plan.members)
+
+
+def postponed(plan: Plan, delay: int) -> Plan:
+    """Return the plan with at least one client, and its faults later by `delay` milliseconds."""
+    return replace(
+        plan,
+        clients=max(1, plan.clients),
+        fault_phase=plan.fault_phase + delay,
+        faults=tuple(replace(fault, at=fault.at + delay) for fault in plan.faults),
+    )
+
+
+def without_faults(plan: Plan) -> Plan:
+    """Return a plan in which the same group and clients have only to begin their work."""
+    return replace(plan, faults=(), fault_phase=0, network="perfect", core=0, stable=False)
 
 
 def fit(plan: Plan, options: PlanOptions) -> Plan:
     """Adapt a plan to these options: scale its times with the election timeout, move faults on
     missing members to others, and drop faults that only simswarm's own Raft supports."""
     members = options.members
-    if options.max_election_timeout < 2 * ELECTION_TICKS:
-        text = (
-            f"an election timeout of {options.max_election_timeout} ms can't be divided into ticks"
-        )
-        raise InvalidSpec(f"lab: {text}")
+    lowest, highest = TIMEOUT_RANGE
+    if not lowest <= options.max_election_timeout <= highest:
+        rule = f"the longest election timeout is from {lowest} to {highest:,} ms"
+        raise InvalidSpec(f"lab: {rule}, found {options.max_election_timeout}")
     known = tuple(f"m{number}" for number in range(1, members + 1))
     others = {name: known[int(name[1:]) % members] for name in plan.machines[members:]}
     scale = options.max_election_timeout, plan.max_election_timeout
     fitted = [_fitted(fault, others, scale, members) for fault in plan.faults]
     outside = "cut" if plan.outside == "deaf" and not options.stable_leader else plan.outside
-    return with_election_timeout(
+    return _with_election_timeout(
         Plan(
             seed=plan.seed,
             members=members,
@@ -109,9 +135,10 @@ def fit(plan: Plan, options: PlanOptions) -> Plan:
     )
 
 
-def with_election_timeout(plan: Plan, max_election_timeout: int) -> Plan:
-    """Return the plan with this longest election timeout, in milliseconds."""
-    tick = max_election_timeout // (2 * ELECTION_TICKS)
+def _with_election_timeout(plan: Plan, max_election_timeout: int) -> Plan:
+    """Return the plan with this longest election timeout, in milliseconds, rounded up to whole
+    ticks."""
+    tick = ceil(max_election_timeout / (2 * ELECTION_TICKS))
     return replace(plan, tick=tick, election_ticks=ELECTION_TICKS, pre_vote=False)
 
 

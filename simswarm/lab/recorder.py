@@ -287,8 +287,7 @@ def _describe_field(value: object) -> str:
 def _describe_command(command: Command) -> str:
     value = "" if command.op == READ else f" {command.input!r}"
     expected = f" if {command.expected!r}" if command.op == CAS else ""
-    client = f"client {command.client}'s" if command.client > 0 else "the lab's final"
-    return f"{client} {command.op} {command.key}{value}{expected}"
+    return f"client {command.client}'s {command.op} {command.key}{value}{expected}"
 
 
 def _variables(node: object, depth: int = 1) -> dict[str, str]:

@@ -17,6 +17,7 @@ from simswarm.base.time import MILLISECOND
 from simswarm.hunt.plan import Plan
 from simswarm.hunt.planfile import Finding, in_words, write
 from simswarm.hunt.run import HELD, NOT_RECOVERABLE, UNKNOWN, Outcome
+from simswarm.lab.run import UNCHECKED
 from simswarm.viewer import Heading, Page, Step, protocol_page
 from simswarm.viewer.narrative import Transcript, narrate
 
@@ -66,8 +67,17 @@ class Report:
 
     @property
     def held(self) -> bool:
-        """True if no run violated an invariant."""
-        return self.counterexample is None
+        """True if no run violated an invariant, and at least one could be judged."""
+        return self.counterexample is None and not self.why_undecided
+
+    @property
+    def why_undecided(self) -> str:
+        """The reason why a hunt without a violation shows nothing; empty if it is decided."""
+        if self.counterexample or self.verdicts[HELD] or self.verdicts[NOT_RECOVERABLE]:
+            return ""
+        if self.verdicts[UNKNOWN]:
+            return "the clients' histories were too complex to check"
+        return "no run with faults had an acknowledged write and a later read"
 
     @property
     def plan(self) -> Plan | None:
@@ -80,12 +90,12 @@ class Report:
         return self.counterexample.outcome.invariant if self.counterexample else ""
 
     def check(self) -> None:
-        """Raise an error if a run violated an invariant.
+        """Raise an error if a run violated an invariant, or none could be judged.
 
         Raises:
             AssertionError: with the whole report as its message.
         """
-        if self.counterexample is not None:
+        if not self.held:
             raise AssertionError(str(self))
 
     def __str__(self) -> str:
@@ -97,8 +107,13 @@ class Report:
         """Yield the lines of the report."""
         seconds = f"{self.simulated / 1e9:,.0f} simulated seconds"
         if self.counterexample is None:
-            yield f"{self.node}: nothing found in {self.runs} runs ({seconds})"
+            result = "UNDECIDED after" if self.why_undecided else "nothing found in"
+            yield f"{self.node}: {result} {self.runs} runs ({seconds})"
+            if self.why_undecided:
+                yield f"  {self.why_undecided}"
             rest = [f"{self.verdicts[one]} {one}" for one in (HELD, NOT_RECOVERABLE, UNKNOWN)]
+            if self.verdicts[UNCHECKED]:
+                rest.append(f"{self.verdicts[UNCHECKED]} {UNCHECKED}")
             yield "  " + ", ".join(rest)
             yield from self._exercised()
             return
@@ -115,7 +130,7 @@ class Report:
         else:
             yield "  not checked: elections and logs, because the node has no view()"
         if self.promises == "safety":
-            yield "  not checked: progress, because only safety is promised"
+            yield "  not checked: progress after faults, because only safety is promised"
         more = f"seeds={10 * self.runs}" + (", members=5" if self.members == 3 else "")
         more += "" if self.profile == "swarm" else ', profile="swarm"'
         yield f"  this is no proof; to test more, try {more}"
@@ -209,7 +224,8 @@ class Report:
 
 def _describe_settings(plan: Plan) -> str:
     """Describe the clients and the network of a plan."""
-    clients = "1 client" if plan.clients == 1 else f"{plan.clients or 'no'} clients"
+    few = {0: "1 client, after the faults", 1: "1 client"}
+    clients = few.get(plan.clients, f"{plan.clients} clients")
     network = {"perfect": "a perfect network", "lan": "a LAN", "slow": "a slow, lossy network"}
     transport = "ordered streams"
     if plan.transport == "datagram":

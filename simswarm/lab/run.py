@@ -1,14 +1,15 @@
 """Runs one plan on a user's nodes, and returns its outcome.
 
     phase A   clients work on registers, the plan's faults happen     `watching.py` looks
-    phase B   a connected core is healed, the rest stays bad          within a bound a write is
-                                                                      answered; equal commits
-    at last   every register is read; the history is judged
+    phase B   a connected core is healed, the rest stays bad          `recovery.py`
+    at last   the history is judged
 
-Verdicts are those of our own hunts: `held`, `violated`, `not recoverable`, `unknown`.
+Verdicts are those of our own hunts (`held`, `violated`, `not recoverable`, `unknown`), and
+`unchecked`: only safety was promised, and no answered read followed an acknowledged write.
 
 Invariants:
     I1. Equal plans give equal outcomes, digests included, if equal inputs lead to equal effects.
+    I2. A run is `held` only if a write was acknowledged and its register was read afterwards.
 
 Not here: many runs (`search.py`), hunts of our own Raft (`hunt/run.py`).
 """
@@ -21,26 +22,28 @@ from typing import Literal, get_args
 
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import InvalidSpec
-from simswarm.base.time import MILLISECOND, SECOND
+from simswarm.base.time import MILLISECOND
 from simswarm.check.history import Operation
-from simswarm.hunt.clients import Clients, check_linearizable
+from simswarm.hunt.clients import check_linearizable
 from simswarm.hunt.found import InvariantViolated
-from simswarm.hunt.kv_state_machine import APPEND, CAS, READ, WRITE, Command
+from simswarm.hunt.kv_state_machine import APPEND, CAS, READ, WRITE
 from simswarm.hunt.nemesis import Nemesis
 from simswarm.hunt.plan import Plan
-from simswarm.hunt.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY, Probe, check_stable, read_all
-from simswarm.hunt.run import HELD, NOT_RECOVERABLE, UNKNOWN, Outcome, Trial
+from simswarm.hunt.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY, check_stable
+from simswarm.hunt.run import HELD, LOSSY, NOT_RECOVERABLE, UNKNOWN, Outcome, Trial
 from simswarm.lab.adapter import NodeBooter
+from simswarm.lab.clients import LabClients
 from simswarm.lab.hangs import watch_steps
+from simswarm.lab.recovery import LIVENESS, LabRecovery
+from simswarm.lab.sharing import SharingChecker
 from simswarm.lab.vocabulary import MakeNode
 from simswarm.lab.watching import LabInspector, ViewChecker
 from simswarm.model.config import Member, NodeConfig
 from simswarm.model.specs import NodeRole
-from simswarm.sim.world import World
 
 Promises = Literal["all", "safety"]
 """With `safety`, a group may stop answering after a fault, but must never answer wrongly."""
-LIVENESS = ("progress", "members catch up")
+UNCHECKED = "unchecked"
 CLIENTS_TOLD_APART = 9
 """Pieces end in `CLIENT.NUMBER `: with one digit for the client none is part of another."""
 
@@ -117,13 +120,23 @@ def _reads(history: Sequence[Operation]) -> list[Operation]:
     return [one for one in history if one.op == READ and one.end is not None]
 
 
-STEPS_PER_MILLISECOND = 3
-"""A member's allowance over the longest possible run; a usual node takes a hundredth of it."""
+def _writes(history: Sequence[Operation]) -> list[Operation]:
+    return [one for one in history if one.op in (WRITE, APPEND) and one.end is not None]
+
+
+def _has_read_after_write(history: Sequence[Operation]) -> bool:
+    return any(
+        read.key == write.key and write.end is not None and read.start >= write.end
+        for write in _writes(history)
+        for read in _reads(history)
+    )
+
+
+STEPS_PER_MILLISECOND, STEPS_PER_TIMEOUT = 3, 1_200
+"""A member's allowance over a long run, whichever is more: a slow node may still tick often, and a
+fast one has to. A usual node takes a hundredth of it."""
 STABLE_TIMEOUTS = 8
 """Maximum election timeouts for which a leader must last."""
-_LOOK = 100 * MILLISECOND
-_LOOKS_A_WRITE = 10
-"""Number of checks after which another write is sent, while the members still differ."""
 
 
 def play(
@@ -135,7 +148,7 @@ def play(
         node: Makes a member from a `Setup`: usually your class.
         plan: Who takes part and what happens; `hunt` draws many.
         keep_trace: Keep the records of faults, for a story.
-        promises: `safety` doesn't require that the group recovers.
+        promises: `safety` doesn't require that the group recovers from a fault.
 
     Raises:
         InvalidSpec: the plan can't be played, or your node asks for what there is not.
@@ -148,45 +161,61 @@ def play(
 
 def _step_limit(plan: Plan) -> int:
     """Return the number of steps after which a run counts as endless."""
-    longest = plan.fault_phase + 3 * RECOVERY_TIMEOUTS * plan.max_election_timeout
-    milliseconds = longest + STREAM_RECOVERY // MILLISECOND
-    return plan.max_steps or STEPS_PER_MILLISECOND * milliseconds * plan.members
+    long_run = plan.fault_phase + 3 * RECOVERY_TIMEOUTS * plan.max_election_timeout
+    by_time = STEPS_PER_MILLISECOND * (long_run + STREAM_RECOVERY // MILLISECOND)
+    by_timeouts = STEPS_PER_TIMEOUT * long_run // plan.max_election_timeout
+    return plan.max_steps or max(by_time, by_timeouts) * plan.members
+
+
+def _has_faults(plan: Plan) -> bool:
+    return bool(plan.faults) or plan.network == LOSSY or 0 < plan.core < plan.members
 
 
 class LabTrial(Trial):
     """One run."""
 
+    clients: LabClients
+
     def __init__(self, node: MakeNode, plan: Plan, promises: Promises) -> None:
         super().__init__(plan, NodeBooter(node, plan).boot)
         self._promises = promises
-        self._guesses = 0
+        self._is_stalled = False
+        """True if the group didn't recover, and hadn't promised to."""
+        self._writes_before_recovery = 0
         world = self.world
         self.watch = ViewChecker(world, _step_limit(plan))
         self.inspector = LabInspector()
         self.nemesis = Nemesis(world, plan, self.inspector)
-        world.observers.extend((self.watch, self.nemesis))
+        world.observers.extend((self.watch, SharingChecker(), self.nemesis))
         members = tuple(Member(n, name, name) for n, name in enumerate(plan.names, 1))
         for name in plan.names:
             world.add(NodeConfig(name, name, NodeRole.MANAGER, (), members))
-        self.clients = Clients(world, plan, Entropy(plan.seed, "/clients"), evenly=True)
+        self.clients = LabClients(world, plan, Entropy(plan.seed, "/clients"))
 
     def play(self) -> str:
         """Run the phase with faults, then the recovery of a majority; return the verdict."""
         with watch_steps(lambda: self.world.steps):
             verdict = self._run()
-        return verdict if self._judge() else UNKNOWN
+        if not self._judge():
+            return UNKNOWN
+        if verdict == HELD and not _has_read_after_write(self.clients.history):
+            return UNCHECKED
+        return verdict
 
     def _run(self) -> str:
         plan = self.plan
         self.run_fault_phase()
+        self._writes_before_recovery = len(_writes(self.clients.history))
         core = self.core()
         self.heal(core)
         if not self.can_recover(core):
             return NOT_RECOVERABLE
+        self.clients.reachable = core  # or a member that is cut off could serve in its place
+        recovery = LabRecovery(self.clients, self.watch, core)
         with self._unless_safety_only():
-            self._recover(core)
-        with self._unless_safety_only():
-            read_all(self.world, self.clients, core, self._leader)
+            recovery.serve_clients()
+            if self.watch.counters["views"]:
+                recovery.catch_up()
         if plan.stable and self._promises == "all":
             # without views nobody knows the leader
             leads = self._leads if self.watch.counters["views"] else lambda: ("", 0)
@@ -201,68 +230,34 @@ class LabTrial(Trial):
 
     @contextmanager
     def _unless_safety_only(self) -> Iterator[None]:
-        """Ignore a lack of progress if only safety is promised."""
+        """Ignore a lack of progress after a fault, if only safety is promised."""
         try:
             yield
         except InvariantViolated as violation:
-            if self._promises == "all" or violation.invariant not in LIVENESS:
+            may_stall = self._promises == "safety" and _has_faults(self.plan)
+            if not may_stall or violation.invariant not in LIVENESS:
                 raise
+            self._is_stalled = True
 
     def counters(self) -> dict[str, int]:
         """Counts for `Outcome.counters`."""
-        history = self.clients.history
+        history, seen = self.clients.history, self.watch.counters
+        shows_raft = seen["elections"] and seen["commits"]
         return {
-            **self.watch.counters,
+            **seen,
             **self.nemesis.fired,
             "faults": sum(self.nemesis.fired.values()),
-            "leader changes": max(0, self.watch.counters["elections"] - 1),
+            "leader changes": max(0, seen["elections"] - 1),
             "operations": len(history),
             "answers": sum(operation.end is not None for operation in history),
+            "writes before the recovery": self._writes_before_recovery,
+            "stalled runs": int(self._is_stalled),
+            "runs that served without a view": int(bool(_writes(history)) and not shows_raft),
         }
 
     def _judge(self) -> bool:
         self.clients.give_up()
         return judge(self.clients.history, self.plan.clients)
-
-    def _recover(self, core: tuple[str, ...]) -> None:
-        """Wait until a write is answered, and all healed members have committed the same
-        entries."""
-        bound = RECOVERY_TIMEOUTS * self.plan.max_election_timeout * MILLISECOND + STREAM_RECOVERY
-        until = self.world.now + bound
-        probe = self._write(core, 1)
-        answered = 0
-        while self.world.now < until:
-            self.world.run(self.world.now + _LOOK)
-            if probe.output is None:
-                continue
-            if self._is_level(core):
-                return
-            # a new leader may commit what it found only with something new behind it
-            answered += 1
-            if answered % _LOOKS_A_WRITE == 0:
-                probe = self._write(core, probe.command.number + 1)
-        span = f"{bound // SECOND} s after the faults of {', '.join(core)} ended"
-        if not answered and probe.output is None:
-            raise InvariantViolated("progress", f"no write is answered {span}")
-        levels = ", ".join(f"{name} {self.watch.committed_of(name)}" for name in core)
-        raise InvariantViolated(
-            "members catch up", f"members still differ {span}: they have committed {levels}"
-        )
-
-    def _is_level(self, core: tuple[str, ...]) -> bool:
-        """Return True if the core has the same commit index, or has no views."""
-        levels = [self.watch.committed_of(name) for name in core]
-        up = all(self.world.host(name).up for name in core)
-        return up and all(level == levels[0] for level in levels)
-
-    def _write(self, core: tuple[str, ...], number: int) -> Probe:
-        command = Command(0, number, WRITE, "probe", str(number))
-        return Probe(self.world, self.clients, core, command, self._leader)
-
-    def _leader(self, world: World) -> str:
-        # without views the leader is a guess: every other command goes to the next member instead
-        self._guesses += 1
-        return self.inspector.leader(world) if self._guesses % 2 else ""
 
     def _leads(self) -> tuple[str, int]:
         name = self.inspector.leader(self.world)

@@ -5,6 +5,7 @@
 Invariants:
     I1. A violation is reported only if a second run of its plan shows it, too; otherwise the report
         says that the node is not deterministic.
+    I2. A hunt holds only if the node has served clients for every seed, with its faults or without.
 
 Not here: a single run (`run.py`), the text of a report (`report.py`).
 """
@@ -15,9 +16,10 @@ from collections.abc import Iterable, Sequence
 
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import InvalidSpec
+from simswarm.base.time import MILLISECOND
 from simswarm.base.values import replace
 from simswarm.hunt.plan import Plan
-from simswarm.hunt.run import Outcome
+from simswarm.hunt.run import HELD, Outcome
 from simswarm.hunt.shrinker import BUDGET
 from simswarm.hunt.simplifications import plan_shrinker
 from simswarm.lab.hangs import HANGS
@@ -25,13 +27,17 @@ from simswarm.lab.planning import (
     MAX_ELECTION_TIMEOUT,
     PlanOptions,
     plan_for_seed,
-    with_election_timeout,
+    postponed,
+    without_faults,
 )
 from simswarm.lab.recorder import MAX_STEPS, record
 from simswarm.lab.report import Counterexample, Report
 from simswarm.lab.run import Promises, play
 from simswarm.lab.vocabulary import MakeNode
 from simswarm.lab.watching import ENDLESS
+
+MAX_DELAY = 3_000_000
+"""Milliseconds by which faults can be postponed: those of a plan end within an hour."""
 
 
 def hunt(
@@ -63,7 +69,7 @@ def hunt(
             that each is as long as the failing one.
 
     Returns:
-        A report; `report.check()` raises an error if a run violated an invariant.
+        A report; `report.check()` raises an error unless it has held.
     """
     sizes = [members] if isinstance(members, int) else list(members)
     if not sizes or min(sizes) < 1:
@@ -73,19 +79,13 @@ def hunt(
     for seed in chosen:
         size = Entropy(seed, "/size").choice(sizes)
         plan = plan_for_seed(seed, PlanOptions(size, profile, max_election_timeout, stable_leader))
-        outcome = play(node, plan, promises=promises)
+        plan, outcome = _play_while_serving(node, plan, promises)
         report.add(outcome)
         if outcome.violated:
             if step_budget is not None:
                 budget = min(budget, step_budget // max(outcome.steps, 1))
             report.counterexample = shrink(
-                node,
-                plan,
-                outcome,
-                max_election_timeout=max_election_timeout,
-                budget=budget,
-                promises=promises,
-                sizes=sizes,
+                node, plan, outcome, budget=budget, promises=promises, sizes=sizes
             )
             report.counterexample.seed = seed
             break
@@ -94,12 +94,32 @@ def hunt(
     return report
 
 
+def _play_while_serving(node: MakeNode, plan: Plan, promises: Promises) -> tuple[Plan, Outcome]:
+    """Run a plan so that its faults meet a node that serves; return the run that counts.
+
+    A node that acknowledges nothing has nothing to lose. If it has served too little, it must serve
+    without faults, and then the faults are repeated from the time at which it has done so.
+    """
+    outcome = play(node, plan, promises=promises)
+    has_written = outcome.counters["writes before the recovery"] > 0
+    has_recovered = outcome.verdict == HELD and not outcome.counters["stalled runs"]
+    if outcome.violated or (has_written and has_recovered):
+        return plan, outcome
+    calm = without_faults(plan)
+    serving = play(node, calm, promises=promises)
+    if serving.violated:
+        return calm, serving
+    if has_written and outcome.verdict == HELD:
+        return plan, outcome
+    later = postponed(plan, min(serving.at // MILLISECOND, MAX_DELAY))
+    return later, play(node, later, promises=promises)
+
+
 def shrink(
     node: MakeNode,
     plan: Plan,
     outcome: Outcome,
     *,
-    max_election_timeout: int = MAX_ELECTION_TIMEOUT,
     budget: int = BUDGET,
     promises: Promises = "all",
     sizes: Sequence[int] = (),
@@ -114,8 +134,13 @@ def shrink(
     if not outcome.violated:
         raise InvalidSpec("lab: this plan violated nothing, so it can't be shrunk")
 
-    def again_with(plan: Plan) -> Outcome:
-        return play(node, with_election_timeout(plan, max_election_timeout), promises=promises)
+    def paced(smaller: Plan) -> Plan:
+        """Undo simplifications that suit only a node with the default timeouts."""
+        think = max(smaller.think, min(plan.think, plan.tick))
+        return replace(smaller, tick=plan.tick, election_ticks=plan.election_ticks, think=think)
+
+    def again_with(smaller: Plan) -> Outcome:
+        return play(node, paced(smaller), promises=promises)
 
     if outcome.invariant == HANGS:  # every further run would take as long
         return Counterexample(plan, plan, outcome, ())
@@ -128,8 +153,7 @@ def shrink(
     if (again.digest, again.invariant) != (outcome.digest, outcome.invariant):
         return Counterexample(plan, plan, outcome, (), is_deterministic=False)
     if outcome.at == 0:  # it fails while booting, which rarely needs a fault
-        calm = Plan(seed=plan.seed, members=plan.members)
-        calm = with_election_timeout(calm, max_election_timeout)
+        calm = paced(Plan(seed=plan.seed, members=plan.members))
         last, transcript = record(node, calm, promises)
         if (last.invariant, last.at) == (outcome.invariant, 0):
             return Counterexample(plan, calm, last, (), transcript=transcript)
@@ -137,7 +161,7 @@ def shrink(
     shrinker = plan_shrinker(
         plan, outcome, budget=budget, play=again_with, sizes=(plan.members, *sizes)
     )
-    small = with_election_timeout(shrinker.shrink(), max_election_timeout)
+    small = paced(shrinker.shrink())
     necessary = () if shrinker.is_over else shrinker.necessary()
     last, transcript = record(node, small, promises)
     if last.invariant != outcome.invariant:

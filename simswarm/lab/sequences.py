@@ -71,9 +71,9 @@ def _unsynced_majority(c: PlanChooser) -> Plan:
     at, span = 3 * timeout // 2, timeout * c.number(2, 3) // 4
     slow = _in_turn(c)[: plan.majority]
     faults: list[Fault] = [BadDisk(at, span, name, 4 * timeout) for name in slow]
-    faults.append(PowerLoss(at + span, c.names, 10))
+    faults.append(PowerLoss(at + span, c.names, max(1, timeout // 40)))
     plan = replace(plan, clients=3, think=max(1, timeout // 8), core=plan.majority)
-    return _with(plan, at + span + 20, faults)
+    return _with(plan, at + span + max(1, timeout // 20), faults)
 
 
 def _diverging_logs(event: str, c: PlanChooser) -> Plan:

@@ -142,7 +142,7 @@ def test_a_cluster_refuses_the_events_that_need_raft_alone():
 
 def test_the_lab_reads_the_same_events():
     text = HEAD + "events: [{at: 1s, %s}]\nx-hunt: {}\n"
-    assert lab.read_plan(text % "crash: m1").faults == (lab.Crash(1000, "m1", "unsynced", 2000),)
+    assert lab.read_plan(text % "crash: m1").faults == (Crash(1000, "m1", "unsynced", 2000),)
     with pytest.raises(InvalidSpec, match="own Raft"):
         lab.read_plan(text % "raft: {do: campaign, target: m1}")
 

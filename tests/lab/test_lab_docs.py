@@ -36,14 +36,3 @@ def test_the_page_names_everything_that_a_node_meets():
     for kind in (*lab.Input.__args__, *lab.Effect.__args__):
         assert f"`{kind.__name__}(" in PAGE
     assert "hunting.md#faults-as-events" in PAGE
-    for name in (
-        "Crash",
-        "CrashOnEvent",
-        "PowerLoss",
-        "Replay",
-        "BadDisk",
-        "Slow",
-        "Late",
-        "Reset",
-    ):
-        assert hasattr(lab, name)

@@ -277,7 +277,7 @@ def test_a_program_that_says_nothing_gets_no_points_for_safety(grade):
     script = "#!/bin/sh\nwhile read line; do echo []; done\n"
     code, results = grade(script, "[{name: a, seeds: 1, promises: safety}]", "mine.py")
     assert code == 1
-    assert results["tests"][0]["output"].startswith("no command was answered")
+    assert results["tests"][0]["extra_data"]["invariant"] == "progress"
 
 
 def test_a_stage_can_insist_on_a_view(grade):

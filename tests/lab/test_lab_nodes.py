@@ -12,6 +12,7 @@ from simswarm import lab
 from simswarm.base.errors import InvalidSpec
 from simswarm.check.history import Operation
 from simswarm.hunt.found import InvariantViolated
+from simswarm.hunt.plan import Crash
 from simswarm.lab.run import judge
 
 A, B = "1.1 ", "2.1 "
@@ -288,7 +289,7 @@ def test_files_are_apart_and_saved_counts_them_all():
     lab.play(Filing, lab.Plan(members=1, fault_phase=50, clients=0, core=0))
     assert seen[0] == {}
     assert seen[-1] == 3
-    crash = lab.Crash(at=20, node="m1", lose="nothing", down=10)
+    crash = Crash(at=20, node="m1", lose="nothing", down=10)
     seen.clear()
     lab.play(Filing, lab.Plan(members=1, fault_phase=50, clients=0, faults=(crash,)))
     assert {"x": (b"a",), "y": (b"c",)} in seen

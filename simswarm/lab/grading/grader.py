@@ -35,12 +35,14 @@ class Grade:
     @property
     def failure(self) -> str:
         """The reason why the stage gives no points; empty if it is passed."""
-        counters = self.report.counters
-        if not self.report.held:
-            return f"violated: {self.report.invariant}"
-        if self.stage.promises == "safety" and not counters["answers"]:
-            return "no command was answered"
-        if self.stage.needs_view and not (counters["elections"] and counters["commits"]):
+        report, stage = self.report, self.stage
+        if report.counterexample is not None:
+            return f"violated: {report.invariant}"
+        if not report.held:
+            return f"undecided: {report.why_undecided}"
+        # only a view shows that the leader is stable
+        needs_view = stage.needs_view or stage.stable_leader
+        if needs_view and report.counters["runs that served without a view"]:
             return "this stage needs a view that shows leaders and committed entries"
         return ""
 
@@ -48,7 +50,7 @@ class Grade:
         """Return an element of Gradescope's `tests`, and save the counterexample to `page`."""
         output, extra = str(self.report)[:MAX_OUTPUT], {}
         page.unlink(missing_ok=True)
-        if not self.report.held:
+        if self.report.counterexample is not None:
             extra = {"invariant": self.report.invariant, "page": self.report.save_page(page).name}
         elif self.failure:
             output = f"{self.failure}\n{output}"

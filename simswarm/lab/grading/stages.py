@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field, ValidationError
 
-from simswarm.lab.planning import ELECTION_TICKS, MAX_ELECTION_TIMEOUT
+from simswarm.lab.planning import MAX_ELECTION_TIMEOUT, TIMEOUT_RANGE
 from simswarm.lab.run import Promises
 from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.text.errors import ScenarioErrors
@@ -28,7 +28,7 @@ class Stage(FrozenModel):
     members: Annotated[int, Field(ge=1, le=9)] = 3
     seeds: Annotated[int, Field(ge=1)] = 100
     promises: Promises = "all"
-    max_election_timeout: Annotated[int, Field(ge=2 * ELECTION_TICKS, le=60_000)] = (
+    max_election_timeout: Annotated[int, Field(ge=TIMEOUT_RANGE[0], le=TIMEOUT_RANGE[1])] = (
         MAX_ELECTION_TIMEOUT
     )
     stable_leader: bool = False
