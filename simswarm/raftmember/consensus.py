@@ -199,7 +199,13 @@ class Consensus:
     # ── inputs ───────────────────────────────────────────────────────────────────────────────
 
     def boot(self, campaign: bool) -> None:
-        """Start the member; with `campaign`, it campaigns at once if its log is empty."""
+        """Start the member, and apply the entries that it knows to be committed.
+
+        It campaigns at once if it is then the group's only voter, or if `campaign` is set and its
+        log is empty. A change of membership that isn't known to be committed doesn't count.
+
+        Source: swarmkit manager/state/raft/raft.go (campaignWhenAble).
+        """
         raft = self.raw.raft
         self._out.set_timer(_TICK, self._next_tick - self._out.now.mono)
         fresh = raft.last_index == 0 and raft.term == 0
@@ -207,7 +213,9 @@ class Consensus:
         if fresh and me is not None and raft.is_voter:
             self._out.observe("raft.member", subject=me.name, raft_id=me.raft_id, action="add")
         self._observe_role(raft.role, raft.term, raft.leader)
-        if fresh and campaign:
+        self.process_ready()
+        is_alone = raft.is_voter and not raft.voter_peers
+        if is_alone or (fresh and campaign):
             self.raw.campaign()
 
     def on_timer(self, name: str) -> None:
