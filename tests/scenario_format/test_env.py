@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 import simswarm
+from simswarm.base.errors import Unsupported
 from simswarm.scenario.loading.load import check, load_locked, load_scenario, read
+from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model.environment import BadLine, is_secret, parse_env_file
 from simswarm.scenario.text.errors import ScenarioErrors
@@ -92,11 +96,108 @@ def test_wrong_variables_are_errors_at_their_place(given, code, text):
     assert text in problem.message
 
 
-def test_a_number_that_looks_like_a_secret_is_explained():
-    text = "simswarm: 1\nenv: {API_KEY: 3}\nstack:\n  services:\n"
-    text += "    web: {image: 'x:1', deploy: {replicas: '${API_KEY}'}}"
+def scenario_with(name: str, value: str, service: str, rest: str = "") -> str:
+    """A scenario with one variable, which is `$V` in the parts of the stack."""
+    stack = f"stack:\n  services:\n    web: {{{service}}}\n{rest}".replace("$V", f"${{{name}}}")
+    return f"simswarm: 1\nenv: {{{name}: {json.dumps(value)}}}\n{stack}"
+
+
+X = "image: 'x:1', "
+
+
+@pytest.mark.parametrize("name", ["SECRETS", "KEYS", "SSL_KEY", "AUTH", "DB_PASSWORD"])
+@pytest.mark.parametrize(
+    ("value", "service", "rest"),
+    [
+        ("/srv/shop", X + "volumes: ['$V/html:/html']", ""),
+        ("./keys", X + "volumes: ['$V:/keys']", ""),
+        ("keys", X + "secrets: [key]", "  secrets: {key: {file: '$V/key.pem'}}"),
+        ("keys/web.env", X + "env_file: '$V'", ""),
+        ("8443", X + "ports: ['$V:443']", ""),
+        ("3", X + "deploy: {replicas: '$V'}", ""),
+        ("y", X + "read_only: '$V'", ""),
+        ("2.1", "image: 'x:$V'", ""),
+        ("ssd", X + "deploy: {placement: {constraints: ['node.labels.disk == $V']}}", ""),
+        ("7s", X + "healthcheck: {test: [CMD, x], interval: '$V'}", ""),
+        ("shop", X + "volumes: ['v:/v']", "  volumes: {v: {name: '$V'}}"),
+        ("/a", X + "volumes: ['v:/v']", "  volumes: {v: {driver_opts: {o: bind, device: '$V'}}}"),
+    ],
+)
+def test_a_value_that_swarm_acts_on_is_not_hidden(tmp_path, name, value, service, rest):
+    (tmp_path / "keys").mkdir()
+    (tmp_path / "keys/key.pem").write_text("key")
+    (tmp_path / "keys/web.env").write_text("A=1")
+    file = tmp_path / "s.yaml"
+    file.write_text(scenario_with("PLAIN", value, service, rest))
+    plain = load_scenario(file)
+    file.write_text(scenario_with(name, value, service, rest))
+    found = load_scenario(file)
+    assert found.services == plain.services == load_locked(lock(found)).services
+    assert any(f"the value of {name} will be in the run's bundle" in one for one in found.warnings)
+
+
+def test_the_shells_folder_is_no_password(tmp_path):
+    stack = tmp_path / "stack.yml"
+    stack.write_text('version: "3.9"\nservices: {web: {image: "x:1", volumes: ["${PWD}/a:/a"]}}')
+    assert check(stack, {"env.PWD": "/srv/shop"}) == []
+    assert not is_secret("PWD", "/srv/shop")
+    assert is_secret("PWD", "hunter2")
+    assert is_secret("DB_PWD", "/srv/shop")
+
+
+def test_a_stack_file_alone_gets_the_paths_that_look_like_secrets(tmp_path):
+    stack = tmp_path / "stack.yml"
+    stack.write_text('version: "3.9"\nservices: {web: {image: "x:1", volumes: ["${KEYS}:/a:ro"]}}')
+    assert check(stack, {"env.KEYS": "./keys"}) == []
+
+
+@pytest.mark.parametrize("value", ["/hunter2", "./hunter2", "hun/ter2+x=", "8443217"])
+@pytest.mark.parametrize(
+    ("service", "rest"),
+    [
+        (X + "environment: {A: '$V'}", ""),
+        (X + "command: 'serve --key $V'", ""),
+        (X + "healthcheck: {test: 'ping -a $V'}", ""),
+        (X + "deploy: {labels: {users: 'me:$V'}}", ""),
+        (X + "logging: {driver: splunk, options: {token: '$V'}}", ""),
+        (X + "volumes: ['v:/v']", "  volumes: {v: {driver_opts: {o: 'password=$V'}}}"),
+        (X + "volumes: ['v:/v']", "  volumes: {v: {driver_opts: {device: '//me:$V@host'}}}"),
+        (X, "  x-shared: {web: {image: '$V'}}"),
+        (X, ""),
+    ],
+)
+def test_a_secret_that_is_only_handed_on_is_hidden_whatever_its_shape(value, service, rest):
+    found = load_scenario(scenario_with("API_KEY", value, service, rest))
+    assert value not in lock(found) + repr(found.services)
+
+
+def test_a_password_stays_hidden_if_it_also_makes_a_name():
+    text = scenario_with("DB_PASSWORD", "hunter2", X + "environment: {A: '$V'}, hostname: 'h$V'")
+    found = load_scenario(text)
+    assert "hunter2" not in lock(found) + repr(found.services)
+    note = "DB_PASSWORD is a password, so services.web.hostname gets only its fingerprint"
+    assert note in found.warnings
+
+
+def test_a_password_that_is_also_a_number_is_explained():
+    text = scenario_with("DB_PASS", "3", X + "environment: {A: '$V'}, deploy: {replicas: '$V'}")
     hints = [problem.hint for problem in check(text) if problem.is_error]
-    assert hints == ["'4e0740' stands for API_KEY, which looks like a secret: rename it"]
+    assert hints == ["'4e0740' stands for DB_PASS, which looks like a secret: rename it"]
+
+
+@pytest.mark.parametrize(
+    ("value", "part"), [("hun'ter2", "command: 'serve $V'"), ("{{hunter2", "environment: ['A=$V']")]
+)
+def test_hiding_a_secret_does_not_make_docker_accept_it(value, part):
+    (problem,) = (one for one in check(scenario_with("TOKEN", value, X + part)) if one.is_error)
+    assert problem.message == "docker refuses this with the value of TOKEN"
+
+
+def test_a_stack_that_is_typed_later_is_told_that_a_value_was_hidden():
+    scenario = load_scenario("simswarm: 1\nenv: {KEYS: /keys}")
+    stack = 'version: "3.9"\nservices: {web: {image: "x:1", volumes: ["${KEYS}:/a"]}}'
+    with pytest.raises(Unsupported, match="volumes needs the value of KEYS, which was hidden"):
+        parse_docker_action("stack deploy -c - shop", stack, scenario)
 
 
 def test_one_warning_for_each_variable_without_a_value(tmp_path):

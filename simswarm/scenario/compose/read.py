@@ -39,7 +39,7 @@ from simswarm.scenario.compose.client import NEWEST_CLIENT, client
 from simswarm.scenario.compose.hints import hint_for
 from simswarm.scenario.compose.loader import ComposeFile, first_uses, load
 from simswarm.scenario.compose.secrets_configs import Files, LockedFiles, StackFiles
-from simswarm.scenario.compose.variables import empty_variables
+from simswarm.scenario.compose.variables import VariableUse, empty_variables, variable_uses
 from simswarm.scenario.compose.yaml import StackDocument
 from simswarm.scenario.text.errors import Problem, did_you_mean
 from simswarm.scenario.text.positions import Document, Padded, Path
@@ -120,6 +120,16 @@ def read_stack(sources: Sequence[Source], files: Files, purpose: Purpose = "depl
         hint = f"add version: '3.8', or {_CHOOSE}"
         problems.append(stack.document.problem("W221", message, (), hint))
     return stack._replace(problems=tuple(problems))
+
+
+def uses_of_variables(sources: Sequence[Source]) -> list[VariableUse]:
+    """Return the uses of variables in a stack's files; none if its locked form is damaged."""
+    try:
+        given = [one.content for one in _compose_files(sources)[0]]
+    except StackRefusal:
+        return []
+    contents = [one.data if isinstance(one, StackDocument) else one for one in given]
+    return [use for content in contents for use in variable_uses(content)]
 
 
 def _read_as(version: str, sources: Sequence[Source], files: Files, purpose: Purpose) -> ReadStack:

@@ -9,7 +9,7 @@ Source: docker/cli cli/compose/template, interpolation, and loader/interpolate.g
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from simswarm.dockercli.flags import quoted
@@ -23,6 +23,11 @@ _VARIABLE = re.compile(
 _OPERATORS = (":-", "-", ":?", "?")
 """In the order in which docker looks for them, wherever they are in the text."""
 _TRUE, _FALSE = ("y", "yes", "true", "on"), ("n", "no", "false", "off")
+_PASSED_ON = (
+    *("environment", "command", "entrypoint", "healthcheck.test", "labels", "deploy.labels"),
+    *("logging", "sysctls", "credential_spec", "build"),
+)
+"""Parts of a service, volume, network, secret or config that are handed on as text, or ignored."""
 
 
 class _Bad(Exception):
@@ -113,6 +118,53 @@ def empty_variables(content: Any, environment: Mapping[str, str]) -> dict[str, P
     return {name: path for name, path in found.missing.items() if _hint(name) not in found.refusals}
 
 
+class VariableUse(NamedTuple):
+    """A place in a stack file that names a variable."""
+
+    name: str
+    place: str
+    """Such as `services.web.ports`."""
+    is_passed_on: bool
+    """True if Swarm only hands the value on, as in `environment`. False if it acts on the value: a
+    path, a port, a number, a name, an image."""
+
+
+def variable_uses(value: Any, path: tuple[str, ...] = ()) -> Iterator[VariableUse]:
+    """Yield the uses of variables in a stack file's content, except in extensions (`x-…`)."""
+    match value:
+        case str():
+            for found in _VARIABLE.finditer(value):
+                if name := _split(found)[0]:
+                    is_passed_on = _is_passed_on(path[2:], is_first=found.start() == 0)
+                    yield VariableUse(name, ".".join(path), is_passed_on)
+        case Mapping():
+            for key, one in value.items():
+                is_name = len(path) == 1  # a service may be called x-ray
+                if is_name or not str(key).startswith("x-"):
+                    yield from variable_uses(one, (*path, str(key)))
+        case list():
+            for one in value:
+                yield from variable_uses(one, path)
+
+
+def _is_passed_on(keys: tuple[str, ...], *, is_first: bool) -> bool:
+    """`keys`: the path below a service, volume etc.; `is_first`: the variable begins its text."""
+    if "driver_opts" in keys:
+        # These may hold a password, but some give the place of a volume's data, or an MTU.
+        option = keys[-1]
+        return not (
+            option == "type" or option.endswith(".mtu") or (option == "device" and is_first)
+        )
+    return any(".".join(keys[:length]) in _PASSED_ON for length in (1, 2))
+
+
+def _split(found: re.Match[str]) -> tuple[str, str, str]:
+    """Return a variable's name, its operator and the text after that; all empty for a lone `$`."""
+    variable = found["named"] or found["braced"] or ""
+    operator = next((one for one in _OPERATORS if one in variable), "")
+    return variable.partition(operator) if operator else (variable, "", "")
+
+
 def _hint(name: str) -> str:
     return f"--env {name}=…, or 'env' in the scenario"
 
@@ -146,11 +198,9 @@ def _interpolated(
         nonlocal wrong, hint
         if found["escaped"]:
             return "$"
-        variable = found["named"] or found["braced"]
+        name, operator, rest = _split(found)
         # like docker's client, which forgets an error when the next variable is right
-        wrong = "" if variable else text
-        operator = next((one for one in _OPERATORS if one in (variable or "")), "")
-        name, _, rest = variable.partition(operator) if operator else (variable or "", "", "")
+        wrong = "" if name else text
         known = environment.get(name)
         if known or (known is not None and ":" not in operator):
             return known

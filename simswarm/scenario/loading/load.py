@@ -21,6 +21,7 @@ from pydantic_core import PydanticCustomError
 
 from simswarm.scenario.compose import Source, read_stack
 from simswarm.scenario.compose.client import client
+from simswarm.scenario.compose.read import uses_of_variables
 from simswarm.scenario.compose.secrets_configs import Files
 from simswarm.scenario.compose.yaml import StackDocument
 from simswarm.scenario.grammar.moments import event_id
@@ -186,11 +187,16 @@ def _check_stack(
         data, _ = assign(data, path, value.value if isinstance(value, FlagValue) else value)
     choice = client_choice(data.get("cluster"))
     documents = [StackDocument(text, file, client(choice.name)) for text, file in texts]
-    variables = read_variables(data, None, documents[0].problem).values
-    files = Files(folder, variables=variables, client=choice)
-    stack = read_stack([Source(document, document) for document in documents], files)
+    sources = [Source(document, document) for document in documents]
+    real = read_variables(data, None, documents[0].problem).for_uses(uses_of_variables(sources))
+    hidden = real.hidden()
+    stack = read_stack(sources, Files(folder, variables=hidden.values, client=choice))
+    problems: Sequence[Problem] = stack.problems
+    if hidden != real:
+        files = Files(folder, variables=real.values, client=choice)
+        problems = hidden.merged(problems, read_stack(sources, files).problems)
     return [
-        *stack.problems,
+        *problems,
         *service_lints(stack),
         *external_lints((stack,), None),
     ]
@@ -268,9 +274,7 @@ class _Loader:
     def _prepare(self, name: str, data: dict[str, Any]) -> tuple[dict[str, Any], StackReader]:
         """Return data in the models' shape: with variables and stacks read."""
         prepared = _expand_shorthands({"name": name, **_without_notes(data)})
-        environment = read_variables(
-            prepared, self._folder, self._document.problem, keep_secrets=self._keep_secrets
-        )
+        environment = read_variables(prepared, self._folder, self._document.problem)
         settings = Files(
             self._folder,
             keep_secrets=self._keep_secrets,
@@ -280,16 +284,20 @@ class _Loader:
             default_network=self._for_plan or _has_inner_traffic(prepared),
         )
         stacks = StackReader(self._document, settings)
-        prepared = stacks.replace(prepared)
+        unread, prepared = prepared, stacks.replace(prepared)
+        environment = environment.for_uses(stacks.uses)
+        if not self._keep_secrets and environment.hidden() != environment:
+            environment, with_real_values = environment.hidden(), stacks.problems
+            stacks = StackReader(self._document, settings._replace(variables=environment.values))
+            prepared = stacks.replace(unread)
+            stacks.problems = environment.merged(stacks.problems, with_real_values)
+        stacks.remarks += environment.remarks
         own = prepared.get("env")
         if isinstance(own, dict) or environment.variables:
             prepared["env"] = (own if isinstance(own, dict) else {}) | environment.variables
         if environment.has_files:
             del prepared["env_file"]  # its variables are among the others now
-        stacks.problems = [
-            *environment.problems,
-            *(environment.explained(problem) for problem in stacks.problems),
-        ]
+        stacks.problems = [*environment.problems, *stacks.problems]
         return prepared, stacks
 
     def _partial_reading(

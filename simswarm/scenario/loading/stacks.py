@@ -27,6 +27,7 @@ from simswarm.model.compose import Config, Purpose
 from simswarm.model.secrets_configs import SecretOrConfigKind
 from simswarm.scenario.compose import ReadStack, Source, read_stack
 from simswarm.scenario.compose.client import client as client_of
+from simswarm.scenario.compose.read import uses_of_variables
 from simswarm.scenario.compose.secrets_configs import (
     Files,
     NoPayload,
@@ -36,6 +37,7 @@ from simswarm.scenario.compose.secrets_configs import (
     hold,
     read_payload,
 )
+from simswarm.scenario.compose.variables import VariableUse
 from simswarm.scenario.compose.yaml import StackDocument
 from simswarm.scenario.grammar.forms import describe
 from simswarm.scenario.model import Scenario
@@ -59,6 +61,7 @@ class StackReader:
         self._stdin: str | None = None
         self.problems: list[Problem] = []
         self.read: list[ReadStack] = []
+        self.uses: list[VariableUse] = []
         self.remarks: list[str] = []
         """Remarks on private files that will be in bundles."""
         self._settings = settings._replace(remarks=self.remarks)
@@ -182,6 +185,8 @@ class StackReader:
         files = self._settings._replace(folder=folder)
         found = read_stack(sources, files, purpose)
         self.problems += found.problems
+        if files.variables:
+            self.uses += uses_of_variables(sources)
         if purpose == "deploy":
             self.read.append(found)
         return Stack(name, found.content, found.config, found.services)
@@ -227,7 +232,7 @@ def parse_docker_action(line: str, stdin: str | bytes, scenario: Scenario) -> Do
 
     Raises:
         UsageError: docker would refuse it without asking anybody.
-        Unsupported: docker knows it, but it can't be run yet.
+        Unsupported: docker knows it, but it can't be run yet; or its stack needs a hidden value.
         ScenarioErrors: the stack file that it names is wrong.
     """
     command = parse(line).command
@@ -247,6 +252,10 @@ def parse_docker_action(line: str, stdin: str | bytes, scenario: Scenario) -> Do
     reader = StackReader(document, Files(FilePath(), variables=scenario.variables, client=client))
     reader.use_stdin(data.decode(errors="replace"))
     action = Docker.model_validate(reader.command(line))
+    for use in reader.uses:
+        if not use.is_passed_on and use.name in scenario.env and scenario.env[use.name].is_hidden:
+            text = f"{use.place} needs the value of {use.name}, which was hidden as a secret"
+            raise Unsupported(text, "rename the variable, or name this stack in the scenario")
     if any(problem.is_error for problem in reader.problems):
         raise ScenarioErrors(reader.problems)
     return action

@@ -1,11 +1,16 @@
 """Reads the variables of stack files that a scenario gives: `env` and `env_file`.
 
-Not here: which values are hidden, and the syntax of the files (`model/environment.py`).
+Hiding a value must not change what a stack does, and only its use tells a path from a password that
+begins with a slash. So the stacks are first read with the real values, and a variable that looks
+like a secret keeps its value if Swarm acts on it (`Environment.for_uses`). Then they are read
+again with the other secrets hidden, and what docker refuses of the real values is still an error.
+
+Not here: which values look like secrets, and the syntax of the files (`model/environment.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path as FilePath
 from typing import Any, NamedTuple
@@ -15,9 +20,11 @@ from pydantic_core import PydanticCustomError
 from simswarm.base.errors import SimswarmError
 from simswarm.dockercli import parse
 from simswarm.dockercli.commands.secrets import CreateSecretOrConfigCommand
+from simswarm.scenario.compose.variables import VariableUse
 from simswarm.scenario.model.environment import (
     BadLine,
     Variable,
+    is_password,
     parse_env_file,
     read_variable,
 )
@@ -36,26 +43,65 @@ class Environment(NamedTuple):
     problems: list[Problem]
     has_files: bool
     """True if files were read, or the problems say why not."""
+    remarks: tuple[str, ...] = ()
+    """Remarks on variables that look like secrets, and whose values a stack needs."""
 
     @property
     def values(self) -> dict[str, str]:
         """The values for stack files."""
         return {name: one.value for name, one in self.variables.items()}
 
-    def explained(self, problem: Problem) -> Problem:
+    def for_uses(self, uses: Sequence[VariableUse]) -> Environment:
+        """Stop treating as secrets the variables whose values Swarm acts on, except passwords."""
+        variables, remarks = dict(self.variables), []
+        passed_on = {use.name for use in uses if use.is_passed_on}
+        needed = {use.name: use.place for use in reversed(uses) if not use.is_passed_on}
+        for name, one in self.variables.items():
+            if not one.sha256 or name not in needed:
+                continue
+            if one.is_hidden or is_password(name, one.value, is_passed_on=name in passed_on):
+                remarks.append(f"{name} is a password, so {needed[name]} gets only its fingerprint")
+            else:
+                variables[name] = Variable(one.value)
+                remarks.append(
+                    f"the value of {name} will be in the run's bundle: its name suggests a secret, "
+                    f"but {needed[name]} needs it"
+                )
+        return self._replace(variables=variables, remarks=tuple(remarks))
+
+    def hidden(self) -> Environment:
+        """Replace the values of secrets by their fingerprints."""
+        variables = {
+            name: Variable(one.sha256 or one.value, one.sha256)
+            for name, one in self.variables.items()
+        }
+        return self._replace(variables=variables)
+
+    def merged(self, hidden: Sequence[Problem], real: Sequence[Problem]) -> list[Problem]:
+        """Combine the problems of stacks that were read with secrets hidden, and with real values.
+
+        An error that only the real values cause gets other words, since it may quote them.
+        """
+        if any(problem.is_error for problem in hidden):
+            return [self._explained(problem) for problem in hidden]
+        names = " or ".join(name for name, one in self.variables.items() if one.is_hidden)
+        message = f"docker refuses this with the value of {names}"
+        hint = "look for quotes or {{ in the value; docker's message could give it away"
+        refused = [one._replace(message=message, hint=hint) for one in real if one.is_error]
+        return [*hidden, *refused]
+
+    def _explained(self, problem: Problem) -> Problem:
         """Add a hint to an error in a stack file that quotes a fingerprint: bundles contain it in
         place of a value that looks secret."""
         for name, one in self.variables.items():
-            if problem.is_error and one.value == one.sha256 != "" and one.value in problem.message:
+            if problem.is_error and one.is_hidden and one.value in problem.message:
                 hint = f"'{one.value}' stands for {name}, which looks like a secret: rename it"
                 return problem._replace(hint=hint)
         return problem
 
 
-def read_variables(
-    data: Mapping[str, Any], folder: FilePath | None, report: Report, *, keep_secrets: bool = False
-) -> Environment:
-    """Read the variables of a scenario: those of its files, then its own.
+def read_variables(data: Mapping[str, Any], folder: FilePath | None, report: Report) -> Environment:
+    """Read the variables of a scenario: those of its files, then its own. Nothing is hidden yet.
 
     Names and values that are no texts are left out; the model refuses them.
 
@@ -63,7 +109,6 @@ def read_variables(
         data: The scenario's data.
         folder: The folder that its paths are relative to; None: no file is read.
         report: Makes a problem.
-        keep_secrets: Keep the values of secrets, for a live run.
     """
     found: dict[str, Any] = {}
     problems: list[Problem] = []
@@ -90,9 +135,7 @@ def read_variables(
             # `DB_SECRET: pw2` names a secret, and doesn't hold one
             is_name = isinstance(value, str) and value in public
             variables[name] = (
-                Variable(value)
-                if is_name
-                else read_variable(name, value, keep_secrets=keep_secrets)
+                Variable(value) if is_name else read_variable(name, value, keep_secrets=True)
             )
     return Environment(variables, problems, has_files=bool(names))
 

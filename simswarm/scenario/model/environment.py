@@ -2,12 +2,12 @@
 
     env: {TAG: 1.27}     env_file: ./production.env     simswarm run … --env TAG=1.28
 
-A secret's value must not get into a bundle. So a simulation replaces it by its fingerprint when it
-reads the variable, before anything else sees it, and runs on that: `DB_PASSWORD` is `5f2a91` in the
-run, and `{sha256: 5f2a91}` in the locked scenario, which gives the same run again. Only live runs
-use the real value.
+A secret's value must not get into a bundle. So a simulation replaces it by its fingerprint, and
+runs on that: `DB_PASSWORD` is `5f2a91` in the run, and `{sha256: 5f2a91}` in the locked scenario,
+which gives the same run again. Only live runs use the real value.
 
-Not here: replacing variables in a stack file (`compose/variables.py`).
+Not here: replacing variables in a stack file (`compose/variables.py`), values that only look like
+secrets and that a stack needs (`loading/variables.py`).
 """
 
 import re
@@ -26,6 +26,10 @@ _HARMLESS = re.compile(
     r"[^A-Z](FILE|PATH|DIR|NAME|USER|VERSION|HOST|PORT|TTL|EXPIRY|LENGTH|SIZE|COUNT|TYPE|ALGORITHM)$"
 )
 """Endings that say what else a variable holds: `TOKEN_TTL`, `DB_PASSWORD_FILE`."""
+_PASSWORD = re.compile(r"(PASS(W(OR)?D|PHRASE)?|[^A-Z]PWD?)[0-9]*$")
+_SHELL_FOLDERS = ("PWD", "OLDPWD")
+"""Every shell sets these to a folder, so they can't carry a password to docker."""
+_SWITCHES = ("true", "false", "yes", "no", "on", "off", "0", "1")
 _PRIVATE = re.compile(
     r"://[^/\s:@]*:[^/\s@]+@|^[\w.-]+:\S+@(?!sha\d+:)|(?i:password|pwd)=\S|PRIVATE KEY-----"
 )
@@ -45,14 +49,30 @@ class Variable(Value, frozen=True):
 
     value: str
     sha256: str = ""
-    """The fingerprint of a hidden value."""
+    """The fingerprint of a secret, which stands for its value in a locked scenario."""
+
+    @property
+    def is_hidden(self) -> bool:
+        """True if the fingerprint has replaced the value."""
+        return self.sha256 != "" and self.value == self.sha256
 
 
 def is_secret(name: str, value: str) -> bool:
     """Return True if a variable seems to hold a secret, by its name or its value."""
-    name = name.upper()
-    named = _SECRET.search(name) is not None and _HARMLESS.search(name) is None
-    return value != "" and (named or _PRIVATE.search(value) is not None)
+    if _PRIVATE.search(value):
+        return True
+    if value.lower() in ("", *_SWITCHES) or (name in _SHELL_FOLDERS and value.startswith("/")):
+        return False
+    return _SECRET.search(name.upper()) is not None and _HARMLESS.search(name.upper()) is None
+
+
+def is_password(name: str, value: str, *, is_passed_on: bool) -> bool:
+    """Return True if a variable that seems to hold a secret can hardly hold anything else.
+
+    `is_passed_on`: a stack also hands the value to a container or a driver, as it does a password.
+    """
+    is_named = _PASSWORD.search(name.upper()) is not None
+    return (is_named and is_passed_on) or _PRIVATE.search(value) is not None
 
 
 def read_variable(name: str, value: object, *, keep_secrets: bool = False) -> Variable:
