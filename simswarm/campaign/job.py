@@ -5,7 +5,8 @@ simswarm itself fails, the row has the verdict `bug`: a single seed never ends a
 
 A cell is a combination of grid values, and runs with every seed. A measure is the name of an
 expectation (or its kind, if no other has the same kind), or one of `COUNTS`. If a run ended before
-the expectation held, the duration is censored: `waited` says how long the run was.
+the expectation held, the duration is censored: `waited` says how long the run was. If it ended
+inside the expectation's window, the row has no value and says `partial`.
 """
 
 from __future__ import annotations
@@ -67,6 +68,7 @@ def run_job(job: Job) -> list[Row]:
             row |= {name: result[name] for name in FIGURES}
             for name in job.measures:
                 row[name], row[f"{name}.waited"] = measure(result, name)
+                row[f"{name}.partial"] = is_partial(result, name)
         except SimswarmError:
             # `measure` may refuse, too: only some cells may have a measure
             raise
@@ -155,22 +157,35 @@ COUNTS: dict[str, Callable[[Result], float]] = {
 
 
 def measure(result: Result, name: str) -> tuple[float | None, float | None]:
-    """Return (value, None) if the run reached it, else (None, seconds waited).
+    """Return (value, None) if the run reached it, else (None, seconds waited); (None, None) if
+    only a part of a window was measured.
 
     Raises:
         ScenarioError: neither an expectation nor a count has this name.
     """
     if name in COUNTS:
         return COUNTS[name](result), None
+    return _duration(result, _expectation(result, name))
+
+
+def is_partial(result: Result, name: str) -> bool:
+    """Return True if the run ended before a measure was complete."""
+    return name not in COUNTS and _expectation(result, name).get("partial", False)
+
+
+def _expectation(result: Result, name: str) -> Result:
     for key in ("name", "kind"):
+        expectation: Result
         for expectation in result["expectations"]:
             if expectation[key] == name:
-                return _duration(result, expectation)
+                return expectation
     known = [expectation["kind"] for expectation in result["expectations"]] + sorted(COUNTS)
     raise ScenarioError(f"unknown measure '{name}': there are {', '.join(dict.fromkeys(known))}")
 
 
 def _duration(result: Result, expectation: Mapping[str, Any]) -> tuple[float | None, float | None]:
+    if expectation.get("partial"):
+        return None, expectation.get("waited")
     value = expectation["measured"]
     if isinstance(value, int | float) and not isinstance(value, bool):
         return float(value), None

@@ -281,7 +281,7 @@ def judge_run(text: str, cell: Cell, seed: int) -> Verdicts | None:
     # without `deployed`, which only some runs have
     for one in run.result["expectations"][: len(scenario.expect)]:
         value = one["measured"]
-        timed = isinstance(value, float)
+        timed = isinstance(value, float) and not one.get("partial")
         found[one["name"]] = one["verdict"] == "pass", value if timed else None
     return found
 

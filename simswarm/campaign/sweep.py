@@ -224,10 +224,14 @@ class Sweep:
 
     def _columns(self) -> list[str]:
         paths = [path for path, _ in self.plan.cells[0].values]
-        return ["cell", *paths, *COLUMNS[1:3], *self._timed_columns(), *COLUMNS[3:]]
+        measured = [*self._timed_columns(), *self._partial_columns()]
+        return ["cell", *paths, *COLUMNS[1:3], *measured, *COLUMNS[3:]]
 
     def _timed_columns(self) -> list[str]:
         return [column for name in self.plan.measures for column in (name, f"{name}.waited")]
+
+    def _partial_columns(self) -> list[str]:
+        return [f"{name}.partial" for name in self.plan.measures]
 
     def _write_parquet(self, table: list[dict[str, Any]]) -> Path | None:
         """Write the runs as Parquet if pyarrow is installed (extra `data`)."""
@@ -240,6 +244,7 @@ class Sweep:
         columns = {name: [row.get(name) for row in table] for name in self._columns()}
         # these columns may be empty, and must still have the same type in every sweep
         types = {"error": arrow.string()} | dict.fromkeys(self._timed_columns(), arrow.float64())
+        types |= dict.fromkeys(self._partial_columns(), arrow.bool_())
         arrays = {name: arrow.array(values, types.get(name)) for name, values in columns.items()}
         parquet.write_table(arrow.table(arrays), path)
         return path
@@ -290,7 +295,9 @@ def sample(rows: Sequence[Row], name: str) -> Sample:
     reached = [row[name] for row in rows if row.get(name) is not None]
     censored = [row.get(f"{name}.waited") for row in rows if row.get(name) is None]
     waited = [float(one) for one in censored if one is not None]
-    return Sample(tuple(map(float, reached)), tuple(waited))
+    # rows that were read from runs.csv have texts
+    partial = sum(row.get(f"{name}.partial") in (True, "True") for row in rows)
+    return Sample(tuple(map(float, reached)), tuple(waited), partial)
 
 
 def summary_rows(summaries: Iterable[CellSummary]) -> list[dict[str, Any]]:
@@ -309,6 +316,7 @@ def summary_rows(summaries: Iterable[CellSummary]) -> list[dict[str, Any]]:
         }
         for name, found in summary.samples.items():
             row[f"{name}.never"] = len(found.waited)
+            row[f"{name}.partial"] = found.partial
             for share in (0.5, 0.9, 0.99):
                 row[f"{name}.p{round(share * 100)}"] = found.quantile(share)
         table.append(row)

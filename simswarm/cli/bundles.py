@@ -46,5 +46,6 @@ def newest(count: int) -> list[Bundle]:
 
     paths = sorted(DEFAULT_FOLDER.glob(f"*{SUFFIX}"), key=lambda path: path.stat().st_mtime_ns)
     if len(paths) < count:
-        raise InvalidUsage(f"there are only {len(paths)} bundles in {DEFAULT_FOLDER}")
+        found = "is only 1 bundle" if len(paths) == 1 else f"are only {len(paths)} bundles"
+        raise InvalidUsage(f"there {found} in {DEFAULT_FOLDER}")
     return [Bundle(path) for path in paths[-count:]]

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from simswarm.base.words import plural
 from simswarm.cli.exits import USAGE, InvalidUsage, guarded
-from simswarm.cli.show import plural
 from simswarm.cli.state import put, put_result, state
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings, variables
 

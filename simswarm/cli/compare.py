@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from simswarm.base.words import plural
 from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import FAILED, OK, guarded
 from simswarm.cli.state import put, put_result, say, state
@@ -60,7 +61,7 @@ def _simulate_seeds(
     if side.lock is None:
         return []
     chosen = seeds if seeds is not None else side.seeds
-    say(f"playing {side.name} with {len(chosen)} seeds")
+    say(f"playing {side.name} with {plural(len(chosen), 'seed')}")
     with process_pool(workers) as pool:
         return sample(side.lock, chosen, pool)
 
@@ -68,7 +69,8 @@ def _simulate_seeds(
 def _show(reference: str, side: ComparedRun, comparison: Comparison) -> None:
     from simswarm.fidelity.showing import lines, summary
 
-    put(f"{reference}, {comparison.runs} recorded runs; {side.name}, {comparison.seeds} seeds")
+    runs, played = plural(comparison.runs, "recorded run"), plural(comparison.seeds, "seed")
+    put(f"{reference}, {runs}; {side.name}, {played}")
     for line in lines(comparison, everything=state.verbose):
         put(line)
     put(f"{'SAME' if comparison.same else 'DIFFERENT'}  {summary(comparison)}")

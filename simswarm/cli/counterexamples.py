@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from simswarm.base.words import plural
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, say
 
@@ -28,7 +29,7 @@ def saving(path: Path) -> Iterator[OnText]:
     def save(text: str, runs: int) -> None:
         write(path, text)
         lines = text.count("\n- ") + text.count("\n  - ")
-        show(f"shrinking: {lines} lines left after {runs} runs")
+        show(f"shrinking: {plural(lines, 'line')} left after {plural(runs, 'run')}")
 
     with activity("shrinking") as show:
         yield save
@@ -100,7 +101,7 @@ def print_story(found: Counterexample, path: Path) -> None:
         show.verdicts(done)
     put(
         f"{found.original_count} faults and events at first, {len(found.faults)} left after "
-        f"{found.runs} more runs, {sum(found.necessary)} of them necessary"
+        f"{plural(found.runs, 'more run')}, {sum(found.necessary)} of them necessary"
     )
     from simswarm.cli.show import run_command
 

@@ -47,8 +47,12 @@ def _print(found: dict[str, Any]) -> None:
     rows = [("verdict", found["verdicts"]), ("simulated s", found["simulated_seconds"])]
     rows.append(("leader changes", found["leader_changes"]))
     for entry in found["expectations"]:
-        pairs = list(zip(entry["verdicts"], entry["measured"], strict=True))
-        rows.append((entry["name"], [f"{verdict} {_short(value)}" for verdict, value in pairs]))
+        sides = zip(entry["verdicts"], entry["measured"], entry["partial"], strict=True)
+        shown = [
+            f"{verdict} {_short(value)}{' (partial)' if is_partial else ''}"
+            for verdict, value, is_partial in sides
+        ]
+        rows.append((entry["name"], shown))
     rows += [(f"{entry['name']} running", entry["running"]) for entry in found["services"]]
     rows += [(f"{to} failed requests", pair) for to, pair in found["failed_requests"].items()]
     width = max(len(name) for name, _ in rows)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from simswarm.base.words import plural
 from simswarm.cli.bundles import BUNDLE, open_bundle, reporting_damage
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import duration_option
@@ -102,7 +103,8 @@ def _verdict(found: Explanation, decision: Decision) -> str:
             return f"it was made for this node, which can't take it: {decision.reason}"
         return f"it was made for this node, and confirmed there at {found.decided / 1e9:.1f} s"
     fitting = sum(candidate.fits for candidate in decision.candidates)
-    fit = f"{fitting} of {len(decision.candidates)} nodes were eligible"
+    nodes = plural(len(decision.candidates), "node")
+    fit = f"{fitting} of {nodes} {'was' if fitting == 1 else 'were'} eligible"
     chosen = next((candidate for candidate in decision.candidates if candidate.chosen), None)
     if chosen is None:
         return f"{fit}: it waits"

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from simswarm.base.words import plural
 from simswarm.cli.exits import guarded
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
-from simswarm.cli.show import plural
 from simswarm.cli.state import put, put_result, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER, failure_json, read_seeds, show_failures
 from simswarm.cli.variables import ENV, ENV_FILE

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from simswarm.base.words import plural
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import SET, settings
 from simswarm.cli.state import put, put_json, say, state
@@ -65,7 +66,7 @@ def serve(
     scenario = _load(file, given | ({} if seed is None else {"seed": seed}))
     if record is not None:
         _check_writable(record, scenario.file if file else "")
-    say(f"starting {scenario.cluster.managers + scenario.cluster.workers} nodes")
+    say(f"starting {plural(scenario.cluster.managers + scenario.cluster.workers, 'node')}")
     with closing(Session(scenario, factor)) as session:
         gc.freeze()  # a full collection of a large swarm would delay an answer
         server = Server(session, addresses)

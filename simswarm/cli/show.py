@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import typer
 
+from simswarm.base.words import plural
 from simswarm.cli.state import put, put_json, say, state
 
 if TYPE_CHECKING:
@@ -23,11 +24,6 @@ if TYPE_CHECKING:
 REMARK_COLUMN = 64
 STYLES = {"pass": "green", "fail": "bold red", "undecided": "yellow"}
 VERDICT_LABELS = {"pass": "PASS", "fail": "FAIL", "undecided": "UNDECIDED"}
-
-
-def plural(count: int, word: str) -> str:
-    """Format a count: `1 worker`, `3 workers`."""
-    return f"{count:,} {word}" if count == 1 else f"{count:,} {word}s"
 
 
 def header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
@@ -91,15 +87,28 @@ def _summary(run: Run) -> None:
     why = run.result.get("live", {}).get("undecided")
     if why:
         _verdict("undecided", f"no verdict: {why}")
-    held = sum(outcome.verdict == "pass" for outcome in run.expectations)
-    invariants = sum(invariant.holds for invariant in run.invariants)
     timing = run.result["timing"]
     from simswarm.report.story import span
 
     lasted = span(round(run.result["simulated_seconds"] * 1e9))
-    counts = f"{held} of {plural(len(run.expectations), 'expectation')} and "
-    counts += f"{invariants} of {plural(len(run.invariants), 'invariant')} held"
-    _verdict(run.verdict, f"{counts}    simulated {lasted} in {timing['wall_seconds']:.1f} s")
+    _verdict(run.verdict, f"{_totals(run)}    simulated {lasted} in {timing['wall_seconds']:.1f} s")
+
+
+def _totals(run: Run) -> str:
+    """Count expectations and invariants: `1 of 2 expectations failed; 56 of 56 invariants held`."""
+    held = sum(invariant.holds for invariant in run.invariants)
+    invariants = f"{held} of {plural(len(run.invariants), 'invariant')} held"
+    found = [outcome.verdict for outcome in run.expectations]
+    expectations = plural(len(found), "expectation")
+    failed, undecided = found.count("fail"), found.count("undecided")
+    if not found:
+        return f"no expectations were given; {invariants}"
+    if failed:
+        others = f", {undecided} undecided" if undecided else ""
+        return f"{failed} of {expectations} failed{others}; {invariants}"
+    if undecided:
+        return f"{undecided} of {expectations} undecided; {invariants}"
+    return f"{len(found)} of {expectations} and {invariants}"
 
 
 def _verdict(verdict: str, text: str) -> None:

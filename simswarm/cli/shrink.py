@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from simswarm.base.words import plural
 from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import OK, InvalidUsage, guarded
 from simswarm.cli.state import put, put_json, say, state
@@ -52,7 +53,7 @@ def shrink(
         say(f"  {'necessary    ' if needed else 'not necessary'}  {words}")
     say(
         f"{found.original_count} faults and events at first, "
-        f"{len(found.faults)} left, {found.runs} runs"
+        f"{len(found.faults)} left, {plural(found.runs, 'run')}"
     )
     if state.format == "text":
         put(text.rstrip("\n"))

@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from simswarm.base.words import plural
 from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
-from simswarm.cli.show import plural, run_command
+from simswarm.cli.show import run_command
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
 
@@ -111,7 +112,8 @@ def read_seeds(text: str | None) -> list[int] | None:
 def _show_plan(running: Sweep) -> None:
     plan = running.plan
     cells = plural(len(plan.cells), "cell")
-    say(f"{plan.scenario.name}: {cells} × {len(plan.seeds)} seeds = {plan.total:,} runs")
+    seeds = plural(len(plan.seeds), "seed")
+    say(f"{plan.scenario.name}: {cells} × {seeds} = {plural(plan.total, 'run')}")
     if running.rows:
         say(f"{len(running.rows):,} of them are done already in {running.folder}")
 
@@ -189,7 +191,10 @@ def _show_cell(summary: CellSummary) -> None:
             f"p{round(share * 100)} {'-' if value is None else f'{value:.2f}'}"
             for share, value in quantiles
         )
-        put(f"    {name:<20} {shown}  not reached: {len(sample.waited)} of {sample.size}")
+        shown += f"  not reached: {len(sample.waited)} of {sample.size}"
+        if sample.partial:
+            shown += f"  partial: {plural(sample.partial, 'run')} ended too early"
+        put(f"    {name:<20} {shown}")
 
 
 def _json(running: Sweep, summaries: list[CellSummary], paths: list[Path]) -> dict[str, Any]:

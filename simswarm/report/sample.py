@@ -16,6 +16,7 @@ from math import sqrt
 from statistics import NormalDist
 
 from simswarm.base.values import Value
+from simswarm.base.words import plural
 from simswarm.report.figure import Cell, Drawing, line_style, new_figure
 
 
@@ -24,6 +25,8 @@ class Sample(Value, frozen=True):
 
     reached: tuple[float, ...]
     waited: tuple[float, ...] = ()
+    partial: int = 0
+    """The number of runs that ended before the measurement did. None of them is in `reached`."""
 
     @property
     def size(self) -> int:
@@ -86,7 +89,8 @@ def ecdf(
         instants, shares = sample.curve()
         colour, dash = line_style(number)
         never = f", {len(sample.waited)} never" if sample.waited else ""
-        words = f"{name} ({sample.size} runs{never})"
+        partial = f", {sample.partial} partial" if sample.partial else ""
+        words = f"{name} ({plural(sample.size, 'run')}{never}{partial})"
         # later curves are thinner, so that equal ones don't hide each other
         width = 1.4 + 1.6 * (len(samples) - 1 - number) / len(samples)
         corners = [instants[0], *instants], [0, *shares]
@@ -113,6 +117,8 @@ def quantile_rows(samples: Mapping[str, Sample]) -> list[dict[str, Cell]]:
     rows: list[dict[str, Cell]] = []
     for name, sample in samples.items():
         row: dict[str, Cell] = {"sample": name, "runs": sample.size, "never": len(sample.waited)}
+        if sample.partial:
+            row["partial"] = sample.partial
         for share in SHARES:
             row[f"p{round(share * 100)}"] = sample.quantile(share)
         row["min"] = min(sample.reached, default=None)

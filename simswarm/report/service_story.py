@@ -15,6 +15,7 @@ from typing import TypeAlias
 
 from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.base.trace import TraceRecord
+from simswarm.base.words import plural
 
 BURST: Duration = 500 * MILLISECOND
 """Records within this time belong to the same burst."""
@@ -105,6 +106,8 @@ class ServiceTelling:
         """Services to check when all records of this change have been read."""
         self._undo: deque[tuple[int, str, str, tuple[str, str] | None]] = deque(maxlen=RECENT)
         """Entry, service, task, and the task's previous state."""
+        self._unhealthy: dict[str, None] = {}
+        """Tasks whose containers have failed their health checks."""
         self._up = False
 
     def swarm_is_up(self) -> None:
@@ -184,6 +187,13 @@ class ServiceTelling:
             if state != "complete" or not service.is_job:
                 self._ended(service, record)
         self._changed[service.name] = record.t
+
+    def on_health(self, record: TraceRecord) -> None:
+        """Follow a container's health: one that is stopped as unhealthy may still exit with 0."""
+        if record.get("healthy"):
+            self._unhealthy.pop(record.get("task"), None)
+        else:
+            self._unhealthy[record.get("task")] = None
 
     def on_removed(self, record: TraceRecord) -> None:
         """Follow the deletion of a task."""
@@ -318,7 +328,9 @@ class ServiceTelling:
         code = record.get("exit_code")
         why = str(record.get("error") or "")
         why = why or (f"exit {code}" if code is not None else str(record.get("message") or ""))
-        if state == "complete":
+        if record.get("task") in self._unhealthy and record.get("desired") in ("ready", "running"):
+            what = f"{name} is unhealthy on {node}: it fails its health check and is stopped"
+        elif state == "complete":
             what = f"{name} ends by itself on {node}"
         elif record.get("desired") in ("shutdown", "remove"):  # it was replaced before it ended
             what = f"the old {name.removeprefix('the ')} on {node} has ended: {why}"
@@ -336,7 +348,7 @@ def name_of(record: TraceRecord) -> str:
 
 
 def _tasks(count: int) -> str:
-    return "1 task" if count == 1 else f"{count} tasks"
+    return plural(count, "task")
 
 
 TOGETHER: Duration = 10 * SECOND

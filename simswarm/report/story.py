@@ -8,7 +8,7 @@ when its end is known: the time without a leader is told where the leader was lo
 
 Invariants:
     I1. Equal traces give equal stories.
-    I2. A line has the time of the record that it describes.
+    I2. A line has the time of what it describes, even if a later record confirms it.
 
 Not here: colours and layout (`cli/show.py`).
 """
@@ -25,6 +25,7 @@ from operator import attrgetter
 
 from simswarm.base.time import SECOND, Duration, Instant
 from simswarm.base.trace import COMMITTED_KINDS, TraceRecord
+from simswarm.base.words import plural
 from simswarm.model.defaults import WEDGE_TIMEOUT
 from simswarm.report.left_data import LeftDataFinder
 from simswarm.report.service_story import SecretTelling, ServiceTelling
@@ -108,6 +109,7 @@ class Story:
             "traffic.state": self._on_traffic,
             "task.state": self._services.on_task,
             "task.removed": self._services.on_removed,
+            "engine.health": self._services.on_health,
             "task.message": self._services.on_message,
             "service.spec": self._services.on_spec,
             "service.update": self._services.on_update,
@@ -147,7 +149,8 @@ class Story:
             return
         failed, duration = record.get("failed"), float(record.get("duration") or 0)
         spell = f"{failed} failed within {duration:.1f} s" if duration else f"{failed} failed"
-        self._say(record.t, f"requests to {service} succeed again: {spell}", "")
+        since = record.t - round(float(record.get("age") or 0) * SECOND)
+        self._say(since, f"requests to {service} succeed again: {spell}", "")
 
     def _on_broken(self, record: TraceRecord) -> None:
         service, cause = record.get("service"), record.get("cause")
@@ -358,8 +361,7 @@ class Story:
         else:
             self._members.pop(subject, None)
         if self._up:
-            count = len(self._members)
-            who = f"{count} manager{'' if count == 1 else 's'}"
+            who = plural(len(self._members), "manager")
             what = f"joins the Raft group: {who}" if joins else f"leaves the Raft group: {who} left"
             self._say(record.t, f"{subject} {what}")
 

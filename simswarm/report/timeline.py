@@ -254,7 +254,7 @@ def mark_events(figure: Figure, records: Iterable[Record], end: float) -> None:
 
 
 def event_marks(records: Iterable[Record]) -> list[tuple[float, str]]:
-    """Return the time and text of each event, and of faults and commands that had none:
+    """Return the time, id and text of each event, and of faults and commands that had none:
     those of a hunt, or of a `Cluster`'s docker commands."""
     marks: list[tuple[float, str]] = []
     last_event = -inf
@@ -262,7 +262,8 @@ def event_marks(records: Iterable[Record]) -> list[tuple[float, str]]:
         t, kind = record["t"], record["kind"]
         if kind == "event":
             last_event = t
-            marks.append((t, one_line(record["text"])))
+            name = f"{record['id']}: " if record.get("id") else ""
+            marks.append((t, one_line(name + record["text"])))
         elif kind in ENDINGS and t > last_event:
             marks.append((t, f"{kind.partition('.')[2]} {record['node']}".strip()))
         elif kind == "call" and _CHANGES.search(record["method"]) and not record["event"]:

@@ -51,7 +51,7 @@ def operator_request(action: OperatorAction, nodes: Sequence[str]) -> ClientRequ
         case actions.Deploy(name=name, stack=stack):
             make = partial(deploy, stack.config, name, prune=action.prune)
             deploys = stack_deployment(name, stack.config)
-            line = f"stack deploy {name or stack.name or '(unnamed)'}"
+            line = f"stack deploy {name or stack.name}".rstrip()
             return ClientRequest(line, make, retry_on_conflict=True, deploys=deploys)
         case actions.Update(service=service):
             change = service_change(action)

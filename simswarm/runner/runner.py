@@ -46,6 +46,7 @@ from simswarm.runner.results.result import (
     view_json,
 )
 from simswarm.runner.results.run import Run
+from simswarm.runner.results.shortages import shortage_notes
 from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
@@ -252,14 +253,14 @@ class ScenarioRunner:
             return True
         # the last event needs time to take effect
         lasted = self.end - known_end >= self.simulation.convergence.monitor
-        return lasted and self._is_converged()
+        awaits_requests = self.simulation.expectations.awaits_requests(self.end)
+        return lasted and self._is_converged() and not awaits_requests
 
     def interrupt(self, why: str = "the run was interrupted") -> None:
         """End the run now; expectations without a verdict become undecided."""
         self.until = self.end
         for checker in self.simulation.expectations.checkers:
-            if checker.verdict is None:
-                checker.decide("undecided", None, why)
+            checker.interrupt(why)
 
     def finish(self) -> Run:
         """Decide the remaining expectations, and return the finished run."""
@@ -336,7 +337,8 @@ class ScenarioRunner:
         for event in self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             found.append(f"line {event.line}: {name} never fired")
-        return found + self.simulation.actions.active_faults()
+        found += self.simulation.actions.active_faults()
+        return found + shortage_notes(self.simulation.view, self.world.trace)
 
     def _on_deployed(self, done: Done) -> None:
         self._refused = done.error

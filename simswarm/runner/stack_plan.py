@@ -18,6 +18,7 @@ from simswarm.base.errors import ScenarioError
 from simswarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.base.trace import TraceRecord
 from simswarm.base.values import replace
+from simswarm.base.words import plural
 from simswarm.dockercli.stacks import declared_secrets_and_configs
 from simswarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.model.compose import NetworkConfig
@@ -146,7 +147,7 @@ def plan_change(
     unsettled = _converge(runner, progress)
     specs = [*first.services, *deployed_later(both)]
     services = _read(runner.world.trace, start, runner.end, specs)
-    shape = f"{both.cluster.managers} managers, {both.cluster.workers} workers"
+    shape = f"{plural(both.cluster.managers, 'manager')}, {plural(both.cluster.workers, 'worker')}"
     for service in services:
         if service.name in left and not prune:
             service.what = "left"

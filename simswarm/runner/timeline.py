@@ -151,7 +151,8 @@ class Timeline:
         self._last = now
         times = self._event_times
         if times.began is None:
-            times.began = now
+            assert self._window is not None
+            times.began, times.undo_due[NEMESIS] = now, self._window.end
             self._executor.nemesis(active=True)
             return
         times.fire(NEMESIS, now)
@@ -202,6 +203,8 @@ class Timeline:
         done = self._executor.perform(planned.number, event)
         if event.undo_after is not None:
             planned.undos.append(done)
+            if event.id is not None:
+                self._event_times.undo_due.setdefault(event.id, now + event.undo_after)
             self._schedule(now + event.undo_after, planned, UNDO)
         if isinstance(event.trigger, Every):
             self._repeat(planned, event.trigger, now)

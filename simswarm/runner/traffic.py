@@ -27,7 +27,7 @@ from simswarm.sim.world import World
 
 RECOVERED: Duration = SECOND
 RECOVERED_REQUESTS = 20
-"""The story says that requests succeed again after this time and this number without a failure."""
+"""Requests count as succeeding again after this time and this number without a failure."""
 RECOVERED_SLOW: Duration = 5 * SECOND
 """At a low rate, this time is enough."""
 HTTP_PORT = 80
@@ -43,6 +43,10 @@ class Failing:
     count: int = 0
     successes: int = 0
     """Since the last failure."""
+    last_sent: Instant = 0
+    """The latest time at which a failed request was sent."""
+    served: list[Instant] = field(default_factory=list)
+    """The times at which successful requests were sent after that."""
 
 
 @dataclass(slots=True, eq=False)
@@ -132,6 +136,7 @@ class TrafficRunner:
             return
         state.sent += 1
         self._sent += 1
+        self._view.requests[request.service].begin(self._world.t)
         on_outcome = partial(self._on_outcome, state, self._sent, self._world.t, request.service)
         if not services and flow.service is None:
             on_outcome(Outcome(error="no service matches the selector"))
@@ -179,9 +184,9 @@ class TrafficRunner:
     ) -> None:
         self._view.requests[service].add(sent, None if outcome.error else outcome.latency)
         if outcome.error:
-            self._on_failure(state, service, outcome.error)
+            self._on_failure(state, service, sent, outcome.error)
         else:
-            self._on_success(state, service, outcome.latency)
+            self._on_success(state, service, sent, outcome.latency)
         is_traced = number == self.traced
         if is_traced:
             self.traced = 0
@@ -203,7 +208,7 @@ class TrafficRunner:
                 age=outcome.age / SECOND,
             )
 
-    def _on_failure(self, state: FlowState, service: str, error: str) -> None:
+    def _on_failure(self, state: FlowState, service: str, sent: Instant, error: str) -> None:
         now = self._world.t
         state.errors[error] += 1
         failing = state.failing.get(service)
@@ -214,16 +219,22 @@ class TrafficRunner:
             )
         failing.last, failing.successes = now, 0
         failing.count += 1
+        # In a live run, a request that times out fails after later ones have succeeded.
+        failing.last_sent = max(failing.last_sent, sent)
+        failing.served = [one for one in failing.served if one > failing.last_sent]
 
-    def _on_success(self, state: FlowState, service: str, latency: Duration) -> None:
+    def _on_success(self, state: FlowState, service: str, sent: Instant, latency: Duration) -> None:
         state.latencies[latency // 100_000] += 1
         failing = state.failing.get(service)
         if failing is None:
             return
         failing.successes += 1
+        if sent > failing.last_sent:
+            failing.served.append(sent)
         quiet = self._world.t - failing.last
         if quiet >= (RECOVERED if failing.successes >= RECOVERED_REQUESTS else RECOVERED_SLOW):
             del state.failing[service]
+            recovered = max(failing.since, min(failing.served, default=failing.last))
             self._world.observe(
                 "",
                 "traffic.state",
@@ -231,6 +242,7 @@ class TrafficRunner:
                 state="ok",
                 failed=failing.count,
                 duration=(failing.last - failing.since) / SECOND,
+                age=(self._world.t - recovered) / SECOND,
             )
 
     def _on_break(self, state: FlowState, broken: Break) -> None:

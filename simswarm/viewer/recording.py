@@ -9,6 +9,7 @@ from typing import Any
 
 from simswarm.base.time import Instant
 from simswarm.base.trace import TraceRecord
+from simswarm.base.words import plural
 from simswarm.scenario.model import Scenario
 from simswarm.viewer.page import Check, Heading
 
@@ -45,7 +46,7 @@ class Recording:
         result, scenario, checks = self.result, self.scenario, self._checks()
         model = result.get("model", {})
         traffic = [
-            f"{flow['failed']:,} of {flow['requests']:,} requests to {flow['to']} failed"
+            f"{flow['failed']:,} of {plural(flow['requests'], 'request')} to {flow['to']} failed"
             for flow in result.get("traffic", ())
         ]
         guesses = [f"Assumed: {guess}" for guess in model.get("guessed_inputs", ())]
@@ -80,7 +81,7 @@ class Recording:
     def _summary(self, checks: Sequence[Check]) -> str:
         result = self.result
         if result.get("verdict") == "pass":
-            expected = f"{len(checks)} expectation{'s' * (len(checks) != 1)} and " if checks else ""
+            expected = f"{plural(len(checks), 'expectation')} and " if checks else ""
             held = f"{expected}{len(result['invariants'])} invariants held"
             return f"{held} with seed {result['seed']}: an example, not a probability"
         by_time = sorted(checks, key=lambda check: inf if check.at is None else check.at)

@@ -586,7 +586,7 @@ def test_the_replay_of_an_interrupted_run_decides_no_more_than_it(cli, here, mon
     with monkeypatch.context() as patch:
         press_ctrl_c_before(patch, ScenarioRunner, "advance")
         code, out, _ = cli("run", file)
-    line = "UNDECIDED kept the run was interrupted; until then: nothing was lost"
+    line = "UNDECIDED kept the run was interrupted; partial result: nothing was lost"
     assert code == 130
     assert line in " ".join(out.split())
     code, out, _ = cli("replay", "last")

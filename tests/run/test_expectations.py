@@ -544,15 +544,38 @@ def test_a_failed_deploy_may_be_the_fault_of_the_machine(stage: Stage):
 
 
 @pytest.mark.parametrize(
-    "expectation",
+    ("expectation", "message"),
     [
-        {"raft": {"leader_changes": 1, "during": "20s..30s"}},
-        {"running": {"service": "web", "at_least": 0, "during": "up..down"}},
+        (
+            {"raft": {"leader_changes": 1, "during": "20s..30s"}},
+            "the run ended 20 s before the window did",
+        ),
+        (
+            {"running": {"service": "web", "at_least": 0, "during": "up..down"}},
+            "event 'down' never fired; partial result: 0 (at least 0, margin 0)",
+        ),
     ],
 )
-def test_a_window_that_never_opens_or_ends_leaves_it_undecided(stage, expectation):
+def test_a_window_that_never_opens_or_ends_leaves_it_undecided(stage, expectation, message):
     stage.view.event_times.fire("up", 0)
     stage.expect(**expectation)
     outcome = stage.end(10)
     assert outcome.verdict == "undecided"
-    assert outcome.message in ("event 'down' never fired", "nothing to look at in the window")
+    assert outcome.message == message
+
+
+@pytest.mark.parametrize(("ends", "verdict"), [(False, "undecided"), (True, "fail")])
+def test_a_window_is_whole_once_its_slowest_request_has_ended(stage, ends, verdict):
+    stage.expect(availability={"service": "web", "latency": {"p99": "1s"}, "during": "0s..10s"})
+    log = stage.view.requests["web"]
+    stage.look()
+    log.add(SECOND, 1000)
+    log.begin(9 * SECOND)
+    log.begin(11 * SECOND)
+    stage.wait(12)
+    assert stage.monitor.awaits_requests(stage.view.now)
+    if ends:
+        log.add(9 * SECOND, 3 * SECOND)
+    assert stage.monitor.awaits_requests(stage.view.now) is not ends
+    found = stage.end(13)
+    assert (found.verdict, found.partial) == (verdict, not ends)

@@ -323,3 +323,30 @@ def test_a_refusal_is_told_without_the_names_of_its_protocol():
     error = f"Error response from daemon: rpc error: code = AlreadyExists desc = {reason}"
     call = {"method": "service create --name web nginx", "error": error}
     assert told(("m1", "call", call)) == [f"service create --name web nginx: {reason}"]
+
+
+@pytest.mark.parametrize("ending", ["complete", "failed"])
+def test_a_task_that_its_health_check_has_stopped_is_told_as_unhealthy(ending):
+    check = "w1", "engine.health", {"task": "t1", "healthy": False}
+    lines = told(task(1, "starting"), check, task(1, ending))
+    assert "web.1 is unhealthy on w1: it fails its health check and is stopped" in lines
+
+
+def test_requests_succeed_again_from_the_first_one_that_does():
+    done = simswarm.run("""
+simswarm: 1
+cluster: {managers: 1, workers: 1}
+stack:
+  services:
+    web:
+      image: "x:1"
+      ports: ["80:80"]
+      deploy: {placement: {constraints: [node.role==worker]}}
+traffic: [{to: web, rate: 2/s, entry: m1}]
+events: [{at: 20s, for: 10s, link: {from: m1, to: w1, loss: 100%, only: overlay}}]
+until: 45s
+""")
+    last = done.trace.records("request.failed")[-1]
+    next_sent = last.t / SECOND + 0.5
+    line = [one for one in Story().tell(done.records) if "succeed again" in one.text][-1]
+    assert line.t / SECOND == pytest.approx(next_sent)

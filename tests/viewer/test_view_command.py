@@ -120,7 +120,7 @@ def test_bad_usage_is_explained(line, error, capsys):
 
 
 def test_a_run_describes_itself(outage):
-    assert repr(outage) == "<Run outage, seed 1: pass after 85 s, 1 of 1 expectations held>"
+    assert repr(outage) == "<Run outage, seed 1: pass after 85 s, 1 of 1 expectation held>"
     assert re.search("PASS.*new leader.*nowhere yet.*no suitable node", outage._repr_html_())
     with pytest.raises(InvalidSpec, match="there are tasks, roles"):
         outage.plot("role")

@@ -10,6 +10,8 @@ Invariants:
     I1. A verdict is given once; `measured` and `margin` may be filled in later. At the end of the
         run it may be overruled, if a premise of the expectation didn't hold (`monitor.py`).
     I2. A checker whose start event never fired decides `undecided`, never `pass`.
+    I3. If the run ends before a window does, the result is `partial` and never `pass`. A limit that
+        was exceeded in that part is still a failure.
 
 Not here: the expectations (`checks.py`), when checkers run (`monitor.py`).
 """
@@ -20,6 +22,7 @@ from typing import Any, Literal, TypeAlias
 
 from simswarm.base.time import Duration, Instant
 from simswarm.base.values import Value, replace
+from simswarm.base.words import plural
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import Moment, Window
@@ -55,6 +58,8 @@ class ExpectationResult(Value, frozen=True):
     """The source of the value: managers (committed state), engines (real containers), or both."""
     waited: float | None = None
     """Seconds spent waiting for something that had not happened when the run ended."""
+    partial: bool = False
+    """True if the run ended too early, so that `measured` and `margin` are at best of a part."""
 
 
 class ExpectationChecker:
@@ -69,6 +74,10 @@ class ExpectationChecker:
     """True if the verdict has been written to the trace."""
     possible_cause = ""
     """The fault of the host that may have caused a failure."""
+    partial = False
+    """True if the run ended before the measurement was complete."""
+    interruption = ""
+    """The reason why the run was stopped before its end, if it was."""
 
     def __init__(
         self, view: ClusterView, resolver: Resolver, expectation: Expectation, name: str
@@ -94,6 +103,17 @@ class ExpectationChecker:
     def required_until(self) -> Instant | None:
         """Return the time until which the run must continue for this checker, if known."""
         raise NotImplementedError
+
+    def requests_under_way(self, now: Instant) -> int:
+        """Count the requests of a window that is over whose outcomes are still needed."""
+        return 0
+
+    def interrupt(self, why: str) -> None:
+        """Note that the run is stopped before its end; decide `undecided` if still open."""
+        self.interruption = why
+        if self.verdict is None:
+            self.partial = True
+            self.decide("undecided", None, why)
 
     def decide(self, verdict: Verdict, at: Instant | None, message: str) -> None:
         """Set the verdict. In a live run, a failure after a fault of the host is undecided, since
@@ -122,7 +142,7 @@ class ExpectationChecker:
         self.verdict = "undecided" if self.possible_cause else verdict
         self.message = message
         self.at = self.measured = self.margin = None
-        self.reported = False
+        self.reported = self.partial = False
 
     def outcome(self) -> ExpectationResult:
         """Return the result."""
@@ -139,6 +159,7 @@ class ExpectationChecker:
             ", ".join(words for words in (self.message, possible_cause) if words),
             self.expectation.line,
             seen_by=getattr(self.check, "seen_by", SEEN_BY.get(kind, "")),
+            partial=self.partial,
         )
 
 
@@ -182,14 +203,20 @@ class EventuallyChecker(ExpectationChecker):
             self.give_up(now)
 
     def finish(self, now: Instant) -> None:
-        """Fail if it is still false, unless the run ended before the deadline."""
+        """Fail if it is still false, unless the run ended before the start or the deadline."""
         if self.verdict is not None or self.never_began(self.check.after):
             return
         if self.deadline is not None and now < self.deadline:
-            message = f"the run ended before the {format_limit(self.check.within)} were over"
-            self.decide("undecided", now, message)
+            self.end_early(now, f"the {format_limit(self.check.within)} were over")
+        elif self.start is not None and now < self.start:
+            self.end_early(now, f"the check began, at {seconds(self.start)}")
         else:
             self.give_up(now)
+
+    def end_early(self, now: Instant, what: str) -> None:
+        """Decide `undecided`, because the run ended before `what` happened."""
+        self.partial = True
+        self.decide("undecided", now, f"the run ended before {what}")
 
     def wakeup_times(self) -> tuple[Instant, ...]:
         """Return the start, and the time when the deadline is over."""
@@ -202,16 +229,17 @@ class EventuallyChecker(ExpectationChecker):
         return start, deadline + 1, deadline + 1 + self.stable_for
 
     def required_until(self) -> Instant | None:
-        """Return the deadline."""
-        deadline = self.deadline if self.verdict is None else None
-        return None if deadline is None else deadline + self.stable_for
+        """Return the deadline, or the start if there is none."""
+        if self.verdict is not None:
+            return None
+        return self.start if self.deadline is None else self.deadline + self.stable_for
 
     def outcome(self) -> ExpectationResult:
         """Return the result; if it did not come true, with the time spent waiting."""
         outcome, start = super().outcome(), self.start
         if self.measured is not None or start is None:
             return outcome
-        return replace(outcome, waited=(self.view.now - start) / 1e9)
+        return replace(outcome, waited=max(0, self.view.now - start) / 1e9)
 
     def is_late(self, now: Instant) -> bool:
         """True if the deadline has passed; the deadline itself is still in time."""
@@ -294,22 +322,38 @@ class AlwaysChecker(ExpectationChecker):
             self.close(now)
 
     def finish(self, now: Instant) -> None:
-        """Pass unless a limit was exceeded or nothing could be evaluated."""
-        if self.verdict is None and self.never_began(self.window):
+        """Pass if the whole window was evaluated and no limit was exceeded."""
+        why_partial = self._why_partial(now)
+        self.partial = bool(why_partial)
+        if not self.has_evaluated:
+            if self.verdict is None and not self.never_began(self.window):
+                self.decide("undecided", None, why_partial or "nothing to look at in the window")
             return
-        if self.has_evaluated:
-            why_ended = self.message if self.verdict == "undecided" and self.at is None else ""
-            self.close(now)
-            if self.verdict is None and not self.is_broken() and (missing := self.missing()):
-                self.decide("undecided", None, missing)
-                return
-            if self.verdict is None:
-                self.decide("fail" if self.is_broken() else "pass", now, "")
-            self.describe()
-            if why_ended not in self.message:
-                self.message = f"{why_ended}; until then: {self.message}"
-        elif self.verdict is None:
-            self.decide("undecided", None, "nothing to look at in the window")
+        if self.verdict is None and self.partial and not self.is_broken():
+            self.decide("undecided", None, why_partial)
+        self.close(now)
+        if self.verdict is None and not self.is_broken() and (missing := self.missing()):
+            self.decide("undecided", None, missing)
+            return
+        if self.verdict is None:
+            self.decide("fail" if self.is_broken() else "pass", now, "")
+        self.describe()
+        if why_partial not in self.message:
+            self.message = f"{why_partial}; partial result: {self.message}"
+
+    def _why_partial(self, now: Instant) -> str:
+        """Return the reason why a part of the window wasn't measured, or an empty string."""
+        times = self.view.event_times
+        end = times.planned_end(self.window)
+        if self.interruption and (self.partial or end is None or now < end):
+            return self.interruption
+        if (event := times.missing(self.window)) is not None:
+            return f"event '{event}' never fired"
+        if end is not None and now < end:
+            return f"the run ended {format_limit(end - now)} before the window did"
+        if count := self.requests_under_way(now):
+            return f"the run ended with {plural(count, 'request')} of the window under way"
+        return ""
 
     def is_open(self, now: Instant) -> bool:
         """True if this instant lies in the window."""
@@ -331,8 +375,11 @@ class AlwaysChecker(ExpectationChecker):
         return tuple(instant for instant in self.span if instant is not None)
 
     def required_until(self) -> Instant | None:
-        """Return the end of the window, unless that is the end of the run."""
-        return None if self.verdict is not None else self.span[1]
+        """Return the end of the window, unless that is the end of the run.
+
+        A failure doesn't shorten the run: the measured value is that of the whole window.
+        """
+        return self.view.event_times.planned_end(self.window)
 
 
 def seconds(span: Duration) -> str:

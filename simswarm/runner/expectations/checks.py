@@ -17,6 +17,7 @@ from typing import Any
 
 from simswarm.base.time import Duration, Instant
 from simswarm.base.values import label
+from simswarm.base.words import plural
 from simswarm.model.image_names import tagged
 from simswarm.model.specs import Availability
 from simswarm.runner.expectations.checker import (
@@ -364,12 +365,13 @@ class RaftStable(AlwaysChecker):
         found = []
         if self.check.committed_lost is not None:
             lost = self._lost
-            what = f"{lost} committed entries were lost" if lost else "nothing was lost"
+            entries = plural(lost, "committed entry was", "committed entries were")
+            what = f"{entries} lost" if lost else "nothing was lost"
             found.append((lost, self.check.committed_lost, what))
         if self.check.leader_changes is not None:
             wins = self.view.truth.leader_changes
             changes = sum(win.at > 0 and self.is_open(win.at) for win in wins)
-            what = f"{changes} leader {'change' if changes == 1 else 'changes'}"
+            what = plural(changes, "leader change")
             found.append((changes, self.check.leader_changes, what))
         return found
 
@@ -399,7 +401,7 @@ class Available(AlwaysChecker):
     _down_since: Instant | None = None
     _longest: Duration = 0
     _latencies: Mapping[int, Duration | None] = MappingProxyType({})
-    """By percentage of the requests, when the window is over."""
+    """By percentage of the requests, at the end of the run."""
 
     def evaluate(self, now: Instant) -> None:
         """Keep the lowest share and the longest downtime."""
@@ -426,16 +428,27 @@ class Available(AlwaysChecker):
         return (*super().wakeup_times(), self._down_since + limit + 1)
 
     def close(self, now: Instant) -> None:
-        """End the present downtime, and measure latencies, which only a whole window shows."""
+        """End the present downtime."""
         if self._down_since is not None:
             _, end = self.span
             last = now if end is None else min(now, end)
             self._longest = max(self._longest, last - self._down_since)
             self._down_since = None
         self._longest = max(self._longest, self._requests.longest_outage(self.span))
-        if not self._latencies:  # `close` is called at every evaluation after the window.
-            log, limits = self._requests, self._latency_limits
-            self._latencies = {percent: log.latency(self.span, percent) for percent in limits}
+
+    def finish(self, now: Instant) -> None:
+        """Measure latencies only now, when the slowest requests of the window have ended too."""
+        log, limits = self._requests, self._latency_limits
+        self._latencies = {percent: log.latency(self.span, percent) for percent in limits}
+        super().finish(now)
+
+    def requests_under_way(self, now: Instant) -> int:
+        """Count the requests that were sent in the window and haven't ended, once it is over."""
+        start, end = self.span
+        limits = self.check.failed_requests, self.check.latency, self.check.max_downtime
+        if start is None or end is None or now <= end or all(one is None for one in limits):
+            return 0
+        return self._requests.under_way(start, end)
 
     @property
     def _requests(self) -> RequestLog:
@@ -448,8 +461,8 @@ class Available(AlwaysChecker):
     def _counts(self) -> list[tuple[int, int, str]]:
         """Return each count that has a maximum, with the maximum and its name."""
         counts = (
-            (self._requests.broken, self.check.broken_connections, "broken connections"),
-            (self._requests.failed, self.check.failed_requests, "failed requests"),
+            (self._requests.broken, self.check.broken_connections, "broken connection"),
+            (self._requests.failed, self.check.failed_requests, "failed request"),
         )
         return [
             (count(self.span), maximum, name)
@@ -474,7 +487,8 @@ class Available(AlwaysChecker):
         if any(count > maximum for count, maximum, _ in self._counts()):
             return True
         for percent, limit in self._latency_limits.items():
-            if (self._latencies.get(percent) or 0) > limit:
+            # Unlike a count, a percentile can fall again in the rest of a window.
+            if not self.partial and (self._latencies.get(percent) or 0) > limit:
                 return True
         return (least is not None and self._lowest < least) or (
             longest is not None and self._longest > longest
@@ -496,14 +510,14 @@ class Available(AlwaysChecker):
             parts.append(f"{_percent(self._lowest)}{at} ({limits})")
         for count, maximum, name in self._counts():
             self.measured, self.margin = float(count), float(maximum - count)
-            parts.append(f"{count} {name} (at most {maximum})")
+            parts.append(f"{plural(count, name)} (at most {maximum})")
         for percent, measured in self._latencies.items():
             if measured is not None:
                 limit = self._latency_limits[percent]
                 self.measured, self.margin = measured / 1e9, (limit - measured) / 1e9
                 value, bound = format_limit(measured), format_limit(limit)
                 parts.append(f"p{percent} of latencies {value} (at most {bound})")
-        self.message = ", ".join(parts) or "nothing was asked for"
+        self.message = ", ".join(parts) or self.missing() or "nothing was asked for"
 
 
 def _percent(millionths: int) -> str:

@@ -153,7 +153,7 @@ class Converged(EventuallyChecker):
         """Decide `undecided` if the run ends during the monitoring period."""
         start, is_open = self.start, self.verdict is None and self._span.since is not None
         if is_open and start is not None and now >= start:
-            self.decide("undecided", now, "the run ended before it had lasted long enough")
+            self.end_early(now, "it had lasted long enough")
         super().finish(now)
 
     def give_up(self, now: Instant) -> None:

@@ -48,6 +48,10 @@ class ExpectationMonitor:
         """Return the time until which the run must continue, as far as known now."""
         return max((checker.required_until() or 0 for checker in self.checkers), default=0)
 
+    def awaits_requests(self, now: Instant) -> bool:
+        """True if a window is over, but some of its requests are still under way."""
+        return any(checker.requests_under_way(now) for checker in self.checkers)
+
     def finish(self, now: Instant) -> list[ExpectationResult]:
         """Evaluate once more at the end of the run, and return all results."""
         self._view.event_times.end = now

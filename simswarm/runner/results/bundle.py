@@ -269,7 +269,9 @@ def compare(a: Bundle, b: Bundle) -> Json:
         "verdicts": [one.get("verdict"), other.get("verdict")],
         "simulated_seconds": [one.get("simulated_seconds"), other.get("simulated_seconds")],
         "leader_changes": [_elections(one), _elections(other)],
-        "expectations": _side_by_side(expectations, verdicts="verdict", measured="measured"),
+        "expectations": _side_by_side(
+            expectations, verdicts="verdict", measured="measured", partial="partial"
+        ),
         "services": _side_by_side(services, running="running", image="image"),
         "failed_requests": {to: [run.get(to) for run in failed] for to in failed[0] | failed[1]},
     }

@@ -47,12 +47,14 @@ def overall(expectations: Sequence[ExpectationResult], invariants: Sequence[Inva
 
 def expectation_json(outcome: ExpectationResult) -> Json:
     """Return an expectation's result as JSON. `seen_by`: managers or engines, where the two may
-    differ; `waited`: only if the expected state never came."""
+    differ; `waited`: only if the expected state never came; `partial`: only if true."""
     found: Json = {**msgspec.structs.asdict(outcome), "at": seconds(outcome.at)}
     if not outcome.seen_by:
         del found["seen_by"]
     if outcome.waited is None:
         del found["waited"]
+    if not outcome.partial:
+        del found["partial"]
     return found
 
 

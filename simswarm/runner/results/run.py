@@ -21,6 +21,7 @@ from simswarm import __version__
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import Duration, Span, duration_argument
 from simswarm.base.trace import TraceRecord
+from simswarm.base.words import plural
 from simswarm.check.invariant import Invariant
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.results.bundle import bundle_name, write_bundle
@@ -90,7 +91,7 @@ class Run:
         held = sum(outcome.verdict == "pass" for outcome in self.expectations)
         parts = [f"{self.verdict} after {self.result.get('simulated_seconds', 0):g} s"]
         if self.expectations:
-            parts.append(f"{held} of {len(self.expectations)} expectations held")
+            parts.append(f"{held} of {plural(len(self.expectations), 'expectation')} held")
         parts += [
             f"'{invariant.name}' violated" for invariant in self.invariants if invariant.violations
         ]

@@ -148,6 +148,14 @@ class NodeFacts:
         """The value of its label `zone`."""
         return label(self.node.spec.labels, ZONE)
 
+    def is_eligible(self, service: ServiceFacts) -> bool:
+        """True if the node is ready and active, and satisfies a service's constraints."""
+        return (
+            self.node.status.state == NodeState.READY
+            and self.node.spec.availability == Availability.ACTIVE
+            and satisfies(service.service.spec.task.placement.constraints, self.node)
+        )
+
 
 @dataclass(slots=True, eq=False)
 class CommittedState:
@@ -191,14 +199,10 @@ class CommittedState:
         )
         if may_end or len(service.per_node) == len(self.nodes):
             return []
-        constraints = service.service.spec.task.placement.constraints
         return [
             facts.node.name
             for id, facts in self.nodes.items()
-            if id not in service.per_node
-            and facts.node.status.state == NodeState.READY
-            and facts.node.spec.availability == Availability.ACTIVE
-            and satisfies(constraints, facts.node)
+            if id not in service.per_node and facts.is_eligible(service)
         ]
 
     def running_by_zone(self, service: ServiceFacts) -> dict[str, int]:

@@ -134,6 +134,8 @@ class EventTimes:
 
     fired: dict[str, Instant] = field(default_factory=dict)
     undone: dict[str, Instant] = field(default_factory=dict)
+    undo_due: dict[str, Instant] = field(default_factory=dict)
+    """The times at which events with `for` are to be undone, and the nemesis is to end."""
     began: Instant | None = None
     """The start of the random faults (`nemesis`). In `fired` and `undone`, the nemesis has the
     time at which they end."""
@@ -175,6 +177,17 @@ class EventTimes:
             case Throughout(id):
                 begin = self.began if id == NEMESIS else self.fired.get(id)
                 return begin, self.undone.get(id, self.end)
+
+    def planned_end(self, window: Window | None) -> Instant | None:
+        """Return the end that a window has however long the run lasts; None if it has no such end,
+        or its event hasn't fired."""
+        match window:
+            case Throughout(id):
+                return self.undo_due.get(id)
+            case Between(_, At() | AfterEvent() as end):
+                return self.moment(end)
+            case _:
+                return None
 
     def ends_with_run(self, window: Window | None) -> bool:
         """True if a window lasts until the end of the run, as far as is known now."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left, bisect_right, insort
+from collections import Counter
 from typing import TypeAlias
 
 from simswarm.base.time import SECOND, Duration, Instant
@@ -25,9 +26,17 @@ class RequestLog:
         self._breaks = array("q")
         self._outages: dict[Instant, Instant] = {}
         """The times of the first and the last failure of each outage."""
+        self._under_way: Counter[Instant] = Counter()
+
+    def begin(self, sent: Instant) -> None:
+        """Note that a request was sent; `add` follows when it has ended."""
+        self._under_way[sent] += 1
 
     def add(self, sent: Instant, latency: Duration | None) -> None:
         """Add a request that has ended, perhaps after later ones; without latency if it failed."""
+        self._under_way[sent] -= 1
+        if self._under_way[sent] <= 0:
+            del self._under_way[sent]
         index = bisect_right(self._succeeded, sent)
         if latency is not None:
             self._succeeded.insert(index, sent)
@@ -62,8 +71,12 @@ class RequestLog:
         start, end = _slice(self._failed, span)
         return end - start
 
+    def under_way(self, start: Instant, end: Instant) -> int:
+        """Count the requests that haven't ended yet."""
+        return sum(count for sent, count in self._under_way.items() if start <= sent < end)
+
     def sent(self, span: Span) -> int:
-        """Count all requests."""
+        """Count all requests that have ended."""
         start, end = _slice(self._succeeded, span)
         return end - start + self.failed(span)
 

@@ -9,6 +9,7 @@ Not here: errors (`references.py`), what can't be run yet (`supported.py`).
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from math import ceil
 from typing import Any
 
 from pydantic import BaseModel
@@ -16,6 +17,7 @@ from pydantic import BaseModel
 from simswarm.base.errors import InvalidSpec, SimswarmError
 from simswarm.base.time import format_duration
 from simswarm.base.values import label, replace
+from simswarm.base.words import plural
 from simswarm.dockercli.commands.network import CreateNetworkCommand
 from simswarm.dockercli.commands.node import NodeUpdateCommand
 from simswarm.dockercli.commands.secrets import STDIN, CreateSecretOrConfigCommand
@@ -250,10 +252,13 @@ def _placement(
         room = placement.max_replicas * len(fitting)
         if room < spec.mode.replicas:
             message = (
-                f"{len(fitting)} nodes may run {room} tasks of '{spec.name}', "
+                f"{plural(len(fitting), 'node')} may run {plural(room, 'task')} of '{spec.name}', "
                 f"fewer than its {spec.mode.replicas} replicas"
             )
-            yield stack.document.problem("W206", message, (*path, "max_replicas_per_node"))
+            per_node = ceil(spec.mode.replicas / len(fitting))
+            needed = ceil(spec.mode.replicas / placement.max_replicas)
+            hint = f"raise max_replicas_per_node to {per_node}, or let {needed} nodes run it"
+            yield stack.document.problem("W206", message, (*path, "max_replicas_per_node"), hint)
 
 
 def _known_constraints(scenario: Scenario, spec: ServiceSpec) -> tuple[Constraint, ...] | None:

@@ -4,7 +4,7 @@
 # expect: W210 19:23 two replicas on different nodes stay up
 # expect: W211 doubtful.yml:3:12 a later deploy may restart it with another image: name a version
 # expect: W208 doubtful.yml:6:39 say how long to watch them: monitor: 30s
-# expect: W206 doubtful.yml:7:42
+# expect: W206 doubtful.yml:7:42 raise max_replicas_per_node to 7, or let 10 nodes run it
 # expect: W211 doubtful.yml:9:12 a later deploy may restart it with another image: name a version
 # expect: W205 doubtful.yml:10:40 did you mean 'node.labels.rack==large'?
 # expect: W205 doubtful.yml:10:55 did you mean 'ssd'?
