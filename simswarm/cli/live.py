@@ -245,7 +245,7 @@ def down(
 def _take_down(folder: StateFolder, *, keep: bool) -> bool:
     """Take one swarm down and print the outcome; False if something may be left."""
     from simswarm.base.errors import FailedPrecondition, NotFound
-    from simswarm.cli.show import plural
+    from simswarm.base.words import plural
     from simswarm.live.supervisor.takedown import take_down
 
     try:
@@ -346,7 +346,7 @@ def run(
 
 def _refuse(problems: list[Problem]) -> None:
     """Print all problems, and exit if any of them prevents a live run."""
-    from simswarm.cli.show import plural
+    from simswarm.base.words import plural
 
     refused = [problem for problem in problems if problem.is_error]
     for problem in problems:

@@ -288,12 +288,12 @@ def test_leadership_is_announced_only_when_earlier_entries_are_applied():
     assert leader.store.find(Service, by_name("a"))
 
 
-def test_managers_in_one_process_share_the_objects_of_an_entry():
+def test_followers_decode_their_own_objects_from_an_entry():
     trio = Trio()
     put(trio, "m1", Put("a"))
     trio.advance(2 * SECOND)
     first, *others = (trio.manager(name).store.find(Service)[0] for name in ("m1", "m2", "m3"))
-    assert all(other is first for other in others)
+    assert all(other == first and other is not first for other in others)
 
 
 def test_requests_are_cluster_unique():
