@@ -81,9 +81,14 @@ class LoadBalancer:
     _last: str = ""
     """The address that got the last request."""
 
+    @property
+    def servers(self) -> list[str]:
+        """The addresses that get requests."""
+        return [address for address, weight in (self.weights or {}).items() if weight]
+
     def next_server(self) -> str | None:
         """Return the address that gets the next request, each in turn; None if there is none."""
-        servers = [address for address, weight in (self.weights or {}).items() if weight]
+        servers = self.servers
         if not servers:
             return None
         at = servers.index(self._last) + 1 if self._last in servers else 0

@@ -209,7 +209,11 @@ class NodeNetworks:
 
     def is_on(self, network: str) -> bool:
         """True if containers of this node can be on the network."""
-        return network in self._balancers or self._clients.get(network, False)
+        return network in self._balancers or self.has_client(network)
+
+    def has_client(self, network: str) -> bool:
+        """True if a client that is no task keeps this node on the network."""
+        return self._clients.get(network, False)
 
     def schedule(self) -> None:
         """Set the timer for the next gossip; called at the end of every step."""

@@ -7,6 +7,9 @@ import pytest
 import simswarm
 from benchmarks.catalogues import GOSSIP
 from simswarm.base.time import SECOND
+from simswarm.base.values import replace
+from simswarm.gossip.discovery import ServiceDiscovery
+from simswarm.gossip.overlay import OverlayPeers
 from simswarm.hunt.mutants import GOSSIP_MUTANTS
 from simswarm.hunt.swarm.failures import run_scenario
 
@@ -43,6 +46,8 @@ def test_every_invariant_of_gossip_has_a_bug_that_breaks_it():
     [
         pytest.param(1454, id="a worker refuses its certificate at boot"),
         pytest.param(5412, id="an entry arrives with the death of its owner"),
+        pytest.param(141, id="a machine loses its disk while it joins"),
+        pytest.param(150, id="a late leave deletes a newer entry, as in Docker"),
     ],
 )
 def test_hunts_that_raised_a_false_alarm_hold(seed):
@@ -59,3 +64,37 @@ def test_a_worker_that_is_down_excuses_no_other_from_the_gossip_group(cut, verdi
     run = simswarm.run(path, set={"events": events}, until="90s")
     (group,) = (one for one in run.expectations if one.name == "one gossip group")
     assert group.verdict == verdict
+
+
+def nothing(*_, **__):
+    """Stand in for a method that has lost its body."""
+
+
+def add_with(**changes):
+    add = ServiceDiscovery.add
+    return lambda discovery, endpoint: add(discovery, replace(endpoint, **changes))
+
+
+TABLE_BUGS = {
+    "nothing is added": (ServiceDiscovery, "add", nothing, "missing: "),
+    "nothing is removed": (ServiceDiscovery, "_remove_from_service", nothing, "wrong: "),
+    "names stay": (ServiceDiscovery, "_remove_name", nothing, "wrong: "),
+    "no names": (ServiceDiscovery, "_add_name", nothing, "missing: on front"),
+    "no backend": (ServiceDiscovery, "_balance", nothing, "is balanced over"),
+    "backends stay": (ServiceDiscovery, "_unbalance", nothing, "is balanced over"),
+    "wrong address": (ServiceDiscovery, "add", add_with(address="10.9.9.9"), "missing: "),
+    "no alias": (ServiceDiscovery, "add", add_with(aliases=()), "missing: on front, shop is"),
+    "closed port": (ServiceDiscovery, "add", add_with(ports=()), "port 8000/tcp is open"),
+    "peers aren't programmed": (OverlayPeers, "_program", nothing, " is on "),
+    "peers stay": (OverlayPeers, "remove", nothing, " is on "),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", TABLE_BUGS)
+def test_wrong_tables_fail_the_hunt(name, monkeypatch):
+    owner, method, wrong, difference = TABLE_BUGS[name]
+    monkeypatch.setattr(owner, method, wrong)
+    ((_, outcome),) = GOSSIP.control["gossip"].outcomes([1])
+    assert outcome.invariant.startswith("the tables of ")
+    assert difference in outcome.message

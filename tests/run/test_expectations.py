@@ -34,7 +34,7 @@ from simswarm.store import Created, Updated
 class World:
     """A world without faults, and what a monitor sees of it."""
 
-    hosts = ("m1", "m2", "m3", "w1", "w2")
+    hosts = dict.fromkeys(("m1", "m2", "m3", "w1", "w2"))
     committed_lost = 0
     cut: tuple[str, ...] = ()
 

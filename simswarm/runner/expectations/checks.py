@@ -10,7 +10,7 @@ Not here: `converged` (`converged.py`).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from types import MappingProxyType
 from typing import Any
@@ -27,6 +27,7 @@ from simswarm.runner.expectations.checker import (
     seconds,
 )
 from simswarm.runner.expectations.converged import Converged
+from simswarm.runner.state.gossip_tables import first_difference
 from simswarm.runner.state.requests import RequestLog
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import snapshot, update_word
@@ -216,7 +217,16 @@ class Holds(AlwaysChecker):
         wanted = not isinstance(self.check, model.Never)
         if self.check.condition.evaluate(snapshot(self.view)) is not wanted:
             self.measured = not wanted
-            self.decide("fail", now, f"{'false' if wanted else 'true'} at {seconds(now)}")
+            message = f"{'false' if wanted else 'true'} at {seconds(now)}"
+            self.decide("fail", now, "; ".join([message, *self._table_differences()]))
+
+    def _table_differences(self) -> Iterator[str]:
+        """Yield the differences in the nodes' tables that the condition asks about."""
+        for path in self.check.condition.paths:
+            match path.parts:
+                case ("nodes", str(node), "gossip_mismatch") if node in self.view.nodes:
+                    if difference := first_difference(self.view, node):
+                        yield f"{node}: {difference}"
 
     def close(self, now: Instant) -> None:
         """Pass unless it has failed before."""

@@ -81,8 +81,6 @@ class GroundTruth:
     """Node → the newest command that a client sent there, its output and its error."""
     gossip_members: dict[str, dict[str, bool]] = field(default_factory=dict)
     """Node → other node → True if it is in the first one's gossip group."""
-    gossip_tasks: dict[str, set[tuple[str, str]]] = field(default_factory=dict)
-    """Node → networks and tasks that its names and load balancers lead to."""
     gossip_deaths: Counter[str] = field(default_factory=Counter)
     """Node → the number of times that some node took it for dead."""
 
@@ -150,8 +148,10 @@ class GroundTruth:
             case "process.crash":
                 self._on_crash(record)
                 self._forget_gossip(record.node)
-            case "gossip.member" | "overlay.record":
+            case "gossip.member":
                 self._gossip(record)
+            case "overlay.record":
+                pass  # A node's tables have changed, and conditions read them directly.
             case "secret.delivered" | "config.delivered":
                 self.secret_holders.setdefault(_secret_or_config(record), {})[record.node] = None
             case "secret.removed" | "config.removed":
@@ -176,14 +176,8 @@ class GroundTruth:
 
     def _forget_gossip(self, node: str) -> None:
         self.gossip_members.pop(node, None)
-        self.gossip_tasks.pop(node, None)
 
     def _gossip(self, record: TraceRecord) -> None:
-        if record.kind == "overlay.record":
-            listed = self.gossip_tasks.setdefault(record.node, set())
-            change = listed.add if record.get("action") == "add" else listed.discard
-            change((record.get("network", ""), record.get("task", "")))
-            return
         subject, state = record.get("subject", ""), record.get("to")
         self.gossip_members.setdefault(record.node, {})[subject] = state in ("alive", "suspect")
         self.gossip_deaths[subject] += state == "dead"

@@ -18,6 +18,7 @@ from typing import Any, TypeAlias
 
 from simswarm.model.objects import TaskState, UpdateState, UpdateStatus
 from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.gossip_tables import false_tombstones, first_difference
 from simswarm.runner.state.requests import WHOLE_RUN
 from simswarm.runner.state.view import ClusterView
 
@@ -129,7 +130,8 @@ _NODE: dict[str, Compute] = {
     "up": lambda view, node: view.truth.is_up(node.node.name),
     "leader": lambda view, node: view.truth.leader == node.node.name,
     "gossip_members": lambda view, node: view.truth.gossip_group_size(node.node.name),
-    "gossip_tasks": lambda view, node: len(view.truth.gossip_tasks.get(node.node.name, ())),
+    "gossip_mismatch": lambda view, node: first_difference(view, node.node.name),
+    "gossip_false_tombstones": lambda view, node: false_tombstones(view, node.node.name),
     "gossip_deaths": lambda view, node: view.truth.gossip_deaths[node.node.name],
     "last_command": lambda view, node: view.truth.last_commands.get(node.node.name, {}),
 }

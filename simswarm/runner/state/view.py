@@ -7,6 +7,8 @@ from collections import defaultdict
 from simswarm.base.time import Instant
 from simswarm.check.monitor import Monitor
 from simswarm.dockercli.local_networks import LocalNetworks
+from simswarm.node.networks import NodeNetworks
+from simswarm.node.node import Node
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
@@ -55,6 +57,12 @@ class ClusterView:
     def committed_lost(self) -> int:
         """Number of committed log entries that were found to be lost."""
         return self._monitor.committed_lost
+
+    def gossip_tables(self, name: str) -> NodeNetworks | None:
+        """Return the tables of a simulated node; None if it is down or doesn't gossip."""
+        host = self._world.hosts.get(name)
+        node = None if host is None else host.node
+        return node.lifecycle.networks if isinstance(node, Node) else None
 
     def can_talk(self, a: str, b: str) -> bool:
         """True if no partition separates two nodes."""

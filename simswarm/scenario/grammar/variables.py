@@ -50,7 +50,8 @@ NODE: dict[str, Variable] = {
     "up": Variable(True, "its process runs"),
     "leader": Variable(False, "it leads"),
     "gossip_members": Variable(6, "nodes in its gossip group, with itself"),
-    "gossip_tasks": Variable(6, "tasks in its tables, once for each network"),
+    "gossip_mismatch": Variable("", "a difference between its tables and the running containers"),
+    "gossip_false_tombstones": Variable(0, "entries that it alone takes for deleted (moby#47728)"),
     "gossip_deaths": Variable(0, "times that another node's gossip took it for dead"),
 }
 """`nodes.NAME.…`; and `last_command`: the last docker command that was sent to it."""
