@@ -144,6 +144,9 @@ def _head(name: str) -> list[str]:
         "`python -m benchmarks.detection --control 100000`; "
         f"{machine['cpu']}, one core, {machine['python']}.",
         "",
+        "We wrote both these bugs and the checks that find them, so the shares say little about "
+        "the next, unknown bug.",
+        "",
         f"![Share of searches that have found their bug, by CPU-seconds]({name}.png)",
         "",
     ]
