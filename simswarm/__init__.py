@@ -12,10 +12,9 @@ Names are loaded when they are used, so that importing the package is quick. `si
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    # at run time it is `hunt.api.run`, which has the same signature and takes hunts' files too
+    from simswarm.hunt.api import run
     from simswarm.runner.cluster import Cluster
     from simswarm.runner.results.run import Run
-    from simswarm.runner.runner import run
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.model import Scenario
 

@@ -59,6 +59,8 @@ class Ballots:
         self._promised: dict[str, int] = {}
         """The highest term in which each member has voted."""
         self._stored: dict[str, _Stored] = {}
+        self.compared = 0
+        """The number of times that a member's term and vote were compared with earlier ones."""
 
     def wrote(self, member: str, state: HardState, token: Token) -> None:
         """Check a term and vote that a member writes."""
@@ -129,6 +131,7 @@ class Ballots:
 
     def _compare(self, member: str, before: HardState, after: HardState, does: str) -> None:
         """Check that terms never decrease, and that a vote stays the same within its term."""
+        self.compared += 1
         if after.term < before.term:
             message = f"{member} {does} term {after.term}, and was in term {before.term}"
             self._broken("terms never decrease", message)

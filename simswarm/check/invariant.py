@@ -69,7 +69,8 @@ class Invariant:
 
     @property
     def holds(self) -> bool:
-        """Return True if the rule was checked until the end and never violated."""
+        """True if the rule was watched until the end and never violated. It says nothing if
+        `checked` is 0."""
         return not self.violations and not self.stopped
 
 

@@ -173,10 +173,10 @@ class RaftRules:
         if raft.role is not _LEADER:
             member.led = 0
         elif led != raft.term:
-            self._rules["leader append-only"].checked += 1
             member.led, member.last = raft.term, log.last_index
             member.matches.clear()
         elif log.last_index != member.last:
+            self._rules["leader append-only"].checked += 1
             if log.last_index < member.last:
                 what = f"{member.name} leads term {raft.term} and shortens its log"
                 self._broken("leader append-only", f"{what} from {member.last} to {log.last_index}")

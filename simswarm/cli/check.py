@@ -43,7 +43,6 @@ def check(
 
 
 def _problems(file: str, settings: dict[str, Any]) -> list[Problem]:
-    from simswarm.hunt.api import is_hunt
     from simswarm.scenario.shipped import find_scenario
 
     path = find_scenario(file)
@@ -51,12 +50,14 @@ def _problems(file: str, settings: dict[str, Any]) -> list[Problem]:
         from simswarm.scenario.loading.load import check_merged
 
         return check_merged(list(map(Path, file.split(","))), settings)
-    if is_hunt(path):
+    from simswarm.scenario.loading.load import check as scenario_problems
+    from simswarm.scenario.loading.load import read
+
+    reading, _ = read(path, settings)
+    if reading is not None and reading.scenario.hunt is not None:
         from simswarm.hunt.planfile import check as hunt_problems
 
         return hunt_problems(path)
-    from simswarm.scenario.loading.load import check as scenario_problems
-
     return scenario_problems(path, settings)
 
 

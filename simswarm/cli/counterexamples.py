@@ -71,33 +71,29 @@ def save_page(path: Path) -> tuple[Run, Recording]:
     done = run(str(path))
     done.command = run_command(path)
     recording = done.recording()
-    has_steps = "hunt" in done.result and recording.has_raft_steps
+    has_steps = done.scenario.hunt is not None and recording.has_raft_steps
     (raft_page(recording) if has_steps else swarm_page(recording)).save(path.with_suffix(".html"))
     return done, recording
 
 
 def print_story(found: Counterexample, path: Path) -> None:
     """Print the story of the smallest failing run and its necessary faults, and save its page."""
+    from simswarm.cli import show
+
     done, recording = save_page(path)
-    if found.finding is not None:
-        from simswarm.cli import hunt_file
-        from simswarm.hunt.result import HuntRun
+    show.header(done.scenario, done.seed)
+    for words, needed in zip(found.faults, found.necessary, strict=False):
+        say(f"  {'necessary    ' if needed else 'not necessary'}  {words}")
+    say()
+    show.story(done.story_lines())
+    if done.scenario.hunt is not None:
         from simswarm.viewer.narrative import Transcript, narrate
         from simswarm.viewer.raft_trace import raft_steps
 
-        assert isinstance(done, HuntRun), "managers alone"
         steps = narrate(Transcript(raft_steps(recording.records)), found.message)
-        hunt_file.tell(done, found.necessary, ["what the members did", *steps, ""])
-    else:
-        from simswarm.cli import show
-        from simswarm.report.story import Story
-
-        show.header(done.scenario, done.seed)
-        for words, needed in zip(found.faults, found.necessary, strict=False):
-            say(f"  {'necessary    ' if needed else 'not necessary'}  {words}")
-        say()
-        show.story(Story().tell(done.records))
-        show.verdicts(done)
+        for line in ("what the members did", *steps, ""):
+            say(line)
+    show.verdicts(done)
     put(
         f"{found.original_count} faults and events at first, {len(found.faults)} left after "
         f"{found.runs} more runs, {sum(found.necessary)} of them necessary"

@@ -34,7 +34,6 @@ def explain(
 
     Shows every node with its filters and ranks. For a request: the table entries that routed it.
     """
-    from simswarm.hunt.api import is_hunt
     from simswarm.runner.explain import explain_task
     from simswarm.scenario.loading.load import load_locked
 
@@ -46,8 +45,6 @@ def explain(
             f"simswarm explain explains a task or a request, not '{what}': … task web.3"
         )
     opened = open_bundle(bundle)
-    if is_hunt(opened.lock):
-        raise InvalidUsage("a hunt of managers alone has no tasks")
     if "live" in opened.result:
         raise InvalidUsage("a live run can't be repeated: explain a simulated one")
     end = round(float(opened.result["simulated_seconds"]) * 1e9)

@@ -28,15 +28,12 @@ def export(
 ) -> None:
     """Write a run's Raft events as a TLA+ trace, with the specification to check it against."""
     from simswarm.check.formal.tla import TRACE_MODULE, module
-    from simswarm.hunt.api import is_hunt
     from simswarm.runner.formal import traced
     from simswarm.scenario.loading.load import load_locked
 
     if to not in FORMATS:
         raise InvalidUsage(f"no format '{to}': there is {', '.join(FORMATS)}")
     opened = open_bundle(bundle)
-    if is_hunt(opened.lock):
-        raise InvalidUsage("a hunt's bundle can't be exported yet: only runs of whole swarms can")
     end = None if until is None else duration_option(until, "--until")
     found = traced(load_locked(opened.lock), end)
     if until is None and found.digest != opened.result.get("digest"):

@@ -1,8 +1,7 @@
 """`simswarm hunt`: runs with random faults until an invariant is violated, and shrinks the failing
 run.
 
-Not here: saving and printing counterexamples (`counterexamples.py`), `simswarm run` for hunts'
-files (`cli/hunt_file.py`).
+Not here: saving and printing counterexamples (`counterexamples.py`).
 """
 
 from __future__ import annotations
@@ -82,7 +81,6 @@ FRESH = Annotated[
     bool, typer.Option("--fresh", help="Start over instead of resuming a stopped hunt.")
 ]
 OUT = Annotated[Path, typer.Option(help="Folder for what is found, and the journal.")]
-REPLAY = Annotated[Path | None, typer.Option(hidden=True, help="The same as: simswarm run FILE.")]
 
 
 @guarded
@@ -103,7 +101,6 @@ def hunt(
     out: OUT = HUNTS,
     executor: EXECUTOR = "local",
     scheduler: SCHEDULER = None,
-    replay: REPLAY = None,
 ) -> None:
     """Search for bugs with random faults, and shrink the runs that fail.
 
@@ -115,9 +112,6 @@ def hunt(
     """
     if mutant == "list":
         _list_mutants()
-        return
-    if replay is not None:
-        _replay(replay)
         return
     for_files: dict[str, object] = {"--set": set, "--env": env, "--env-file": env_file}
     for_files |= {"--between": between, "--no-quorum": not keep_quorum}
@@ -173,18 +167,16 @@ def _swarm(
     keep_quorum: bool,
     mutant: str = "",
 ) -> Target:
-    from simswarm.hunt.api import is_hunt
     from simswarm.hunt.swarm.failures import run_scenario
     from simswarm.hunt.swarm.target import PROFILES, Swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.loading.write import lock
     from simswarm.scenario.shipped import find_scenario
 
-    path = find_scenario(file)
-    if is_hunt(path):
+    scenario = load_scenario(find_scenario(file), given, runnable=True)
+    if scenario.hunt is not None:
         raise InvalidUsage(f"{file} is what a hunt has found: simswarm run {file} plays it")
     _require_known("--profile", profile, PROFILES)
-    scenario = load_scenario(path, given, runnable=True)
     window = _window(between)
     if (failure := run_scenario(scenario).failure) is not None:
         why = f"{failure.name}: {failure.message}"
@@ -255,15 +247,6 @@ def _list_mutants() -> None:
     for found in every:
         note = "  (equivalent)" if found.equivalent else ""
         put(f"{found.id:<{widest}}  {found.mutation}{note}")
-
-
-def _replay(path: Path) -> None:
-    from simswarm.cli import hunt_file
-    from simswarm.hunt.api import is_hunt
-
-    if not is_hunt(path):
-        raise InvalidUsage(f"{path}: no hunt's scenario; simswarm run plays every other")
-    hunt_file.run(path, None, {}, None, None, verify=False, asked=[str(path)])
 
 
 # ── searching ────────────────────────────────────────────────────────────────────────────────

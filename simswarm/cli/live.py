@@ -145,14 +145,13 @@ def _load_and_check(
     Raises:
         ScenarioErrors: the file is wrong, or can't be run at all yet.
     """
-    from simswarm.hunt.api import is_hunt
     from simswarm.runner.live_support import check_live
+    from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import read, require_valid
     from simswarm.scenario.shipped import find_scenario
 
-    if is_hunt(find_scenario(file)):
-        raise InvalidUsage("this file describes a hunt, which can't run live: use simswarm run")
     reading = require_valid(*read(find_scenario(file), settings, keep_secrets=True))
+    require_swarm(reading.scenario)
     return reading.scenario, check_live(reading, has_image)
 
 

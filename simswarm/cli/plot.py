@@ -169,13 +169,13 @@ def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
 
 def _with_gossip(bundle: Bundle, end: float) -> list[dict[str, Any]]:
     """Repeat a run with gossip, which changes nothing in the control plane; return its records."""
-    from simswarm.hunt.api import is_hunt, run
+    from simswarm.hunt.api import run
     from simswarm.scenario.loading.load import load_locked
 
-    if "live" in bundle.result or is_hunt(bundle.lock):
+    scenario = load_locked(bundle.lock)
+    if "live" in bundle.result or scenario.hunt is not None:
         raise InvalidUsage(f"{bundle.path}: only simulated runs of a whole swarm have gossip")
     say("this run had no gossip: repeating it with gossip")
-    scenario = load_locked(bundle.lock)
     cluster = scenario.cluster.model_copy(update={"gossip": True})
     again = run(scenario.model_copy(update={"cluster": cluster}), bundle.result["seed"], until=end)
     return [json.loads(record.line()) for record in again.records]

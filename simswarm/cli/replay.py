@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
-from simswarm.cli.exits import NOT_DETERMINISTIC, OK, VERDICTS, guarded
+from simswarm.cli.exits import NOT_DETERMINISTIC, OK, VERDICTS, InvalidUsage, guarded
 from simswarm.cli.run import duration_option, perform
 from simswarm.cli.state import put, put_json, say, state
 
@@ -26,26 +25,19 @@ def replay(
     ] = False,
 ) -> None:
     """Run a bundle's scenario again."""
-    from simswarm.cli import hunt_file, show
-    from simswarm.hunt.api import is_hunt, run_hunt
+    from simswarm.cli import show
     from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
     _warn(opened)
-    if is_hunt(opened.lock):
-        hunt_file.refuse_flags(to=to)
-        done: Run = (found := run_hunt(opened.lock))
-        tell = partial(hunt_file.tell, found)
-    elif to is not None:
+    if to is not None:
         _show_state(load_locked(opened.lock), duration_option(to, "--to"))
         raise typer.Exit(OK)
-    else:
-        was_interrupted = opened.result.get("interrupted") is True
-        done = perform(load_locked(opened.lock), None, None, was_interrupted=was_interrupted)
-        tell = partial(_tell, done)
+    was_interrupted = opened.result.get("interrupted") is True
+    done = perform(load_locked(opened.lock), None, None, was_interrupted=was_interrupted)
     if verify:
         raise typer.Exit(_compare(opened, done))
-    tell()
+    _tell(done)
     done.result["bundle"] = str(opened.path)
     show.json_result(done)
     raise typer.Exit(VERDICTS[done.verdict])
@@ -53,10 +45,9 @@ def replay(
 
 def _tell(done: Run) -> None:
     from simswarm.cli import show
-    from simswarm.report.story import Story
 
     if state.format == "text":
-        show.story(Story().tell(done.records))
+        show.story(done.story_lines())
         show.verdicts(done)
 
 
@@ -99,13 +90,17 @@ def _first_difference(opened: Bundle, done: Run) -> str:
 
 
 def _show_state(scenario: Any, to: int) -> None:
+    from simswarm.hunt.api import bug_of
     from simswarm.report.story import Story
     from simswarm.runner.results.result import state_json
     from simswarm.runner.runner import ScenarioRunner
 
-    runner = ScenarioRunner(scenario, until=to)
-    runner.form()
-    runner.play()
+    if scenario.hunt is not None:
+        raise InvalidUsage("--to shows tasks, which a hunt doesn't have: use simswarm view")
+    with bug_of(scenario):
+        runner = ScenarioRunner(scenario, until=to, planted=scenario.x_mutant)
+        runner.form()
+        runner.play()
     runner.simulation.view.now = runner.end
     found: dict[str, Any] = {"t": runner.end / 1e9, "digest": runner.world.digest}
     found |= state_json(runner.simulation.view)

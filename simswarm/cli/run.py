@@ -25,7 +25,7 @@ from simswarm.cli.variables import (
 )
 
 if TYPE_CHECKING:
-    from simswarm.runner.determinism import Difference
+    from simswarm.hunt.determinism import Difference
     from simswarm.runner.results.run import Run
     from simswarm.runner.runner import Progress, ScenarioRunner
     from simswarm.scenario.model import Scenario
@@ -63,19 +63,9 @@ def run(
     predict: PREDICT = False,
 ) -> None:
     """Run a scenario once: story, verdict, run bundle."""
-    from simswarm.hunt.api import is_hunt
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
-    if is_hunt(find_scenario(file)):
-        from simswarm.cli import hunt_file
-
-        hunt_file.refuse_flags(
-            until=until, fork_at=fork_at, with_=with_, env=env or env_file, predict=predict
-        )
-        _prepare_output(out, trace)
-        asked = repeat_arguments(file, set)
-        hunt_file.run(file, seed, settings(set or []), out, trace, verify=verify, asked=asked)
     given = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), given, runnable=True)
     meta: dict[str, Any] = {"settings": without_secrets(set, None)[0]}
@@ -107,7 +97,7 @@ def run(
 
 def _compare_again(done: Run) -> Difference | None:
     """Run again in a second process, and return the first step that differs."""
-    from simswarm.runner.determinism import check_again
+    from simswarm.hunt.determinism import check_again
 
     try:
         with activity("running it again in a second process"):
@@ -208,18 +198,22 @@ def perform(
     """
     from simswarm.base.errors import ScenarioError, Unsupported
     from simswarm.cli import show
-    from simswarm.hunt.api import bug_of
+    from simswarm.hunt import api
     from simswarm.runner.bootstrap import FormationFailed
     from simswarm.runner.runner import ScenarioRunner
 
     show.header(scenario, scenario.seed if seed is None else seed, predict=predict)
+    if scenario.hunt is not None:  # It takes milliseconds, and has no progress to show.
+        return api.run(scenario, seed, until=None if until is None else f"{until}ns")
     if state.owns_process:
         gc.freeze()  # searching the imported objects for garbage would take 3 % of a short run
     with activity("creating the machines"):
-        runner = ScenarioRunner(scenario, seed=seed, until=until, views=True)
+        runner = ScenarioRunner(
+            scenario, seed=seed, until=until, views=True, planted=scenario.x_mutant
+        )
     is_formed, done = False, None
     try:
-        with bug_of(scenario), simulated_time() as shown, interruptible(shown) as progress:
+        with api.bug_of(scenario), simulated_time() as shown, interruptible(shown) as progress:
             runner.form(progress)
             is_formed = True
             runner.play(progress)
@@ -281,11 +275,11 @@ def report(
 ) -> None:
     """Print a run and save its bundle. `asked`: the arguments that repeat it."""
     from simswarm.cli import show
-    from simswarm.report.story import Story, turning_points
+    from simswarm.report.story import turning_points
 
     done.command = show.run_command(*asked, "--seed", done.seed)
     bundle = _save(done, out, trace, meta)
-    lines = Story().tell(done.records)
+    lines = done.story_lines()
     show.story(lines, turning_points(lines, done.records) if predict and not state.quiet else ())
     show.verdicts(done)
     show.footer(done, asked, str(bundle))

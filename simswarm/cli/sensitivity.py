@@ -36,11 +36,13 @@ def sensitivity(
     """Rank a scenario's times by their effect on its verdicts, and say where these flip."""
     from simswarm.campaign.executor import open_workers
     from simswarm.campaign.sensitivity import Sensitivity
+    from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
     given = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), given, runnable=True)
+    require_swarm(scenario)
     chosen = read_seeds(seeds) or []
     with (
         open_workers(executor, scheduler, workers, fork=state.owns_process) as pool,

@@ -79,13 +79,13 @@ def serve(
 
 def _load(file: str | None, given: dict[str, Any]) -> Scenario:
     """Load the scenario. Containers run their commands unless it turns `cluster.commands` off."""
+    from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
     source = DEFAULT_SCENARIO if file is None else find_scenario(file)
     scenario = load_scenario(source, given, runnable=True)
-    if scenario.x_mutant is not None:
-        raise InvalidUsage("a scenario with a planted bug (x-mutant) can't be served")
+    require_swarm(scenario)
     if "commands" in scenario.cluster.model_fields_set:
         return scenario
     cluster = scenario.cluster.model_copy(update={"commands": True})

@@ -37,7 +37,10 @@ def header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
     """
     cluster = scenario.cluster
     size = f"{plural(cluster.managers, 'manager')}, {plural(cluster.workers, 'worker')}"
-    parts = [scenario.name, size, f"network {cluster.network.profile}", f"seed {seed}"]
+    network = (scenario.hunt or {}).get("network", cluster.network.profile)
+    parts = [scenario.name, size, f"network {network}", f"seed {seed}"]
+    if mutant := scenario.x_mutant or (scenario.hunt or {}).get("mutant"):
+        parts.append(f"with {mutant} planted")
     say(" · ".join(parts), style="bold")
     if scenario.title and not (predict and scenario.question):
         say(scenario.title)
@@ -54,7 +57,7 @@ def story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
         if line.alarm:
             say(f"           ! {line.text}", style="yellow")
             continue
-        head = f"  {line.t / 1e9:7.1f}s  {line.text}"
+        head = f"  {line.time}  {line.text}"
         remark = f"  ({line.remark})" if line.remark else ""
         say(f"{head:<{REMARK_COLUMN}}{remark}" if remark else head)
     say()
@@ -82,23 +85,27 @@ def verdicts(run: Run) -> None:
             _verdict("fail", f"{invariant.name}: {violation}")
         if invariant.stopped:
             _verdict("undecided", f"{invariant.name}: its checker stopped ({invariant.stopped})")
+        elif state.verbose and invariant.holds and not invariant.checked:
+            _line(f"     -  {invariant.name}: nothing to check in this run")
         elif state.verbose and invariant.holds:
             _verdict("pass", f"{invariant.name}: held, checked {plural(invariant.checked, 'time')}")
     _summary(run)
 
 
 def _summary(run: Run) -> None:
-    why = run.result.get("live", {}).get("undecided")
-    if why:
-        _verdict("undecided", f"no verdict: {why}")
+    if run.why_undecided:
+        _verdict("undecided", f"no verdict: {run.why_undecided}")
     held = sum(outcome.verdict == "pass" for outcome in run.expectations)
-    invariants = sum(invariant.holds for invariant in run.invariants)
+    used = [one for one in run.invariants if one.checked or not one.holds]
+    invariants = sum(invariant.holds for invariant in used)
     timing = run.result["timing"]
     from simswarm.report.story import span
 
     lasted = span(round(run.result["simulated_seconds"] * 1e9))
     counts = f"{held} of {plural(len(run.expectations), 'expectation')} and "
-    counts += f"{invariants} of {plural(len(run.invariants), 'invariant')} held"
+    counts += f"{invariants} of {plural(len(used), 'invariant')} held"
+    if unused := len(run.invariants) - len(used):
+        counts += f" ({unused} more had nothing to check)"
     _verdict(run.verdict, f"{counts}    simulated {lasted} in {timing['wall_seconds']:.1f} s")
 
 

@@ -17,6 +17,7 @@ from simswarm.cli.state import put, put_json, say, state
 if TYPE_CHECKING:
     from simswarm.hunt.target import Counterexample, OnText
     from simswarm.runner.results.bundle import Bundle
+    from simswarm.scenario.model import Scenario
 
 SHRUNK = Path(".simswarm/shrunk")
 
@@ -33,13 +34,15 @@ def shrink(
     """
     from simswarm.cli.counterexamples import header_comment, saving, to_json, write
     from simswarm.cli.show import run_command
-    from simswarm.hunt.api import is_hunt
+    from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
     path = out or SHRUNK / f"{opened.path.stem}.yaml"
+    scenario = load_locked(opened.lock)
+    of_kind = _of_swarm if scenario.hunt is None else _of_hunt
     try:
         with saving(path) as save:
-            found = _of_hunt(opened, save) if is_hunt(opened.lock) else _of_swarm(opened, save)
+            found = of_kind(opened, scenario, save)
     except KeyboardInterrupt:
         if path.exists():
             say(f"\nstopped: {path} is the smallest so far")
@@ -62,25 +65,23 @@ def shrink(
     raise typer.Exit(OK)
 
 
-def _of_hunt(opened: Bundle, on_text: OnText) -> Counterexample:
-    from simswarm.hunt.planfile import read
+def _of_hunt(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexample:
+    from simswarm.hunt.planfile import finding_of
     from simswarm.hunt.target import smallest_of
 
     if _failed(opened):
         on_text(opened.lock, 0)
-    found = smallest_of(read(opened.lock), on_text)
+    found = smallest_of(finding_of(scenario), on_text)
     if found is None:
         raise _nothing(opened)
     return found
 
 
-def _of_swarm(opened: Bundle, on_text: OnText) -> Counterexample:
+def _of_swarm(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexample:
     from simswarm.hunt.swarm.failures import run_scenario
     from simswarm.hunt.swarm.target import smallest
-    from simswarm.scenario.loading.load import load_locked
     from simswarm.scenario.loading.write import written
 
-    scenario = load_locked(opened.lock)
     if _failed(opened):
         on_text(written(scenario), 0)
     outcome = run_scenario(scenario)

@@ -54,16 +54,13 @@ def sweep(
     from simswarm.campaign.executor import open_workers
     from simswarm.campaign.journal import locked_folder, short_id
     from simswarm.campaign.sweep import Sweep, plan
-    from simswarm.hunt.api import is_hunt
+    from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
-    if is_hunt(find_scenario(file)):
-        raise InvalidUsage(
-            "a hunt's file is one run: simswarm run plays it, simswarm hunt makes more"
-        )
     given = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), given, runnable=True)
+    require_swarm(scenario)
     planned = plan(scenario, read_seeds(seeds))
     folder = out or SWEEPS / f"{scenario.name}-{short_id(planned.parameters)}"
     with locked_folder(folder):

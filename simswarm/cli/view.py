@@ -18,7 +18,6 @@ from simswarm.cli.state import put, put_result, say
 
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
-    from simswarm.runner.results.run import Run
     from simswarm.viewer import Recording
 
 
@@ -98,16 +97,12 @@ def _is_bundle(name: str) -> bool:
 def _run(name: str, seed: int | None, set: list[str] | None) -> Path:
     """Run a scenario, and return the path of its bundle."""
     from simswarm.cli.show import run_command
-    from simswarm.hunt.api import is_hunt, run_hunt
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
-    file, changes = find_scenario(name), settings(set or [])
-    if is_hunt(file):
-        done: Run = run_hunt(file, seed, changes)
-    else:
-        done = perform(load_scenario(file, changes, runnable=True), seed, None)
+    scenario = load_scenario(find_scenario(name), settings(set or []), runnable=True)
+    done = perform(scenario, seed, None)
     done.command = run_command(*repeat_arguments(name, set), "--seed", done.seed)
     return done.save(folder=DEFAULT_FOLDER)
 
@@ -130,19 +125,15 @@ def _with_full_trace(bundle: Bundle) -> Recording:
     Raises:
         InvalidUsage: that doesn't give the same run.
     """
-    from simswarm.hunt.api import run_hunt
-
     if bundle.meta.get("live"):
         raise InvalidUsage(
             f"{bundle.path} is a live run, which can't be repeated to record its steps"
         )
-    if "hunt" in bundle.result:
-        again: Run = run_hunt(bundle.lock)
-    elif (recording := _read(bundle)).has_raft_steps:
+    recording = _read(bundle)
+    if recording.has_raft_steps:
         return recording
-    else:
-        say("running it again to record every message")
-        again = perform(recording.scenario.model_copy(update={"x_trace": "full"}), None, None)
+    say("running it again to record every message")
+    again = perform(recording.scenario.model_copy(update={"x_trace": "full"}), None, None)
     if again.digest != bundle.result.get("digest"):
         version = bundle.meta.get("simswarm")
         raise InvalidUsage(

@@ -20,7 +20,7 @@ from simswarm.fidelity.recorded import read_recording
 from simswarm.fidelity.traced import USED_KINDS, read_trace
 from simswarm.report.figure import read_csv
 from simswarm.runner.results.bundle import SUFFIX, Bundle
-from simswarm.runner.runner import play
+from simswarm.runner.runner import play, require_swarm
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
@@ -62,6 +62,7 @@ def open_compared(path: Path) -> ComparedRun:
         return _sweep(path)
     if path.suffix in (".yaml", ".yml"):
         scenario = load_scenario(path, runnable=True)
+        require_swarm(scenario)
         return ComparedRun(scenario.name, None, lock(scenario), SEEDS)
     bundle = Bundle(path)
     is_live = "live" in bundle.result
@@ -86,6 +87,7 @@ def of_bundle(bundle: Bundle) -> History:
         ScenarioError: the bundle is damaged.
     """
     scenario = load_locked(bundle.lock)
+    require_swarm(scenario)
     try:
         end = float(bundle.result["simulated_seconds"])
         return read_trace(bundle.path.name, bundle.records(), end, scenario)

@@ -1,7 +1,7 @@
 """`simswarm.run`: runs any scenario file, a whole swarm's or a hunt's.
 
-    run(source) ── has it `x-hunt`? ──> managers alone (`result.py`)
-                └──────────────────────> the whole swarm (`runner/runner.py`)
+    run(source) ──> Scenario ── has it `hunt`? ──> managers alone (`result.py`)
+                             └───────────────────> the whole swarm (`runner/runner.py`)
 
 Invariant: nothing of the hunter is imported for a whole swarm's run, but for a planted bug.
 """
@@ -12,33 +12,15 @@ import shlex
 from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from simswarm.base.errors import ScenarioError
-from simswarm.base.time import Span
-from simswarm.runner import runner
+from simswarm.base.time import Span, duration_argument
 from simswarm.runner.results.run import Run
+from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.shipped import find_scenario
-from simswarm.scenario.text.errors import ScenarioErrors
-from simswarm.scenario.text.files import read_text
-from simswarm.scenario.text.positions import Document
-
-if TYPE_CHECKING:
-    from simswarm.hunt.result import HuntRun
-
-KEY = "x-hunt"
-
-
-def is_hunt(source: str | Path) -> bool:
-    """Return True if a file or text is a scenario written by a hunt; False if it can't be read."""
-    try:
-        text, file = read_text(source)
-        data = Document(text, file).data if KEY in text else None
-    except ScenarioErrors:
-        return False
-    return isinstance(data, dict) and isinstance(data.get(KEY), dict)
 
 
 def run(
@@ -61,20 +43,25 @@ def run(
         ScenarioError: the scenario is wrong; with every error there is.
     """
     file = ""
-    if not isinstance(source, Scenario):
-        found: str | Path = source
-        if not (isinstance(source, str) and "\n" in source):
-            file = str(source)
-            found = find_scenario(file)
-        if is_hunt(found):
-            if until is not None:
-                raise ScenarioError(
-                    "a hunt ends by itself: x-hunt.fault_phase says how long faults last"
-                )
-            return run_hunt(found, seed, set)
-        source = load_scenario(found, set, runnable=True)
-    with bug_of(source):
-        done = runner.run(source, seed, until=until)
+    if isinstance(source, Scenario):
+        if set:
+            raise ScenarioError("this scenario is loaded already: give `set` to load_scenario")
+        scenario = source
+    elif isinstance(source, str) and "\n" in source:
+        scenario = load_scenario(source, set, runnable=True)
+    else:
+        file = str(source)
+        scenario = load_scenario(find_scenario(file), set, runnable=True)
+    end = None if until is None else duration_argument(until)
+    if scenario.hunt is None:
+        with bug_of(scenario):
+            done = play(scenario, seed=seed, until=end, views=True, planted=scenario.x_mutant)
+    elif end is None:
+        from simswarm.hunt.result import perform
+
+        done = perform(scenario, seed)
+    else:
+        raise ScenarioError("a hunt ends by itself: x-hunt.fault_phase says how long faults last")
     if file and not set and until is None:
         done.command = f"simswarm run {shlex.quote(file)} --seed {done.seed}"
     return done
@@ -87,20 +74,3 @@ def bug_of(scenario: Scenario) -> AbstractContextManager[None]:
     from simswarm.hunt.mutants import planted
 
     return planted(scenario.x_mutant)
-
-
-def run_hunt(
-    source: str | Path, seed: int | None = None, set: Mapping[str, Any] | None = None
-) -> HuntRun:
-    """Play a hunt's scenario.
-
-    Raises:
-        ScenarioErrors: it is wrong; with every error there is.
-    """
-    from simswarm.hunt.planfile import read
-    from simswarm.hunt.result import perform
-
-    settings = dict(set or {})
-    if seed is not None:
-        settings["seed"] = seed
-    return perform(read(source, settings))

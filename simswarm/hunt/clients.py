@@ -23,7 +23,7 @@ from simswarm.base.entropy import Entropy
 from simswarm.base.time import MILLISECOND
 from simswarm.base.values import replace
 from simswarm.check.history import Operation, Register, Verdict, check
-from simswarm.hunt.found import InvariantViolated
+from simswarm.hunt.found import Checks, InvariantViolated
 from simswarm.hunt.kv_state_machine import GET, OPEN, OPS, READ, Command, Done, Expired, Redirect
 from simswarm.hunt.plan import Plan
 from simswarm.sim.world import World
@@ -200,6 +200,7 @@ class Clients:
         """True if clients begin no new operations."""
         self.acknowledged = 0
         """The highest index in an answer to any client."""
+        self.checks = Checks("reads see acknowledged writes", "linearizable")
         self.checks_indexes = True
         """True if `check` compares the index of each answer with `acknowledged`."""
         self.committed: Callable[[], int] = int
@@ -216,10 +217,13 @@ class Clients:
         Raises:
             InvariantViolated: the answer is older.
         """
-        if self.checks_indexes and 0 < answer.index < required:
-            what = f"the {command.op} of client {command.client} was answered as of entry"
-            message = f"{what} {answer.index}; entry {required} had been committed before"
-            raise InvariantViolated("reads see acknowledged writes", message)
+        if self.checks_indexes and answer.index:
+            text = "the {} of client {} was answered as of entry {};"
+            text += " entry {} had been committed before"
+            values = command.op, command.client, answer.index, required
+            self.checks.require(
+                "reads see acknowledged writes", answer.index >= required, text, *values
+            )
         self.acknowledged = max(self.acknowledged, answer.index)
 
     def done(self, command: Command, answer: Done) -> None:
@@ -259,6 +263,8 @@ class Clients:
     def judge(self) -> bool:
         """End all operations and check the history, as `check_linearizable` does."""
         self.give_up()
+        if self.history:
+            self.checks.count("linearizable")
         return check_linearizable(self.history)
 
 

@@ -1,4 +1,4 @@
-"""Ends a run at the first violation of an invariant.
+"""Counts the checks of a hunt, and ends it at the first violation of an invariant.
 
 Not here: the invariants (`oracles.py`, `recovery.py`, `clients.py`).
 """
@@ -19,6 +19,28 @@ class InvariantViolated(Exception):
         self.invariant = invariant
         self.message = message
         self.wrong_answer = wrong_answer
+
+
+class Checks:
+    """Some invariants, and the number of times that each was checked."""
+
+    def __init__(self, *invariants: str) -> None:
+        self.counts = dict.fromkeys(invariants, 0)
+
+    def count(self, *invariants: str) -> None:
+        """Count one check of each of these invariants."""
+        for invariant in invariants:
+            self.counts[invariant] += 1
+
+    def require(self, invariant: str, holds: bool, message: str, *values: object) -> None:
+        """Count one check. `message` has a `{}` for each value.
+
+        Raises:
+            InvariantViolated: the invariant doesn't hold.
+        """
+        self.counts[invariant] += 1
+        if not holds:
+            raise InvariantViolated(invariant, message.format(*values))
 
 
 def violated(invariant: str, message: str) -> NoReturn:

@@ -37,8 +37,6 @@ BURST_CLIENT = -2_000_000
 """The client number of bursts: many writes at once, whose answers aren't checked."""
 FOR_EVER = 1 << 60
 MANY_SESSIONS = 1 << 20
-_FRESH, _REPEATED = Verdict.FRESH, Verdict.REPEATED
-"""Looking a member up in its class is slow before Python 3.12."""
 
 
 class Command(Value, frozen=True):
@@ -92,18 +90,12 @@ _answers: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(Answer)
 _commands = msgspec.msgpack.Decoder(Command)
 _outputs: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(str | int | bool | None)
 _encode = msgspec.msgpack.Encoder().encode
-_REDIRECT = _encode(Redirect("")).removesuffix(_encode(""))
 
 
 def decode_answer(frame: bytes) -> Answer:
     """Decode the frame of a reply."""
     answer: Answer = _answers.decode(frame[_HEAD:])
     return answer
-
-
-def is_redirect(frame: bytes) -> bool:
-    """Return True if the frame of a reply refuses its command."""
-    return frame.startswith(_REDIRECT, _HEAD)
 
 
 def entry_data(frame: bytes) -> bytes:
@@ -181,10 +173,10 @@ class KVStateMachine:
             return sessions.open(index, command.stamp)
         session = command.session or command.client
         verdict, reply = sessions.check(session, command.number, command.stamp)
-        if verdict is _REPEATED:
+        if verdict is Verdict.REPEATED:
             output: Output = _outputs.decode(reply)
             return output
-        if verdict is not _FRESH:
+        if verdict is not Verdict.FRESH:
             if command.session or verdict is Verdict.STALE:
                 return EXPIRED
             sessions.open(session, command.stamp)

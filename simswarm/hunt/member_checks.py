@@ -25,14 +25,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from functools import cache
 
 from simswarm.base.effects import Deliver, Effect, Input, Send
 from simswarm.check.raft_rules import FollowedMember
 from simswarm.check.raft_safety import FollowedLog
-from simswarm.hunt.found import InvariantViolated
+from simswarm.hunt.found import Checks
 from simswarm.hunt.node import HuntNode
-from simswarm.raft import Raft, RequestVote, Role
+from simswarm.hunt.plan import raft_id
+from simswarm.raft import ProgressState, Raft, RequestVote, Role
 from simswarm.raft.log import Log
 from simswarm.raft.messages import (
     NO_LEADER,
@@ -43,7 +43,6 @@ from simswarm.raft.messages import (
     PreVoteReply,
     ReadProbe,
 )
-from simswarm.raft.progress import PROBE
 from simswarm.wire import codec
 from simswarm.wire.codec import tag_of, tags, term_of
 from simswarm.wire.consensus import SnapshotChunk
@@ -54,20 +53,21 @@ _VOTE_REQUEST, _PRE_VOTE, _ANSWER, _SNAPSHOT = tags(
 _LEADER_MESSAGES = tags(RequestVote, AppendEntries, LeaderHeartbeat, ReadProbe)
 """Tags of requests for votes, and of messages that only leaders send."""
 _NEVER = -1
-_LEADER = Role.LEADER
-
-
-@cache
-def raft_id(name: str) -> int:
-    """Return the id of a member: 3 for `m3`."""
-    return int(name[1:])
+MEMBER_RULES = (
+    "members follow the leader they hear",
+    "live leaders keep their followers",
+    "pre-votes are answered",
+    "election timeouts start elections",
+    "few probes per term",
+)
 
 
 class ElectionTimeoutChecker:
     """Checks how one member reacts to leaders, to requests for votes, and to silence."""
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, checks: Checks) -> None:
         self._name = name
+        self._require = checks.require
         self._since = 0
         """The time when its election timer was last reset."""
         self._heard = _NEVER
@@ -95,14 +95,11 @@ class ElectionTimeoutChecker:
                 self._on_pre_vote(raft, input, effects)
             elif tag == _SNAPSHOT and raft.leader == raft_id(input.source):
                 self._since = ticks
-        elif ticks != self._ticks and ticks and raft.role is not _LEADER:
-            waited = ticks - self._since
-            if waited >= raft.election_timeout and _can_campaign(raft):
-                message = f"{self._name} has heard nobody for {waited} ticks, and"
-                raise InvariantViolated(
-                    "election timeouts start elections",
-                    f"{message} wanted to wait {raft.election_timeout}",
-                )
+        elif ticks not in (0, self._ticks) and raft.role is not Role.LEADER and _can_campaign(raft):
+            waited, timeout = ticks - self._since, raft.election_timeout
+            text = "{} has heard nobody for {} ticks, and wanted to wait {}"
+            rule = "election timeouts start elections"
+            self._require(rule, waited < timeout, text, self._name, waited, timeout)
         if not ticks:
             self._since = 0
         if raft.leader == NO_LEADER:
@@ -114,32 +111,29 @@ class ElectionTimeoutChecker:
         if tag == _VOTE_REQUEST:
             if raft.vote == source and term == raft.term:
                 self._since = raft.ticks
-            if term == raft.term != self._term and self._has_live_leader(raft):
+            if term > self._term and self._has_live_leader(raft):
                 request = codec.decode(delivery.frame)
-                if isinstance(request, RequestVote) and not request.transfer:
-                    message = f"{self._name} hears m{self._leader}, and leaves it for term {term}"
-                    raise InvariantViolated(
-                        "live leaders keep their followers",
-                        f"{message}, in which m{source} is a candidate",
-                    )
-        elif term == raft.term and raft.role is not _LEADER:
-            if raft.leader == source:
+                holds = term != raft.term or (isinstance(request, RequestVote) and request.transfer)
+                text = "{} hears m{}, and leaves it for term {}, in which m{} is a candidate"
+                rule = "live leaders keep their followers"
+                self._require(rule, holds, text, self._name, self._leader, term, source)
+        elif term == raft.term and raft.role is not Role.LEADER:
+            follows = raft.leader == source
+            if follows:
                 self._since = raft.ticks
                 self._heard = raft.ticks if raft.election_elapsed == 0 else self._heard
-            elif source in raft.peers:
-                message = f"{self._name} hears m{source}, which leads term {term}"
-                raise InvariantViolated(
-                    "members follow the leader they hear", f"{message}, and doesn't follow it"
-                )
+            if source in raft.peers:
+                text = "{} hears m{}, which leads term {}, and doesn't follow it"
+                rule = "members follow the leader they hear"
+                self._require(rule, follows, text, self._name, source, term)
 
     def _on_pre_vote(self, raft: Raft, delivery: Deliver, effects: Sequence[Effect]) -> None:
         if raft.messages or raft.term_unwritten or raft_id(delivery.source) not in raft.peers:
             return  # its replies wait for keys or the disk; non-members may get another reply
-        if not any(type(effect) is Send and tag_of(effect.frame) == _ANSWER for effect in effects):
-            message = f"{self._name} says nothing to {delivery.source}, which asks for a pre-vote"
-            raise InvariantViolated(
-                "pre-votes are answered", f"{message} in term {term_of(delivery.frame)}"
-            )
+        holds = any(type(effect) is Send and tag_of(effect.frame) == _ANSWER for effect in effects)
+        text = "{} says nothing to {}, which asks for a pre-vote in term {}"
+        term = term_of(delivery.frame)
+        self._require("pre-votes are answered", holds, text, self._name, delivery.source, term)
 
     def _has_live_leader(self, raft: Raft) -> bool:
         """Return True if it recently led or heard from its leader."""
@@ -173,7 +167,8 @@ class _FollowerProgress:
 class ProbeChecker:
     """Checks that a leader finds the end of a follower's log with few rejected appends."""
 
-    def __init__(self) -> None:
+    def __init__(self, checks: Checks) -> None:
+        self._require = checks.require
         self._followers: dict[tuple[int, int, int], _FollowerProgress] = {}
         """(Term, leader, follower) → the follower's progress."""
 
@@ -191,10 +186,12 @@ class ProbeChecker:
         if known is None:
             known = self._followers[key] = _FollowerProgress(progress.next)
         elif (
-            progress.state is PROBE and progress.next < known.next and progress.match == known.match
+            progress.state is ProgressState.PROBE
+            and progress.next < known.next
+            and progress.match == known.match
         ):
             self._rejected(name, raft, known)
-        if progress.state is not PROBE or progress.match != known.match:
+        if progress.state is not ProgressState.PROBE or progress.match != known.match:
             known.rejections = 0
         known.next, known.match = progress.next, progress.match
 
@@ -202,9 +199,9 @@ class ProbeChecker:
         term = raft.log.term_at(known.next - 1) or 0
         known.rejections = known.rejections + 1 if term == known.term else 1
         known.term = term
-        if known.rejections > MAX_REJECTIONS:
-            message = f"{name} was rejected {known.rejections} times at entries of term {term}"
-            raise InvariantViolated("few probes per term", message)
+        holds = known.rejections <= MAX_REJECTIONS
+        text = "{} was rejected {} times at entries of term {}"
+        self._require("few probes per term", holds, text, name, known.rejections, term)
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -212,6 +209,7 @@ class MemberState:
     """A member's state after its last step, to find out what the next one changes."""
 
     name: str
+    election: ElectionTimeoutChecker
     node: HuntNode = field(init=False)
     raft: Raft = field(init=False)
     log: Log = field(init=False)
@@ -219,15 +217,9 @@ class MemberState:
     member: FollowedMember = field(init=False)
     led: int = 0
     """The term that it led after its last step; 0 if it didn't lead."""
-    last: int = 0
-    """The last index of its log, while it leads."""
-    election: ElectionTimeoutChecker = field(init=False)
     pending: int = 0
     transferee: int = 0
     config: Membership = field(init=False)
     snapshot: object = None
     kept: int = 0
     """The number of durable entries at its last crash."""
-
-    def __post_init__(self) -> None:
-        self.election = ElectionTimeoutChecker(self.name)

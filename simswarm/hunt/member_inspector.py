@@ -19,9 +19,6 @@ from simswarm.sim.driver import Host
 from simswarm.sim.world import World
 from simswarm.wire.codec import TAG_AT
 
-_LEADER = Role.LEADER
-"""Looking up an enum member is slow before Python 3.12."""
-
 
 class MemberInspector:
     """Inspects members that run simswarm's own Raft."""
@@ -38,7 +35,7 @@ class MemberInspector:
     def leads(self, host: Host) -> bool:
         """Return True if a member considers itself the leader."""
         node = host.node
-        return isinstance(node, HuntNode) and node.raw.raft.role is _LEADER
+        return isinstance(node, HuntNode) and node.raw.raft.role is Role.LEADER
 
     def booted(self, host: Host) -> None:
         """Forget a member's earlier state after a boot."""
@@ -69,7 +66,7 @@ class MemberInspector:
         if self._configs.setdefault(name, raft.membership) is not raft.membership:
             self._configs[name] = raft.membership
             found.append("config")
-        if raft.role is _LEADER:
+        if raft.role is Role.LEADER:
             if self._led.get(name) != raft.term:
                 self._led[name] = raft.term
                 found.append("lead")
@@ -86,6 +83,6 @@ def leader_of(world: World) -> str:
         node = host.node
         if isinstance(node, HuntNode):
             raft = node.raw.raft
-            if raft.term > newest_term and raft.role is _LEADER:
+            if raft.term > newest_term and raft.role is Role.LEADER:
                 newest_term, leader = raft.term, name
     return leader

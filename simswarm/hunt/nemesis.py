@@ -405,7 +405,7 @@ class Nemesis:
             world.restart(name)
         if any(isinstance(fault, Link) and fault.bandwidth for fault in plan.faults):
             # messages queued behind a link with low bandwidth would delay all later ones
-            self.reconnect()
+            self._reconnect(self._core)
 
     def reconnect_outsiders(self) -> bool:
         """Reconnect members that were down or cut off, until `isolate_from_leader`.
@@ -442,13 +442,16 @@ class Nemesis:
         """Return the members that have ever been started."""
         return [name for name, host in self.world.hosts.items() if host.boot_number]
 
-    def reconnect(self) -> None:
-        """Replace the connections of the core: messages that an impaired link held back could still
-        carry a newer term."""
-        names = self._core + tuple(
-            name for name in self.started_members() if name not in self._core
-        )
-        for place, name in enumerate(self._core):
+    def drop_delayed_messages(self) -> None:
+        """Drop all messages under way. One that a fault has delayed could bring a newer term into
+        the core, itself or by its answer, and so depose a leader long after the fault."""
+        self._reconnect(self.started_members())
+        self.world.drop_datagrams()
+
+    def _reconnect(self, members: Sequence[str]) -> None:
+        """Replace the connections of these members."""
+        names = (*members, *(name for name in self.started_members() if name not in members))
+        for place, name in enumerate(members):
             for other in names[place + 1 :]:
                 self.world.reset_connections(name, other)
 

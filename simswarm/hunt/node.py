@@ -50,7 +50,7 @@ from simswarm.hunt.kv_state_machine import (
     entry_data,
     stamped,
 )
-from simswarm.hunt.plan import Change, Plan
+from simswarm.hunt.plan import Change, Plan, raft_id
 from simswarm.model.config import Member, NodeConfig
 from simswarm.model.defaults import WAL_SEGMENT_BYTES
 from simswarm.raft import Entry, EntryKind, RaftConfig, RaftMessage, ReadState, SoftState
@@ -62,7 +62,6 @@ from simswarm.raftmember.group import Capture
 from simswarm.wire import codec
 from simswarm.wire.consensus import TransportMessage
 
-_NORMAL = EntryKind.NORMAL
 CHECKED_STEPS = 4
 _RAFT: frozenset[type] = frozenset(get_args(RaftMessage))
 
@@ -227,7 +226,7 @@ class HuntNode:
     def apply(self, entry: Entry) -> None:
         """Apply a committed entry to the key-value store, and answer its client."""
         registers, data = self.registers, entry.data
-        if not data or entry.kind is not _NORMAL:
+        if not data or entry.kind is not EntryKind.NORMAL:
             registers.skip(entry.index)
             self.applied.append(Applied(entry, None, None))
             return
@@ -293,7 +292,7 @@ class HuntNode:
                 self._on_change(call, decode_change(bytes.fromhex(request.input)))
                 return
             case "transfer":
-                done = self.consensus.raw.transfer_leadership(int(request.key[1:]))
+                done = self.consensus.raw.transfer_leadership(raft_id(request.key))
             case "campaign":
                 self.raw.campaign()
                 done = True

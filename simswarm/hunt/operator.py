@@ -35,7 +35,7 @@ from simswarm.hunt.kv_state_machine import (
 )
 from simswarm.hunt.member_inspector import MemberInspector
 from simswarm.hunt.node import HuntNode, OperatorRequests
-from simswarm.hunt.plan import ANY, LEADER, Burst, Campaign, Change, Plan, Rotate, Transfer
+from simswarm.hunt.plan import ANY, LEADER, Burst, Campaign, Change, Plan, Rotate, Transfer, raft_id
 from simswarm.raft import membership as members
 from simswarm.raft.membership import ChangeKind, ConfChange, MemberChange, Transition
 from simswarm.raft.messages import Membership
@@ -157,7 +157,7 @@ class Operator:
         name = self._resolve(request.node)
         if not name:
             return None
-        id, member_ids = int(name[1:]), members.member_ids(before)
+        id, member_ids = raft_id(name), members.member_ids(before)
         parts: list[MemberChange] = []
         match request.change:
             case "add" | "learn" if id not in member_ids and id not in self._removed:
@@ -171,7 +171,7 @@ class Operator:
                 parts.append(MemberChange(ChangeKind.REMOVE, id))
                 self._removed[id] = None
             case "replace" if id in before.voters:
-                by = int(request.by[1:])
+                by = raft_id(request.by)
                 if by in before.voters or by in self._removed:
                     return None
                 parts.append(MemberChange(ChangeKind.REMOVE, id))

@@ -31,8 +31,7 @@ guarantee that no member returns without its disk:
     no endless loop                      steps and messages under way are limited
 
 Not here: answers to clients (`clients.py`), recovery after the faults (`recovery.py`). The first
-violation ends the run by `InvariantViolated`. Files quote these names; `old_names.py` lists the
-former ones.
+violation ends the run by `InvariantViolated`. Files quote these names.
 
 Invariants:
     I1. Oracles read members and never change them.
@@ -43,6 +42,7 @@ Source: raft-and-faults catalogue of invariants I1 to I19; PAPER figure 3; THESI
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping
 
 from simswarm.base.effects import (
@@ -50,9 +50,7 @@ from simswarm.base.effects import (
     Deliver,
     Effect,
     Input,
-    Reply,
     Send,
-    SetTimer,
     TimerFired,
     Write,
     WriteMode,
@@ -61,14 +59,18 @@ from simswarm.base.effects import (
 from simswarm.base.time import Instant
 from simswarm.base.trace import TraceRecord
 from simswarm.check.ballots import Ballots
-from simswarm.check.durability import PROMISE_TAGS, DurableBeforeAcknowledged
+from simswarm.check.durability import DurableBeforeAcknowledged
 from simswarm.check.raft_rules import RaftRules, config_text, is_quorum, quorums_overlap
 from simswarm.check.raft_safety import EntryHead, RaftSafety, record_heads
-from simswarm.hunt.found import InvariantViolated, raise_violation, violated
-from simswarm.hunt.kv_state_machine import is_redirect
-from simswarm.hunt.member_checks import MemberState, ProbeChecker, raft_id
+from simswarm.hunt.found import Checks, raise_violation, violated
+from simswarm.hunt.member_checks import (
+    MEMBER_RULES,
+    ElectionTimeoutChecker,
+    MemberState,
+    ProbeChecker,
+)
 from simswarm.hunt.node import HuntNode
-from simswarm.hunt.plan import Plan
+from simswarm.hunt.plan import Plan, raft_id
 from simswarm.hunt.reference import Reference
 from simswarm.hunt.watchdog import CHECK_EVERY, WorkLimit
 from simswarm.raft import Entry, EntryKind, RequestVote, RequestVoteReply, Role, reads
@@ -81,9 +83,28 @@ from simswarm.sim.driver import Host
 from simswarm.sim.world import World
 from simswarm.wire.codec import TAG_AT, tag_of, tags, term_of
 
-_LEADER, _CONFIG, _REPLACE = Role.LEADER, EntryKind.CONFIG, WriteMode.REPLACE
-"""Looking up an enum member is slow before Python 3.12."""
 VOTE_REQUEST, VOTE, ACKNOWLEDGEMENT = tags(RequestVote, RequestVoteReply, AppendEntriesReply)
+_RULES = (
+    "durable data is read back",
+    "only voters start elections",
+    "elected by a majority",
+    "only elected leaders are followed",
+    "commits need a current-term entry",
+    "entries come from leaders",
+    "durable index is correct",
+    "follower progress is correct",
+    "applied entries match the log",
+    "exactly once",
+    "members agree on the configuration",
+    "one membership change at a time",
+    "quorums overlap",
+    "snapshots match the log",
+    "snapshots retain later entries",
+    "a lease is exclusive",
+    "every read is answered",
+    "no conflict with committed entries",
+    "no endless loop",
+)
 
 
 class Oracles:
@@ -104,12 +125,17 @@ class Oracles:
         initial_members = range(1, plan.members + 1)
         has_snapshots = plan.snapshot_every > 0
         self.reference = Reference(initial_members, plan.session_life, snapshots=has_snapshots)
-        self._work_limit = WorkLimit(plan, world)
+        checks = self._checks = Checks(*_RULES, *MEMBER_RULES)
+        self._require = checks.require
+        self._work_limit = WorkLimit(plan, world, checks)
         self._steps = 0
         self._network_faults = network_faults
+        self._reads_without_log = plan.reads != "log"
         self._leases = plan.reads == "lease"
-        self._probes = ProbeChecker()
-        self._states: dict[str, MemberState] = {name: MemberState(name) for name in plan.machines}
+        self._probes = ProbeChecker(checks)
+        self._states = {
+            name: MemberState(name, ElectionTimeoutChecker(name, checks)) for name in plan.machines
+        }
         self._joint_term = 0
         """The term of the entry that began the last joint configuration."""
         self._commit_term = 0
@@ -121,8 +147,17 @@ class Oracles:
         """The last known index in the log of each term's leader."""
         self.counters: dict[str, int] = {"elections": 0, "commits": 0}
         """Number of occurrences of each event that hunts should reach sometimes."""
-        for invariant in (*self.safety.invariants, self.durability, *self.rules.invariants):
+        self._invariants = (*self.safety.invariants, self.durability, *self.rules.invariants)
+        for invariant in self._invariants:
             invariant.announce = raise_violation
+
+    @property
+    def checked(self) -> dict[str, int]:
+        """The number of times that each invariant was checked."""
+        counts = Counter({invariant.name: invariant.checked for invariant in self._invariants})
+        counts["terms never decrease"] = self.ballots.compared
+        counts.update(self._checks.counts)
+        return dict(counts)
 
     def count(self, probe: str) -> None:
         """Count an event that must happen sometimes, so that a hunt tests it at all."""
@@ -143,9 +178,10 @@ class Oracles:
         state.election.booted(raft)
         state.followed = self.safety.booted(host.name, node.consensus.recovered)
         self.durability.booted(host.name, node.consensus.recovered)
-        if (back := self.durability.durable(host.name)) < state.kept:
-            message = f"{host.name} had {state.kept} durable entries when it crashed, now {back}"
-            raise InvariantViolated("durable data is read back", message)
+        if state.kept:
+            kept, back = state.kept, self.durability.durable(host.name)
+            text = "{} had {} durable entries when it crashed, now {}"
+            self._require("durable data is read back", back >= kept, text, host.name, kept, back)
         self.ballots.booted(host.name, raft.term, raft.vote)
         if any(type(effect) is Write for effect in effects) and node.consensus.recovered:
             self.count("torn tail cut")
@@ -166,26 +202,19 @@ class Oracles:
                 self._check_durable_index(state)
             else:
                 self.count("write failed")
-        if self._leases and 0 < state.led < self._newest and reads.has_lease(state.raft):
-            message = (
-                f"{state.name} has a lease of term {state.led}, and term {self._newest} a leader"
-            )
-            raise InvariantViolated("a lease is exclusive", message)
+        if self._leases and state.led and reads.has_lease(state.raft):
+            led, newest = state.led, self._newest
+            text = "{} has a lease of term {}, and term {} a leader"
+            self._require("a lease is exclusive", led >= newest, text, state.name, led, newest)
         state.election.check(state.raft, input, tag, effects)
-        log = state.log
-        moved = log.committed != state.followed.commit or (
-            state.led and log.last_index != state.last
-        )
-        if moved or (effects and _may_change_state(effects)):
-            self._check_step(state, effects, input)
-        elif state.member.led and state.raft.role is not _LEADER:
-            self.rules.observe(state.member)
+        self._check_step(state, effects, input)
         if tag == ACKNOWLEDGEMENT and state.led and type(input) is Deliver:
             self._on_acknowledged(state, input)
             self._probes.check(state.name, state.raft, self._states[input.source].raft.id)
-        elif type(input) is Call and (forgotten := state.node.forgotten_read()):
-            message = f"{state.name} has forgotten read {forgotten}, and a client waits for it"
-            raise InvariantViolated("every read is answered", message)
+        elif type(input) is Call and self._reads_without_log:
+            forgotten = state.node.forgotten_read()
+            text = "{} has forgotten read {}, and a client waits for it"
+            self._require("every read is answered", not forgotten, text, state.name, forgotten)
 
     def on_record(self, record: TraceRecord) -> None:
         """Count elections."""
@@ -211,11 +240,9 @@ class Oracles:
             self._on_effects(state, effects)
             if type(input) is TimerFired and not raft.is_voter:
                 self._check_election_timer(state, effects)
-        if raft.fatal_error:
-            raise InvariantViolated(
-                "no conflict with committed entries", f"{name}: {raft.fatal_error}"
-            )
-        leads = raft.role is _LEADER
+        error = raft.fatal_error
+        self._require("no conflict with committed entries", not error, "{}: {}", name, error)
+        leads = raft.role is Role.LEADER
         won = leads and state.led != raft.term
         if won:
             self._on_elected(state)
@@ -232,15 +259,16 @@ class Oracles:
             self._on_leader(state)
         else:
             state.led = 0
-            if raft.leader != NO_LEADER and self._leaders.get(raft.term) != raft.leader:
-                message = f"{name} follows m{raft.leader} in term {raft.term}"
-                raise InvariantViolated("only elected leaders are followed", message)
+            if raft.leader != NO_LEADER:
+                holds = self._leaders.get(raft.term) == raft.leader
+                rule, text = "only elected leaders are followed", "{} follows m{} in term {}"
+                self._require(rule, holds, text, name, raft.leader, raft.term)
         if node.served:
             self._on_served(state)
 
     def _on_leader(self, state: MemberState) -> None:
-        raft, last = state.raft, state.log.last_index
-        state.last = self._ends[raft.term] = last
+        raft = state.raft
+        self._ends[raft.term] = state.log.last_index
         if raft.pending_change != state.pending:
             self._on_proposed(state)
         if raft.transferee != state.transferee:
@@ -255,9 +283,9 @@ class Oracles:
             if type(effect) is Send:
                 self.rules.sent(state.name, effect)
             elif type(effect) is Write:
-                if effect.mode is _REPLACE and effect.file == KEYS_FILE:
+                if effect.mode is WriteMode.REPLACE and effect.file == KEYS_FILE:
                     self.count("keys written anew")
-                elif effect.mode is _REPLACE and is_segment(effect.file):
+                elif effect.mode is WriteMode.REPLACE and is_segment(effect.file):
                     self.count("segment begun")
                 if write := state.node.wal.plaintext(effect):
                     self._on_log_write(state, write)
@@ -280,26 +308,22 @@ class Oracles:
     def _on_entry(self, state: MemberState, entry: EntryHead) -> None:
         """A member writes an entry: its own as a leader, or one that it was sent."""
         term, raft = entry.term, state.raft
-        own = raft.role is _LEADER and raft.term == term
-        if not own and entry.index > self._ends.get(term, 0):
-            message = f"{state.name} writes entry {entry.index} of term {term}"
-            raise InvariantViolated(
-                "entries come from leaders", f"{message}, which its leader never had"
-            )
+        if raft.role is not Role.LEADER or raft.term != term:
+            holds = entry.index <= self._ends.get(term, 0)
+            text = "{} writes entry {} of term {}, which its leader never had"
+            self._require("entries come from leaders", holds, text, state.name, entry.index, term)
 
     def _check_election_timer(self, state: MemberState, effects: list[Effect]) -> None:
         """Check that a member without a vote starts no election when its timer expires."""
-        if any(type(effect) is Send and tag_of(effect.frame) == VOTE_REQUEST for effect in effects):
-            message = f"{state.name} stands for election, and has no vote in"
-            raise InvariantViolated(
-                "only voters start elections", f"{message} {config_text(state.raft.membership)}"
-            )
+        asks = any(type(one) is Send and tag_of(one.frame) == VOTE_REQUEST for one in effects)
+        text = "{} stands for election, and has no vote in {}"
+        config = config_text(state.raft.membership)
+        self._require("only voters start elections", not asks, text, state.name, config)
 
     def _check_durable_index(self, state: MemberState) -> None:
         believed, durable = state.raft.log.persisted, self.durability.durable(state.name)
-        if believed > durable:
-            message = f"{state.name} counts on entry {believed}; its disk holds {durable}"
-            raise InvariantViolated("durable index is correct", message)
+        rule, text = "durable index is correct", "{} counts on entry {}; its disk holds {}"
+        self._require(rule, believed <= durable, text, state.name, believed, durable)
 
     def _on_acknowledged(self, state: MemberState, delivery: Deliver) -> None:
         """Compare the progress that a leader has recorded with the follower's log."""
@@ -312,10 +336,10 @@ class Oracles:
         if state.node.wal.deferred or other.node.wal.deferred:
             return  # a log on disk is about to be replaced by a snapshot
         own, its = state.followed.at(progress.match), other.followed.at(progress.match)
-        if own is not None and its is not None and own != its:
-            message = f"{state.name} believes that {source} holds {progress.match} entries"
-            message += f"; it holds another entry {progress.match}"
-            raise InvariantViolated("follower progress is correct", message)
+        if own is not None and its is not None:
+            text = "{0} believes that {1} holds {2} entries; it holds another entry {2}"
+            rule = "follower progress is correct"
+            self._require(rule, own == its, text, state.name, source, progress.match)
 
     # ── elections and commits ────────────────────────────────────────────────────────────────
 
@@ -332,14 +356,14 @@ class Oracles:
         state.transferee = 0
         voters = [raft_id(name) for name in self.ballots.voters(raft.term, raft.id)]
         # its own vote counts before it is durable: nothing is heard of it before
-        if not is_quorum(config, [raft.id, *voters]):
-            names = ", ".join(f"m{voter}" for voter in sorted({raft.id, *voters}))
-            message = f"{state.name} leads term {raft.term} with the votes of {names}"
-            raise InvariantViolated("elected by a majority", message)
-        if not quorums_overlap(config, self.reference.config):
-            message = f"{state.name} is elected by {config_text(config)}"
-            message += f"; {config_text(self.reference.config)} is committed"
-            raise InvariantViolated("quorums overlap", message)
+        holds = is_quorum(config, [raft.id, *voters])
+        names = ", ".join(f"m{voter}" for voter in sorted({raft.id, *voters}))
+        text = "{} leads term {} with the votes of {}"
+        self._require("elected by a majority", holds, text, state.name, raft.term, names)
+        committed = self.reference.config
+        holds, text = quorums_overlap(config, committed), "{} is elected by {}; {} is committed"
+        configs = config_text(config), config_text(committed)
+        self._require("quorums overlap", holds, text, state.name, *configs)
 
     def _on_commit(self, state: MemberState) -> None:
         """A member's commit index has moved, or it has won an election."""
@@ -362,23 +386,19 @@ class Oracles:
         for applied in node.applied:
             entry, value, output = applied.entry, applied.value, applied.output
             index = entry.index
-            changes = changes or entry.kind is _CONFIG
+            changes = changes or entry.kind is EntryKind.CONFIG
             if index == len(effects):
                 reference.apply(entry)
-                if reference.twice:
-                    raise InvariantViolated("exactly once", reference.twice)
-                if entry.kind is _CONFIG:
+                self._require("exactly once", not reference.twice, "{}", reference.twice)
+                if entry.kind is EntryKind.CONFIG:
                     self._count_change(entry)
-            elif index > len(effects):
-                message = f"{name} applies entry {index}, nobody has applied {len(effects)}"
-                raise InvariantViolated("applied entries match the log", message)
+            rule = "applied entries match the log"
+            if index >= len(effects):
+                violated(rule, f"{name} applies entry {index}, nobody has applied {len(effects)}")
             _, expected, expected_output = effects[index]
-            if value != expected or output != expected_output:
-                message = f"{name} applied entry {index}: {value!r}, {output!r}"
-                raise InvariantViolated(
-                    "applied entries match the log",
-                    f"{message}; by the log: {expected!r}, {expected_output!r}",
-                )
+            holds = value == expected and output == expected_output
+            text = "{} applied entry {}: {!r}, {!r}; by the log: {!r}, {!r}"
+            self._require(rule, holds, text, name, index, value, output, expected, expected_output)
         return changes
 
     def _count_change(self, entry: Entry) -> None:
@@ -408,13 +428,13 @@ class Oracles:
         """A member has taken over a leader's snapshot."""
         index = state.node.restored
         self.count("snapshot installed")
-        if index > self.reference.index:
-            message = f"{state.name} takes over a snapshot of entry {index}, applied by nobody"
-            raise InvariantViolated("snapshots match the log", message)
-        node = state.node
-        if not node.applied and node.registers.snapshot() != self.reference.snapshot(index):
-            message = f"{state.name}'s registers after the snapshot of entry {index}"
-            raise InvariantViolated("snapshots match the log", f"{message} differ from the log")
+        node, rule = state.node, "snapshots match the log"
+        text = "{} takes over a snapshot of entry {}, applied by nobody"
+        self._require(rule, index <= self.reference.index, text, state.name, index)
+        if not node.applied:
+            holds = node.registers.snapshot() == self.reference.snapshot(index)
+            text = "{}'s registers after the snapshot of entry {} differ from the log"
+            self._require(rule, holds, text, state.name, index)
 
     def _on_snapshot(self, state: MemberState) -> None:
         """A member has made a snapshot, or has been sent one."""
@@ -422,23 +442,20 @@ class Oracles:
         state.snapshot = snapshot
         assert snapshot is not None, "a snapshot is only replaced by a newer one"
         index, reference = snapshot.index, self.reference
-        if (
-            state.node.wal.is_deferring
-            and index <= self.safety.committed
-            and self.safety.agrees(state.name, index)
-        ):
-            message = f"{state.name} has entry {index}, and gives its log up for a snapshot of that"
-            raise InvariantViolated("snapshots retain later entries", message)
+        if state.node.wal.is_deferring and index <= self.safety.committed:
+            has_entry = self.safety.agrees(state.name, index)
+            text = "{} has entry {}, and gives its log up for a snapshot of that"
+            self._require("snapshots retain later entries", not has_entry, text, state.name, index)
         if index > reference.index:
             return  # it is on the way, and looked at when it is taken over
         self.count("snapshot made")
-        at = f"{state.name}'s snapshot of entry {index}"
-        if snapshot.membership != (expected := reference.config_at(index)):
-            message = f"{at} has {config_text(snapshot.membership)}, not {config_text(expected)}"
-            raise InvariantViolated("snapshots match the log", message)
-        by_log = reference.snapshot(index)
-        if by_log is not None and by_log != decode_content(snapshot.data).state:
-            raise InvariantViolated("snapshots match the log", f"{at} differs from the log")
+        rule, at = "snapshots match the log", f"{state.name}'s snapshot of entry {index}"
+        expected = reference.config_at(index)
+        configs = config_text(snapshot.membership), config_text(expected)
+        self._require(rule, snapshot.membership == expected, "{} has {}, not {}", at, *configs)
+        if (by_log := reference.snapshot(index)) is not None:
+            holds = by_log == decode_content(snapshot.data).state
+            self._require(rule, holds, "{} differs from the log", at)
 
     # ── membership, and reads ────────────────────────────────────────────────────────────────
 
@@ -446,10 +463,10 @@ class Oracles:
         raft = state.raft
         state.config = raft.membership
         expected = self.reference.config_at(raft.log.applied)
-        if raft.membership != expected:
-            message = f"after entry {raft.log.applied} {state.name} is in"
-            message += f" {config_text(raft.membership)}, by the log it is {config_text(expected)}"
-            raise InvariantViolated("members agree on the configuration", message)
+        rule = "members agree on the configuration"
+        text = "after entry {} {} is in {}, by the log it is {}"
+        values = raft.log.applied, state.name, config_text(raft.membership), config_text(expected)
+        self._require(rule, raft.membership == expected, text, *values)
 
     def _on_proposed(self, state: MemberState) -> None:
         """A leader may have proposed a change of membership."""
@@ -457,43 +474,28 @@ class Oracles:
         index, state.pending = raft.pending_change, raft.pending_change
         if not log.compacted_index < index <= log.last_index or log.term_at(index) != raft.term:
             return
-        if log.entry(index).kind is not _CONFIG:
+        if log.entry(index).kind is not EntryKind.CONFIG:
             return
-        what = f"{state.name} proposes a change of membership at {index}"
-        if log.term_at(log.committed) != raft.term:
-            message = f"{what} before it has committed an entry of its own term"
-            raise InvariantViolated("one membership change at a time", message)
-        if index - 1 > log.applied and log.has_config(log.applied, index - 1):
-            raise InvariantViolated(
-                "one membership change at a time", f"{what} before it has applied the one before"
-            )
+        rule = "one membership change at a time"
+        text = "{} proposes a change of membership at {} before it has {}"
+        holds = log.term_at(log.committed) == raft.term
+        self._require(rule, holds, text, state.name, index, "committed an entry of its own term")
+        is_pending = index - 1 > log.applied and log.has_config(log.applied, index - 1)
+        self._require(rule, not is_pending, text, state.name, index, "applied the one before")
 
     def _on_served(self, state: MemberState) -> None:
         raft = state.raft
-        if raft.role is _LEADER and raft.log.term_at(raft.commit) != raft.term:
-            message = f"{state.name} answers a read, and has committed nothing in term {raft.term}"
-            raise InvariantViolated("commits need a current-term entry", message)
+        if raft.role is Role.LEADER:
+            holds = raft.log.term_at(raft.commit) == raft.term
+            text = "{} answers a read, and has committed nothing in term {}"
+            self._require("commits need a current-term entry", holds, text, state.name, raft.term)
         for at_once in state.node.served:
             self.count("read without an entry")
-            if state.raft.role is not _LEADER:
+            if state.raft.role is not Role.LEADER:
                 self.count("read at a follower")
             elif at_once and self._leases:
                 self.count("read within a lease")
-                if self._commit_term > state.raft.term:
-                    message = f"{state.name} answers a read by its lease of term {state.raft.term}"
-                    message += f"; term {self._commit_term} has committed"
-                    raise InvariantViolated("a lease is exclusive", message)
-
-
-def _may_change_state(effects: list[Effect]) -> bool:
-    """Return True if a step may have changed anything: every change has an effect or a record."""
-    for effect in effects:
-        if type(effect) is Send:
-            if effect.frame[TAG_AT] in PROMISE_TAGS:
-                return True
-        elif type(effect) is Reply:
-            if not is_redirect(effect.frame):  # every sixth step only refuses a client
-                return True
-        elif type(effect) is not SetTimer:
-            return True
-    return False
+                holds = self._commit_term <= raft.term
+                text = "{} answers a read by its lease of term {}; term {} has committed"
+                terms = raft.term, self._commit_term
+                self._require("a lease is exclusive", holds, text, state.name, *terms)

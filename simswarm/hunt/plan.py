@@ -292,6 +292,25 @@ Fault = (
 FAULTS: tuple[type[Fault], ...] = get_args(Fault)
 
 
+def raft_id(name: str) -> int:
+    """Return the id of a member: 3 for `m3`."""
+    return int(name[1:])
+
+
+def _delay(fault: Fault) -> Milliseconds:
+    match fault:
+        case Link():
+            return fault.latency + fault.jitter
+        case BadDisk():
+            return fault.slow
+        case Slow():
+            return fault.step
+        case Late():
+            return fault.lateness
+        case _:
+            return 0
+
+
 class Plan(Value, frozen=True):
     """The settings and faults of one run."""
 
@@ -366,7 +385,14 @@ class Plan(Value, frozen=True):
     @property
     def step_limit(self) -> int:
         """The number of steps after which a run counts as endless."""
-        return self.max_steps or 20_000 + 100 * len(self.machines) * (self.fault_phase // self.tick)
+        ticks = (self.fault_phase + self.longest_delay) // self.tick
+        return self.max_steps or 20_000 + 100 * len(self.machines) * ticks
+
+    @property
+    def longest_delay(self) -> Milliseconds:
+        """The longest time by which the faults together can delay a message, write, step or timer.
+        Such a delay outlasts the end of its fault."""
+        return sum(map(_delay, self.faults))
 
     @property
     def majority(self) -> int:
@@ -409,6 +435,11 @@ class Plan(Value, frozen=True):
         _check_choice("reads", self.reads, READS)
         if self.reads == "lease" and not self.check_quorum:
             raise InvalidSpec("hunt: lease reads need check_quorum")
+        if self.outside == "deaf" and not self.check_quorum:
+            raise InvalidSpec(
+                "hunt: outside 'deaf' needs check_quorum: without it a member that sends and"
+                " doesn't hear can keep the others from committing"
+            )
         for fault in self.faults:
             _check_range("at", fault.at, 0, 3_600_000)
             for name in targets(fault):

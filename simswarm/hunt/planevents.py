@@ -227,9 +227,10 @@ def faults_of(event: Event, plan: Plan, at: int) -> tuple[Fault, ...]:
 
 
 def _allow_only(action: BaseModel, *allowed: str) -> None:
-    """Refuse all other keys of an action, so that none is ignored."""
+    """Refuse all other keys of an action that aren't at their defaults, so that none is ignored."""
     for name, value in action:
-        if name in action.model_fields_set and name not in allowed and value is not None:
+        is_default = value in (None, type(action).model_fields[name].default)
+        if name in action.model_fields_set and name not in allowed and not is_default:
             keys = ", ".join(type(action).model_fields[key].alias or key for key in allowed)
             raise Unplayable(f"a hunt doesn't support '{name}' here", f"it has {keys}", name)
 

@@ -13,8 +13,7 @@
       fault_phase: 1500ms
 
 `cluster` and `events` mean the same as in every scenario. `x-hunt` holds the rest: the load, the
-recovery phase and the planted bug. Defaults are left out. Older files list some faults field by
-field under `x-hunt.faults`; they are still read.
+recovery phase and the planted bug. Defaults are left out.
 
 Invariants:
     I1. `read(write(finding))` gives the same run as `finding`.
@@ -39,8 +38,7 @@ from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import MILLISECOND
 from simswarm.base.values import Value, replace
 from simswarm.hunt.mutants import MUTANTS
-from simswarm.hunt.old_names import OLD_FAULTS, OLD_NAMES, OLD_SETTINGS
-from simswarm.hunt.plan import FAULTS, Fault, Plan
+from simswarm.hunt.plan import Fault, Plan
 from simswarm.hunt.planevents import (
     ENDS,
     Timeline,
@@ -55,10 +53,10 @@ from simswarm.hunt.planevents import (
 from simswarm.scenario.grammar.durations import signed_duration
 from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid
 from simswarm.scenario.grammar.quantities import AnyText, Flag, Integer
-from simswarm.scenario.loading.load import read as read_scenario
-from simswarm.scenario.loading.reading import Reading
+from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import as_file, flow
-from simswarm.scenario.model import Event
+from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.model.cluster import Network
 from simswarm.scenario.text.errors import Problem, ScenarioErrors, did_you_mean, sorted_problems
 from simswarm.scenario.text.positions import Path
 from simswarm.scenario.text.translate import Translator
@@ -70,7 +68,7 @@ IN_CLUSTER = ("members", "tick", "election_ticks", "pre_vote", "check_quorum")
 """Fields of a plan that `cluster` holds."""
 SETTABLE = ("managers", "workers", "network", "raft")
 RAFT = ("tick", "election_tick", "pre_vote", "check_quorum")
-SWARM_ONLY = ("stack", "images", "traffic", "nemesis", "expect", "sweep")
+SWARM_ONLY = ("stack", "images", "traffic", "nemesis", "expect", "sweep", "until")
 """Parts of a scenario that managers alone have no use for."""
 
 
@@ -144,26 +142,29 @@ def read(source: str | FilePath, settings: Mapping[str, Any] | None = None) -> F
     Raises:
         ScenarioErrors: it can't be played; with every error there is.
     """
-    finding, problems = _read(source, settings or {})
-    if finding is None or any(problem.is_error for problem in problems):
-        raise ScenarioErrors(sorted_problems(problems))
+    return finding_of(load_scenario(source, settings))
+
+
+def finding_of(scenario: Scenario) -> Finding:
+    """Convert a hunt's scenario to its plan.
+
+    Raises:
+        ScenarioErrors: it can't be played; with every error there is.
+    """
+    reader = _Reader(scenario)
+    finding = reader.finding()
+    if finding is None:
+        raise ScenarioErrors(sorted_problems(reader.problems))
     return finding
 
 
-def check(source: str | FilePath) -> list[Problem]:
+def check(source: str | FilePath, settings: Mapping[str, Any] | None = None) -> list[Problem]:
     """Return every error in a hunt's file."""
-    return sorted_problems(_read(source, {})[1])
-
-
-def _read(
-    source: str | FilePath, settings: Mapping[str, Any]
-) -> tuple[Finding | None, list[Problem]]:
-    reading, problems = read_scenario(source, settings)
-    if reading is None or any(problem.is_error for problem in problems):
-        return None, problems
-    reader = _Reader(reading)
-    finding = reader.finding()
-    return finding, [*problems, *reader.problems]
+    try:
+        read(source, settings)
+    except ScenarioErrors as errors:
+        return list(errors.problems)
+    return []
 
 
 def _milliseconds(value: object) -> int:
@@ -189,60 +190,60 @@ _TYPES: dict[Any, Any] = {int: Integer, bool: Flag, str: AnyText}
 
 
 @cache
-def _model_of(kind: type[Value]) -> type[FrozenModel]:
-    """Return the model of the part of the file that describes a plan or a fault."""
+def _settings_model() -> type[FrozenModel]:
+    """Return the model of the fields of a plan that `x-hunt` holds."""
     fields: dict[str, Any] = {}
-    for field in msgspec.structs.fields(kind):
-        if kind is not Plan or field.name not in ("faults", "seed", *IN_CLUSTER):
-            unit = _UNITS.get(unit_of(kind, field.name))
-            annotation = unit or _TYPES.get(field.type, field.type)
-            fields[field.name] = (annotation, ... if field.required else field.default)
-    return create_model(kind.__name__, __base__=FrozenModel, **fields)
+    for field in msgspec.structs.fields(Plan):
+        if field.name not in ("faults", "seed", *IN_CLUSTER):
+            unit = _UNITS.get(unit_of(Plan, field.name))
+            fields[field.name] = (unit or _TYPES.get(field.type, field.type), field.default)
+    return create_model("Plan", __base__=FrozenModel, **fields)
 
 
 class _Reader:
     """One file being read."""
 
-    def __init__(self, reading: Reading) -> None:
-        self._reading = reading
-        found = reading.data.get(HUNT) if isinstance(reading.data, dict) else None
-        self._hunt: dict[str, Any] = found if isinstance(found, dict) else {}
+    def __init__(self, scenario: Scenario) -> None:
+        self._scenario = scenario
+        self._document = scenario.document
+        self._hunt = scenario.hunt or {}
         self.problems: list[Problem] = []
 
     def finding(self) -> Finding | None:
         """Return the plan with everything else in the file; None if there is an error."""
-        scenario = self._reading.scenario
+        scenario = self._scenario
         self._only_managers()
-        settings = {OLD_SETTINGS.get(name, name): value for name, value in self._hunt.items()}
+        settings = dict(self._hunt)
         violated, mutant = (self._text(settings, name) for name in ("violated", "mutant"))
         if mutant and mutant.upper() not in MUTANTS:
             hint = did_you_mean(mutant.upper(), MUTANTS) or "simswarm hunt --mutant list"
             self._report("E104", f"there is no planted bug '{mutant}'", (HUNT, "mutant"), hint)
-        listed = settings.pop("faults", None)
         plan = self._settings(settings)
         if plan is None:
             return None
-        faults = [*self._events(plan), *self._former_faults(plan, listed)]
+        faults = self._events(plan)
         if self.problems:
             return None
         whole = replace(plan, faults=tuple(sorted(faults, key=attrgetter("at"))))
-        violated = OLD_NAMES.get(violated, violated)
         return Finding(whole, violated, mutant.upper(), scenario.name, scenario.title)
 
     def _report(
         self, code: str, message: str, path: Path, hint: str = "", *, key: bool = False
     ) -> None:
-        self.problems.append(self._reading.document.problem(code, message, path, hint, key=key))
+        self.problems.append(self._document.problem(code, message, path, hint, key=key))
 
     # ── what every scenario has ──────────────────────────────────────────────────────────────
 
     def _only_managers(self) -> None:
-        scenario, cluster = self._reading.scenario, self._reading.scenario.cluster
+        scenario, cluster = self._scenario, self._scenario.cluster
         hint = f"without '{HUNT}' it is a scenario of a whole swarm"
         for key in SWARM_ONLY:
-            if getattr(scenario, key):
+            if getattr(scenario, key) not in (None, (), {}):
                 message = f"a hunt of managers alone has no '{key}'"
                 self._report("E110", message, (key,), hint, key=True)
+        if scenario.x_mutant is not None:
+            message, hint = "a hunt names its planted bug under x-hunt", "x-hunt: {mutant: R07}"
+            self._report("E110", message, ("x-mutant",), hint, key=True)
         if cluster.workers:
             path: Path = ("cluster", "workers")
             self._report("E105", "a hunt is of managers alone", path, "workers: 0")
@@ -254,14 +255,14 @@ class _Reader:
                         "E110", message, ("cluster", *keys, name), _choices(known), key=True
                     )
         network = cluster.network
-        if network.profile not in NETWORKS or len(network.model_fields_set - {"profile"}):
+        if network.profile not in NETWORKS or network != Network(profile=network.profile):
             hint = f"{_choices(NETWORKS)}; links can be made worse by events"
             self._report(
                 "E104", "a hunt doesn't support this network", ("cluster", "network"), hint
             )
 
     def _settings(self, settings: dict[str, Any]) -> Plan | None:
-        scenario = self._reading.scenario
+        scenario = self._scenario
         raft = scenario.cluster.raft
         tick = self._tick(raft.tick)
         profile = scenario.cluster.network.profile
@@ -278,7 +279,7 @@ class _Reader:
             del settings[name]
             hint = "it stands above, under cluster or seed"
             self._report("E101", f"unknown key '{name}'", (HUNT, name), hint, key=True)
-        plan = Plan(**shared | (self._read(Plan, settings, (HUNT,)) or {}))
+        plan = Plan(**shared | self._fields(settings))
         try:
             plan.validate()
         except InvalidSpec as error:
@@ -308,7 +309,7 @@ class _Reader:
 
     def _events(self, plan: Plan) -> list[Fault]:
         timed: list[tuple[int, int, Event]] = []
-        for index, event in enumerate(self._reading.scenario.events):
+        for index, event in enumerate(self._scenario.events):
             try:
                 timed.append((milliseconds(self._time_of(event, ()), "at"), index, event))
             except Unplayable as refusal:
@@ -337,59 +338,22 @@ class _Reader:
         if event.at is not None:
             return event.at
         if event.after is not None and event.after.id not in known:
-            before = self._reading.scenario.event(event.after.id)
+            before = self._scenario.event(event.after.id)
             if before is not None:
                 return self._time_of(before, (*known, event.after.id)) + event.after.delay
         hint = "at: 500ms, or after: ID + 500ms"
         raise Unplayable("in a hunt every event has its exact time", hint)
 
-    def _former_faults(self, plan: Plan, listed: Any) -> list[Fault]:
-        """Read `x-hunt.faults` of older files."""
-        path: Path = (HUNT, "faults")
-        if not isinstance(listed, list | None):
-            self._report("E103", f"expected a list, found {describe(listed)}", path)
-            return []
-        found: list[Fault] = []
-        for index, data in enumerate(listed or []):
-            fault = self._former_fault(data, (*path, index))
-            if fault is not None and self._is_valid(plan, fault, (*path, index)):
-                try:
-                    # by way of its event, so that the file and the run's lock mean the same
-                    event = Event.model_validate(event_of(fault, plan.names))
-                    found += faults_of(event, plan, fault.at)
-                except (Unplayable, ValidationError):
-                    message = f"this fault has no valid effect: {in_words(fault, plan)}"
-                    self._report("E105", message, (*path, index))
-        return found
-
-    def _former_fault(self, data: Any, path: Path) -> Fault | None:
-        if not isinstance(data, dict):
-            message = f"expected keys and values, found {describe(data)}"
-            self._report("E103", message, path, "such as {kind: pause, at: 1s, node: m1, span: 1s}")
-            return None
-        kinds = {str(kind.__struct_config__.tag): kind for kind in FAULTS}
-        tag = data.get("kind")
-        kind = kinds.get(OLD_FAULTS.get(str(tag), str(tag)))
-        if kind is None:
-            message = "a fault needs a kind" if tag is None else f"no kind of fault {tag!r}"
-            hint = did_you_mean(str(tag), kinds) or _choices(tuple(kinds))
-            self._report("E104", message, (*path, "kind") if tag is not None else path, hint)
-            return None
-        rest = {name: value for name, value in data.items() if name != "kind"}
-        if rest.get("on") == "stand":
-            rest["on"] = "campaign"  # the event's former name
-        values = self._read(kind, rest, path)
-        return None if values is None else kind(**values)
-
-    def _read(self, kind: type[Value], data: Any, path: Path) -> dict[str, Any] | None:
-        """Return the fields of a plan or a fault; None if there are errors, which are reported."""
-        model = _model_of(kind)
+    def _fields(self, settings: dict[str, Any]) -> dict[str, Any]:
+        """Return the fields of a plan that `x-hunt` sets; none if there are errors, which are
+        reported."""
+        model = _settings_model()
         try:
-            return model.model_validate(data).model_dump(exclude_unset=True)
+            return model.model_validate(settings).model_dump(exclude_unset=True)
         except ValidationError as error:
-            translator = Translator(self._reading.document, path, model, data)
+            translator = Translator(self._document, (HUNT,), model, settings)
             self.problems += translator.problems(error)
-            return None
+            return {}
 
     def _is_valid(self, plan: Plan, fault: Fault, path: Path) -> bool:
         try:

@@ -14,7 +14,8 @@ hold at the same time. Where messages travel as datagrams, they must hold again 
 of whose messages half are lost.
 
 Invariants:
-    I1. The time limit allows for several split elections.
+    I1. The time limit allows for several split elections. It begins when a message, write, step or
+        timer that a fault has delayed can't be under way any more.
 
 Source: raft-and-faults catalogue of liveness properties V1 to V7; TigerBeetle's liveness mode.
 Not here: the choice of the core, and the faults that go on outside it (`nemesis.py`).
@@ -27,12 +28,12 @@ from dataclasses import dataclass
 
 from simswarm.base.time import MILLISECOND, SECOND
 from simswarm.hunt.clients import Clients
-from simswarm.hunt.found import InvariantViolated
+from simswarm.hunt.found import Checks, InvariantViolated
 from simswarm.hunt.kv_state_machine import Command, Done
 from simswarm.hunt.member_inspector import leader_of
 from simswarm.hunt.node import HuntNode
 from simswarm.hunt.operator import Operator
-from simswarm.hunt.plan import Plan
+from simswarm.hunt.plan import Plan, raft_id
 from simswarm.raft import ProgressState
 from simswarm.raft import membership as members
 from simswarm.raft.membership import add_voter
@@ -48,7 +49,16 @@ SETTLE_TIMEOUTS, STABLE_TIMEOUTS = 2, 2
 """Maximum election timeouts until old faults have no effect, and for which the leader must last."""
 _CHECK_INTERVAL = 50 * MILLISECOND
 _HALF_LOST = LinkFault(loss=500_000)
-_REPLICATE = ProgressState.REPLICATE
+_CONDITIONS = (
+    "a leader is elected",
+    "progress",
+    "leadership transfers end",
+    "joint configurations end",
+    "members catch up",
+    "learners are promoted",
+    "no follower is stuck",
+)
+RECOVERY_RULES = (*_CONDITIONS, "a stable leader")
 
 
 @dataclass(eq=False, repr=False)
@@ -60,6 +70,7 @@ class Recovery:
     clients: Clients
     operator: Operator
     core: tuple[str, ...]
+    checks: Checks
     inside: bool = True
     """True to inspect the members' state; otherwise only answers to clients count."""
 
@@ -70,7 +81,7 @@ class Recovery:
 
     def recover(self) -> None:
         """Wait for all conditions but a stable leader; raise `InvariantViolated` at the limit."""
-        deadline = self.world.now + self.bound
+        deadline = self.world.now + self.plan.longest_delay * MILLISECOND + self.bound
         probe = Probe(self.world, self.clients, self.core, Command(0, 1, "write", "probe", "x"))
         self.world.run(self.world.now + _CHECK_INTERVAL)
         self._wait(probe, deadline, 0, "the healing")
@@ -82,6 +93,7 @@ class Recovery:
         while unmet := self._first_unmet(probe):
             if world.now >= deadline:
                 invariant, reason = unmet
+                self.checks.count(invariant)
                 raise InvariantViolated(
                     invariant, f"{reason} {self.bound // SECOND} s after {since}"
                 )
@@ -89,6 +101,7 @@ class Recovery:
                 next_request = world.now + self.clients.timeout
                 self._request_changes()
             world.run(world.now + _CHECK_INTERVAL)
+        self.checks.count(*(_CONDITIONS if self.inside else ("progress",)))
 
     def _first_unmet(self, probe: Probe) -> tuple[str, str] | None:
         """Return the first condition that is not met, and the reason."""
@@ -115,10 +128,10 @@ class Recovery:
         if waiting := [name for name in inside if name in learners]:
             return ("learners are promoted", f"{waiting[0]} still has no vote")
         for name in inside:
-            seen = raft.progress.get(int(name[1:]))
+            seen = raft.progress.get(raft_id(name))
             if name == f"m{raft.id}" or seen is None:
                 continue
-            if seen.state is not _REPLICATE and seen.match < raft.last_index:
+            if seen.state is not ProgressState.REPLICATE and seen.match < raft.last_index:
                 return ("no follower is stuck", f"{name} is sent nothing")
         return None
 
@@ -170,6 +183,7 @@ class Recovery:
         world = self.world
         world.run(world.now + SETTLE_TIMEOUTS * self.plan.max_election_timeout * MILLISECOND)
         until = world.now + self.bound
+        self.checks.count("a leader is elected")
         while world.now < until:
             leader = self._node(leader_of(world))
             if leader is not None and all(self._follows(name, leader) for name in self.core):
@@ -179,7 +193,7 @@ class Recovery:
 
     def _follows(self, name: str, leader: HuntNode) -> bool:
         raft, node = leader.raw.raft, self._node(name)
-        if int(name[1:]) not in members.member_ids(raft.membership):
+        if raft_id(name) not in members.member_ids(raft.membership):
             return True
         return node is not None and (node.raw.raft.term, node.raw.raft.leader) == (
             raft.term,
@@ -187,13 +201,14 @@ class Recovery:
         )
 
     def stay_stable(self) -> None:
-        """Check that an undisturbed leader stays. The connections are new, so that messages delayed
-        by earlier faults don't matter.
+        """Check that an undisturbed leader stays. The caller has dropped the messages that earlier
+        faults delayed (`Nemesis.drop_delayed_messages`).
 
         Raises:
             InvariantViolated: it doesn't.
         """
         window = STABLE_TIMEOUTS * self.plan.max_election_timeout * MILLISECOND
+        self.checks.count("a stable leader")
         check_stable(self.world, self._leads, window)
 
     def _leads(self) -> tuple[str, int]:

@@ -38,7 +38,6 @@ from simswarm.raft.messages import Membership
 from simswarm.raft.sessions import Session, SessionSnapshot
 from simswarm.sim.driver import Host
 
-_NORMAL = EntryKind.NORMAL
 EntryEffect = tuple[str, str | None, object]
 """The effect of an entry: its register, the new value, and the output."""
 NOTHING: EntryEffect = ("", None, None)
@@ -92,7 +91,7 @@ class Reference:
         """Apply an entry for the first time."""
         assert entry.index == len(self.effects)
         effect = NOTHING
-        if entry.kind is not _NORMAL:
+        if entry.kind is not EntryKind.NORMAL:
             self._reconfigure(entry)
         elif entry.data:
             effect = self._command(entry.index, decode_command(entry.data))

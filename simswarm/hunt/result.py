@@ -1,4 +1,4 @@
-"""Gives a hunt's run the same result, bundle and story as every other run.
+"""Gives a hunt's run the same result and bundle as every other run.
 
     held -> pass    violated -> fail    not recoverable, unknown -> undecided
 
@@ -14,60 +14,21 @@ Not here: playing (`run.py`), files (`planfile.py`), printing (`cli/`).
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from simswarm import __version__
-from simswarm.base.trace import TraceRecord
 from simswarm.check.invariant import Invariant
 from simswarm.hunt.mutants import planted
-from simswarm.hunt.mutants.patch import LIVENESS
-from simswarm.hunt.planfile import Finding, write
+from simswarm.hunt.planfile import Finding, finding_of, write
 from simswarm.hunt.run import HELD, NOT_RECOVERABLE, UNKNOWN, VIOLATED, Outcome, play
 from simswarm.runner.expectations.checker import Verdict
 from simswarm.runner.results.result import CARD, ENGINE, Json, invariant_json, leader_changes_json
 from simswarm.runner.results.run import Run
 from simswarm.runner.state.ground_truth import GroundTruth
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.model import Scenario
 from simswarm.sim.recorder import trace_digest
 from simswarm.viewer import Recording
-
-
-def story(outcome: Outcome, last: int = 30) -> Iterator[str]:
-    """Yield the story, one sentence per line."""
-    lines = [line for record in outcome.records if (line := _line(record))]
-    if len(lines) > last:
-        yield f"  … {len(lines) - last} earlier lines"
-    yield from lines[-last:]
-
-
-def _line(record: TraceRecord) -> str:
-    fields = dict(record.fields)
-    at = f"  {record.t / 1e9:8.3f}s  {record.node:<4}"
-    match record.kind:
-        case "raft.role" if fields["role"] == "leader":
-            return f"{at}wins term {fields['term']}"
-        case "process.crash":
-            why = fields.get("reason") or f"loses {fields.get('lose')}"
-            return f"{at}down: {why}"
-        case "process.restart" | "process.pause" | "process.resume":
-            return f"{at}{record.kind.removeprefix('process.')}"
-        case "network.partition":
-            return f"{at}partition {' | '.join(_texts(fields.get('groups')))}"
-        case "network.link":
-            sources, targets = _texts(fields.get("sources")), _texts(fields.get("targets"))
-            return f"{at}link {' '.join(sources)} to {' '.join(targets)}"
-        case "network.heal":
-            return f"{at}heal"
-        case "disk.fault" | "clock.fault" | "network.reset" | "process.slow" | "process.late":
-            return f"{at}{record.kind}"
-        case _:
-            return ""
-
-
-def _texts(value: object) -> list[str]:
-    return [str(item) for item in value] if isinstance(value, tuple) else []
-
 
 VERDICTS: dict[str, Verdict] = {
     HELD: "pass",
@@ -81,37 +42,25 @@ WHY_UNDECIDED = {
 }
 
 
-INVARIANTS = (
-    *("election safety", "log matching", "leader completeness", "state machine safety"),
-    *("durable before acknowledged", "one vote per term", "terms never decrease"),
-    *("durable data is read back", "elected by a majority", "leader append-only"),
-    *("log indexes never decrease", "committed entries are durable", "durable index is correct"),
-    *("commits need a current-term entry", "follower progress is correct", "exactly once"),
-    *("applied entries match the log", "members agree on the configuration", "quorums overlap"),
-    *("one membership change at a time", "snapshots match the log", "a lease is exclusive"),
-    *("no conflict with committed entries", "linearizable", "reads see acknowledged writes"),
-    *("only voters start elections", "only elected leaders are followed"),
-    *("entries come from leaders", "snapshots retain later entries"),
-    *LIVENESS,
-)
-"""The checks of every hunt, by the names that `oracles.py`, `clients.py` and `recovery.py` use."""
-
-
 class HuntRun(Run):
     """The result of one hunt, with its trace."""
 
-    def __init__(self, finding: Finding, outcome: Outcome, wall_seconds: float) -> None:
+    def __init__(
+        self, scenario: Scenario, finding: Finding, outcome: Outcome, wall_seconds: float
+    ) -> None:
         self.finding = finding
         self.outcome = outcome
         invariants = _invariants(outcome)
-        # a hunt's plan has its seed, and ends by itself
-        scenario, seed = load_scenario(write(finding)), finding.plan.seed
         result = _result(finding, outcome, invariants, wall_seconds)
-        super().__init__(scenario, seed, None, result, outcome.records, invariants)
-
-    def story(self) -> list[str]:
-        """The story, a line a sentence."""
-        return list(story(self.outcome))
+        super().__init__(
+            scenario,
+            finding.plan.seed,
+            None,
+            result,
+            outcome.records,
+            invariants,
+            checkpoints=outcome.checkpoints,
+        )
 
     def recording(self) -> Recording:
         """Play the hunt again to record every message, and return the data for its page."""
@@ -129,15 +78,26 @@ class HuntRun(Run):
         return WHY_UNDECIDED.get(self.outcome.verdict, "")
 
 
-def perform(finding: Finding) -> HuntRun:
-    """Play a hunt with everything recorded, its planted bug in place.
+def perform(
+    scenario: Scenario, seed: int | None = None, record_steps: tuple[int, int] | None = None
+) -> HuntRun:
+    """Play a hunt with everything recorded. Its planted bug acts on the whole process meanwhile.
 
-    It acts on the whole process while it plays.
+    Args:
+        scenario: A scenario with `hunt`.
+        seed: Instead of the scenario's own.
+        record_steps: The first and last step to describe, for finding a difference.
+
+    Raises:
+        ScenarioErrors: it can't be played; with every error there is.
     """
+    if seed is not None:
+        scenario = scenario.model_copy(update={"seed": seed})
+    finding = finding_of(scenario)
     began = time.perf_counter()
     with planted(finding.mutant):
-        outcome = play(finding.plan, keep_trace=True)
-    return HuntRun(finding, outcome, time.perf_counter() - began)
+        outcome = play(finding.plan, keep_trace=True, record_steps=record_steps)
+    return HuntRun(scenario, finding, outcome, time.perf_counter() - began)
 
 
 # ── the result ───────────────────────────────────────────────────────────────────────────────
@@ -178,7 +138,7 @@ def _result(
         "raft": {
             "leader": leader if leader and nodes[leader]["up"] else None,
             "term": changes[-1]["term"] if changes else 0,
-            "members": list(finding.plan.names),
+            "members": list(outcome.members),
             "leader_changes": changes,
         },
         "hunt": {
@@ -206,19 +166,20 @@ def _warnings(finding: Finding, outcome: Outcome) -> list[str]:
 
 
 def _invariants(outcome: Outcome) -> list[Invariant]:
-    """Return all checks of a hunt, and the violated one if it isn't among them."""
-    names = dict.fromkeys(INVARIANTS)
+    """Return the invariants of a hunt with the number of their checks."""
+    counts = dict(outcome.checked)
     if outcome.violated:
-        names[outcome.invariant] = None
+        # an exception in a member is no check that anybody counts
+        counts[outcome.invariant] = counts.get(outcome.invariant) or 1
     answered = outcome.wrong_answer.end if outcome.wrong_answer else None
-    found = []
-    for name in names:
-        invariant = Invariant(name, lambda: int(answered or outcome.at))
-        invariant.checked = outcome.steps
-        if outcome.violated and name == outcome.invariant:
-            invariant.fail(outcome.message)
-        found.append(invariant)
-    return found
+    found = {name: Invariant(name, lambda: int(answered or outcome.at)) for name in counts}
+    for name, invariant in found.items():
+        invariant.checked = counts[name]
+    if outcome.violated:
+        found[outcome.invariant].fail(outcome.message)
+    elif outcome.verdict == UNKNOWN:
+        found["linearizable"].stopped = "its search reached the limit"
+    return list(found.values())
 
 
 def _nodes(names: Iterable[str], truth: GroundTruth, leader: str | None) -> Json:

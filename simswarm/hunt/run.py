@@ -20,7 +20,7 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Literal
 
@@ -30,19 +30,26 @@ from simswarm.base.trace import TraceRecord
 from simswarm.check.history import Operation
 from simswarm.check.raft_rules import is_quorum
 from simswarm.hunt.clients import Clients
-from simswarm.hunt.found import InvariantViolated
+from simswarm.hunt.found import Checks, InvariantViolated
 from simswarm.hunt.kv_state_machine import decode_answer
 from simswarm.hunt.nemesis import Nemesis
 from simswarm.hunt.node import HuntNode, MemberBooter, members_of
 from simswarm.hunt.oracles import Oracles
-from simswarm.hunt.plan import Plan
-from simswarm.hunt.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY, Recovery, read_all
+from simswarm.hunt.plan import Plan, raft_id
+from simswarm.hunt.recovery import (
+    RECOVERY_RULES,
+    RECOVERY_TIMEOUTS,
+    STREAM_RECOVERY,
+    Recovery,
+    read_all,
+)
 from simswarm.hunt.reference import MembershipTracker
 from simswarm.hunt.watchdog import watchdog
 from simswarm.model.config import NodeConfig, RaftSettings
 from simswarm.model.specs import NodeRole
 from simswarm.raft import membership as members
 from simswarm.raft.messages import Membership
+from simswarm.sim.digest import Checkpoint, StepRecord
 from simswarm.sim.distributions import Quantiles
 from simswarm.sim.driver import Boot
 from simswarm.sim.network.profiles import LinkProfile, Profile, lan, perfect
@@ -77,6 +84,13 @@ class Outcome:
     """The trace, if it was requested."""
     wrong_answer: Operation | None = None
     """The operation that shows a violation of the clients' history, which is checked at the end."""
+    checked: dict[str, int] = field(default_factory=dict)
+    """The number of times that each invariant was checked."""
+    members: tuple[str, ...] = ()
+    """The members by the last configuration that was applied."""
+    checkpoints: tuple[Checkpoint, ...] = ()
+    recorded_steps: tuple[StepRecord, ...] = ()
+    """Descriptions of the steps that were requested."""
 
     @property
     def violated(self) -> bool:
@@ -91,9 +105,20 @@ def play(
     oracles: OracleSet = "all",
     digest: bool = True,
     level: Level = "normal",
+    record_steps: tuple[int, int] | None = None,
 ) -> Outcome:
-    """Play a plan. `digest`: compute the digest of the run; `level`: that of the trace."""
-    return _Hunt(plan, oracles, digest=digest, level=level).outcome(keep_trace=keep_trace)
+    """Play a plan.
+
+    Args:
+        plan: The settings and faults.
+        keep_trace: Return the trace, too.
+        oracles: The checks to use.
+        digest: Compute the digest of the run.
+        level: The level of the trace.
+        record_steps: The first and last step to describe, for finding a difference.
+    """
+    hunt = _Hunt(plan, oracles, digest=digest, level=level, record_steps=record_steps)
+    return hunt.outcome(keep_trace=keep_trace)
 
 
 class Trial:
@@ -103,7 +128,13 @@ class Trial:
     clients: Clients
 
     def __init__(
-        self, plan: Plan, boot: Boot, *, digest: bool = True, level: Level = "normal"
+        self,
+        plan: Plan,
+        boot: Boot,
+        *,
+        digest: bool = True,
+        level: Level = "normal",
+        record_steps: tuple[int, int] | None = None,
     ) -> None:
         """`boot`: boots a member from its disk."""
         self.plan = plan
@@ -114,6 +145,7 @@ class Trial:
             boot=boot,
             answers=decode_answer,
             hashes=digest,
+            record_steps=record_steps,
         )
         self.world.mark_origin()
 
@@ -186,10 +218,21 @@ def network(name: str) -> Profile:
 class _Hunt(Trial):
     """One run."""
 
-    def __init__(self, plan: Plan, watch: OracleSet, *, digest: bool, level: Level) -> None:
+    def __init__(
+        self,
+        plan: Plan,
+        watch: OracleSet,
+        *,
+        digest: bool,
+        level: Level,
+        record_steps: tuple[int, int] | None,
+    ) -> None:
         self.watch = watch
+        self._recovery_checks = Checks(*RECOVERY_RULES)
         self._members = MemberBooter(plan)
-        super().__init__(plan, self._members.boot, digest=digest, level=level)
+        super().__init__(
+            plan, self._members.boot, digest=digest, level=level, record_steps=record_steps
+        )
         world = self.world
         self.nemesis = Nemesis(world, plan, members=self._members)
         self.oracles: Oracles | MembershipTracker = MembershipTracker(plan)
@@ -204,6 +247,19 @@ class _Hunt(Trial):
         self.clients.checks_indexes = watch == "all"
         if watch == "all":
             self.clients.committed = lambda: self.oracles.reference.index
+
+    def outcome(self, *, keep_trace: bool = False) -> Outcome:
+        """Play the plan to its end, or to the first violation."""
+        outcome = super().outcome(keep_trace=keep_trace)
+        checked = self.oracles.checked if isinstance(self.oracles, Oracles) else {}
+        _, config = self.oracles.reference.configs[-1]
+        return replace(
+            outcome,
+            checked=checked | self.clients.checks.counts | self._recovery_checks.counts,
+            members=tuple(f"m{id}" for id in sorted(members.member_ids(config))),
+            checkpoints=tuple(self.world.checkpoints),
+            recorded_steps=tuple(self.world.recorded_steps),
+        )
 
     def play(self) -> str:
         """Run the phase with faults and the recovery; return the verdict."""
@@ -228,13 +284,15 @@ class _Hunt(Trial):
             return UNKNOWN if not clients.judge() else NOT_RECOVERABLE
         inside = self.watch == "all"
         operator = self.nemesis.operator
-        recovery = Recovery(world, plan, clients, operator, core, inside=inside)
+        recovery = Recovery(
+            world, plan, clients, operator, core, self._recovery_checks, inside=inside
+        )
         recovery.recover()
         read_all(world, clients, core)
         if inside and plan.transport == "datagram":
             recovery.write_with_loss()
         if plan.stable and inside and plan.network != LOSSY:
-            self.nemesis.reconnect()
+            self.nemesis.drop_delayed_messages()
             back = self.nemesis.reconnect_outsiders()
             recovery.await_leader()
             if back and not self.nemesis.isolate_from_leader():
@@ -274,7 +332,7 @@ class _Hunt(Trial):
         configs = list(self._configs())
         # a member that knows of its removal helps nobody any more
         still = {id for config in configs[1:] for id in members.member_ids(config)}
-        ids = [id for name in core if (id := int(name[1:])) in still]
+        ids = [id for name in core if (id := raft_id(name)) in still]
         return all(is_quorum(config, ids) for config in configs)
 
     def _configs(self) -> Iterator[Membership]:

@@ -14,7 +14,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 
-from simswarm.hunt.found import InvariantViolated
+from simswarm.hunt.found import Checks, InvariantViolated
 from simswarm.hunt.plan import Plan
 from simswarm.sim.world import World
 
@@ -31,7 +31,8 @@ MAX_PENDING = 20_000
 class WorkLimit:
     """Limits the number of steps and of pending events in one run."""
 
-    def __init__(self, plan: Plan, world: World) -> None:
+    def __init__(self, plan: Plan, world: World, checks: Checks) -> None:
+        self._checks = checks
         self._world = world
         self._limit = plan.step_limit
         self._extra_steps = 4 if plan.transport == "datagram" else 0
@@ -48,6 +49,7 @@ class WorkLimit:
         Raises:
             InvariantViolated: a limit is exceeded.
         """
+        self._checks.count("no endless loop")
         if steps > self._limit + self._extra_steps * committed**2:
             raise InvariantViolated("no endless loop", f"{steps} steps, and no end in sight")
         if (under_way := self._world.env.waiting) > MAX_PENDING:

@@ -78,21 +78,9 @@ _LAZY_MODULES = {
     "plans": "simswarm.lab.strategies",
 }
 """Names that are loaded on first use: the process of a hand-in doesn't need the simulator."""
-_FORMER_NAMES = {
-    "Ask": "Request",
-    "Catch": "Counterexample",
-    "Elsewhere": "NotLeader",
-    "Given": "Input",
-    "Strike": "CrashOnEvent",
-    "Wanted": "Effect",
-    "make_small": "shrink",
-}
-"""Names that programs written for earlier versions still use."""
 
 
 def __getattr__(name: str) -> Any:
-    if name in _FORMER_NAMES:
-        return getattr(importlib.import_module(__name__), _FORMER_NAMES[name])
     if name in _LAZY_MODULES:
         return getattr(importlib.import_module(_LAZY_MODULES[name]), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

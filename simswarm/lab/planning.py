@@ -33,6 +33,7 @@ from simswarm.hunt.plan import (
     Replay,
     Reset,
     Slow,
+    raft_id,
 )
 from simswarm.hunt.planfile import in_words, read
 from simswarm.lab.sequences import SEQUENCES, SEQUENCES_FOR_ONE
@@ -82,7 +83,7 @@ def fit(plan: Plan, options: PlanOptions) -> Plan:
         )
         raise InvalidSpec(f"lab: {text}")
     known = tuple(f"m{number}" for number in range(1, members + 1))
-    others = {name: known[int(name[1:]) % members] for name in plan.machines[members:]}
+    others = {name: known[raft_id(name) % members] for name in plan.machines[members:]}
     scale = options.max_election_timeout, plan.max_election_timeout
     fitted = [_fitted(fault, others, scale, members) for fault in plan.faults]
     outside = "cut" if plan.outside == "deaf" and not options.stable_leader else plan.outside

@@ -50,8 +50,6 @@ WORKERS = 4
 _TEMPORARY = "%new"
 """No stored name ends with this: in a quoted name, `%` is followed by two hex digits."""
 _LOCK = "%lock"
-_OLD_NAMES = {"seat": "membership"}
-"""Files that earlier versions have written under another name."""
 
 
 OnWritten = Callable[[Write, str | None], None]
@@ -105,9 +103,6 @@ class LiveDisk:
                 path.unlink()  # From a REPLACE that never completed.
                 continue
             name = unquote(path.name)
-            if name in _OLD_NAMES:
-                name = _OLD_NAMES[name]
-                path = path.rename(self._folder / name)
             contents[name] = path.read_bytes()
             self._cut_tail(path, contents[name])
         return contents

@@ -61,13 +61,23 @@ class Line:
     alarm: bool = False
     without_outcome: str = ""
     """The sentence for a reader who predicts, if `text` gives away what comes later."""
+    digits: int = 1
+    """The number of decimal places of its time."""
+
+    @property
+    def time(self) -> str:
+        """The time in seconds, padded for a column."""
+        return f"{self.t / 1e9:7.{self.digits}f}s"
 
 
 class Story:
     """Converts records to sentences, one after the other."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, raft_alone: bool = False) -> None:
+        """`raft_alone`: the records are those of a hunt, which has no swarm and no tasks, and in
+        which milliseconds matter."""
         self.lines: list[Line] = []
+        self._raft_alone = raft_alone
         self._services = ServiceTelling(self._say)
         self._secrets = SecretTelling(self._open_line)
         self._data = LeftDataFinder()
@@ -83,7 +93,7 @@ class Story:
         self._managers: dict[str, None] = {}
         self._dropped: dict[str, set[str]] = {}
         """Node → the nodes that have dropped it from their gossip group."""
-        self._up = False
+        self._up = raft_alone
         self._told: dict[str, int] = {}
         self._indexes: dict[int, None] = {}
         """The last `RECENT` entries with changes."""
@@ -182,7 +192,13 @@ class Story:
         """Tell what is pending at the end of the run."""
         self._services.close()
         if self._lost is not None:
-            self._lost.text = "no leader from here on: nothing can be scheduled"
+            self._lost.text = self._no_leader(" from here on", "nothing can be scheduled")
+        if self._raft_alone:
+            for line in self.lines:
+                line.digits = 3
+
+    def _no_leader(self, how_long: str, consequence: str = _LEADERLESS) -> str:
+        return f"no leader{how_long}" + ("" if self._raft_alone else f": {consequence}")
 
     def _say(self, t: Instant, text: str, event: str | None = None) -> None:
         """Add a line in order of time. `event`: the event that caused it; empty if there was none;
@@ -281,7 +297,7 @@ class Story:
         if role == "leader":
             if self._lost is not None:
                 gap = record.t - self._lost.t
-                self._lost.text = f"no leader for {span(gap)}: {_LEADERLESS}"
+                self._lost.text = self._no_leader(f" for {span(gap)}")
                 self._lost = None
             again = " again" if node == self._leader else ""
             self._say(record.t, f"{node} is leader{again}, term {record.get('term')}")
@@ -297,7 +313,7 @@ class Story:
     def _lose_leader(self, t: Instant) -> None:
         self._leader = ""
         if self._lost is None:
-            self._lost = Line(t, "", alarm=True, without_outcome=f"no leader: {_LEADERLESS}")
+            self._lost = Line(t, "", alarm=True, without_outcome=self._no_leader(""))
             self.lines.append(self._lost)
 
     # ── processes, network, nodes ────────────────────────────────────────────────────────────
@@ -357,7 +373,8 @@ class Story:
             self._members[subject] = None
         else:
             self._members.pop(subject, None)
-        if self._up:
+        is_founder = self._raft_alone and record.t == 0
+        if self._up and not is_founder:
             count = len(self._members)
             who = f"{count} manager{'' if count == 1 else 's'}"
             what = f"joins the Raft group: {who}" if joins else f"leaves the Raft group: {who} left"
@@ -497,6 +514,11 @@ def _partition_words(record: TraceRecord) -> str:
     return f"{what}: {' | '.join(sides)}"
 
 
+def _reset_words(record: TraceRecord) -> str:
+    ends = " and ".join(record.get("targets", ()))
+    return f"the connections between {ends} break" if record.get("count") else ""
+
+
 def _routes_words(record: TraceRecord) -> str:
     sides = " | ".join(record.get("groups")).replace(",", " ")
     return f"no route is left between: {sides}" if sides else ""
@@ -536,6 +558,7 @@ SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
     "switch.crash": lambda record: f"the switch {record.get('targets')[0]} loses power",
     "switch.restart": lambda record: f"the switch {record.get('targets')[0]} is back",
     "network.heal": lambda record: "the network heals",
+    "network.reset": _reset_words,
     "node.role": _role_words,
     "node.removed": lambda record: f"{record.get('subject')} is removed from the swarm",
     "node.left": lambda record: f"{record.node} has left the swarm, which isn't told",

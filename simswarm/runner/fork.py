@@ -12,6 +12,7 @@ from typing import Any
 from simswarm.base.errors import ScenarioError
 from simswarm.base.time import Duration, format_duration
 from simswarm.runner.faults import expand
+from simswarm.runner.runner import require_swarm
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Event, Scenario
@@ -33,6 +34,7 @@ def forked(
     Raises:
         ScenarioError: an event is invalid.
     """
+    require_swarm(scenario, scenario.x_mutant)
     if not events:
         return scenario
     scenario = expand(scenario, scenario.seed if seed is None else seed)

@@ -15,15 +15,13 @@ Not here: reading files (`load.py`), saving runs (`results/`), showing them (`cl
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
-from pathlib import Path
-from typing import Any
 
 from simswarm import __version__
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import ScenarioError
-from simswarm.base.time import SECOND, Duration, Instant, Span, duration_argument
+from simswarm.base.time import SECOND, Duration, Instant
 from simswarm.check.invariant import Invariant
 from simswarm.dockercli import Done
 from simswarm.dockercli.deploy import deploy
@@ -50,9 +48,7 @@ from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
-from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.shipped import find_scenario
 from simswarm.sim.external_cas import SimulatedCA
 from simswarm.sim.machine.plugins import SecretDriver, VolumePlugin
 from simswarm.sim.recorder import trace_digest
@@ -73,6 +69,28 @@ Progress = Callable[[Instant, Instant], None]
 """Called with the simulated time so far and the expected end."""
 
 
+def require_swarm(scenario: Scenario, planted: str | None = None) -> None:
+    """Check that `ScenarioRunner` would run a scenario as its file says.
+
+    Args:
+        scenario: The scenario.
+        planted: The bug that the caller has planted.
+
+    Raises:
+        ScenarioError: the scenario is a hunt, or names a bug that isn't planted.
+    """
+    name, commands = scenario.file or scenario.name, "simswarm run, replay, view and shrink"
+    if scenario.hunt is not None:
+        raise ScenarioError(
+            f"{name} is a hunt of managers alone (x-hunt), and this needs a whole swarm; "
+            f"{commands} take hunts"
+        )
+    if scenario.x_mutant not in (None, planted):
+        raise ScenarioError(
+            f"{name} has a planted bug (x-mutant), which this can't plant; {commands} can"
+        )
+
+
 class ScenarioRunner:
     """Runs one scenario: `form`, then `play` or `advance`, then `finish`."""
 
@@ -87,6 +105,7 @@ class ScenarioRunner:
         world: World | None = None,
         digest: bool = True,
         hashes_trace: bool = True,
+        planted: str | None = None,
     ) -> None:
         """Prepare a run.
 
@@ -96,7 +115,12 @@ class ScenarioRunner:
             world: Use this world instead of a new simulated one.
             digest: False saves the time for computing digests.
             hashes_trace: False leaves only `trace_digest` empty.
+            planted: The bug that the caller has planted.
+
+        Raises:
+            ScenarioError: the scenario is a hunt, or names a bug that isn't planted.
         """
+        require_swarm(scenario, planted)
         self.seed = scenario.seed if seed is None else seed
         scenario = expand(scenario, self.seed)
         if (scenario.traffic or asks_about_gossip(scenario)) and not scenario.cluster.gossip:
@@ -362,6 +386,7 @@ def play(
     until: Duration | None = None,
     views: bool = False,
     digest: bool = True,
+    planted: str | None = None,
 ) -> Run:
     """Run a scenario from beginning to end.
 
@@ -371,37 +396,11 @@ def play(
         until: Where to end, instead of the scenario's own end.
         views: Keep summaries of state, for a bundle.
         digest: False saves the time for computing digests.
+        planted: The bug that the caller has planted.
     """
-    return ScenarioRunner(scenario, seed=seed, until=until, views=views, digest=digest).run()
-
-
-def run(
-    source: str | Path | Scenario,
-    seed: int | None = None,
-    set: Mapping[str, Any] | None = None,
-    *,
-    until: Span | None = None,
-) -> Run:
-    """Run a scenario once.
-
-    Args:
-        source: A file, the name of a shipped scenario, the text of a scenario (more than one
-            line), or one that was read already.
-        seed: Instead of the scenario's own.
-        set: Values to put in place of the file's, by path: `{"cluster.managers": 5}`.
-        until: Where to end, instead of the scenario's own end.
-
-    Raises:
-        ScenarioError: the scenario is invalid; the exception lists all errors.
-    """
-    if isinstance(source, Scenario):
-        scenario = source
-    elif isinstance(source, str) and "\n" in source:
-        scenario = load_scenario(source, set, runnable=True)
-    else:
-        scenario = load_scenario(find_scenario(str(source)), set, runnable=True)
-    end = None if until is None else duration_argument(until)
-    return play(scenario, seed=seed, until=end, views=True)
+    return ScenarioRunner(
+        scenario, seed=seed, until=until, views=views, digest=digest, planted=planted
+    ).run()
 
 
 def external_ca_lookup(committed: CommittedState) -> Callable[[str], SimulatedCA | None]:

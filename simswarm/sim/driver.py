@@ -147,14 +147,6 @@ class _DelayedEffects(NamedTuple):
 _Item = _UnreadFrame | Timer | Input
 
 
-def _is_crash_point(effect: Effect) -> bool:
-    """True if `crash_at_effect` counts this effect.
-
-    The record of a new term doesn't count: saved counterexamples number their effects without it.
-    """
-    return type(effect) is not Observe or dict(effect.fields).get("previous_term") is None
-
-
 class Host:
     """One machine: its node (while it is up), disk, clock, engine and network port."""
 
@@ -418,12 +410,11 @@ class Host:
     def _perform_until_crash(self, effects: list[Effect], count: int, lose: Lose) -> None:
         """Perform effects up to the one before which the node crashes."""
         self._pending_crash = None
-        points = [number for number, effect in enumerate(effects) if _is_crash_point(effect)]
-        self._perform(effects if len(points) < count else effects[: points[count - 1]])
+        self._perform(effects[: count - 1])
         if self.node is None:
             return  # The node halted by itself before that.
-        if len(points) < count:
-            self._pending_crash = (count - len(points), lose)
+        if len(effects) < count:
+            self._pending_crash = (count - len(effects), lose)
             return
         self._record_and_crash(lose, "")
 

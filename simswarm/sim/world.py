@@ -268,6 +268,10 @@ class World(BaseWorld[Host]):
         self.observe("", "network.reset", targets=targets, half_open=half_open, count=count)
         return count
 
+    def drop_datagrams(self) -> None:
+        """Lose all datagrams that are under way."""
+        self._shared.network.drop_datagrams()
+
     def overlay_link(self, source: str, target: str) -> Link:
         """Return the link from one node to another for the requests of containers."""
         ports = self.host(source).port, self.host(target).port

@@ -148,6 +148,5 @@ def _lines_of(run: Run) -> Iterator[str]:
             yield f"fail  {invariant.name}: {violation}"
         if invariant.stopped:
             yield f"undecided  {invariant.name}: its checker stopped ({invariant.stopped})"
-    why: str = getattr(run, "why_undecided", "")
-    if why:
-        yield f"undecided  {why}"
+    if run.why_undecided:
+        yield f"undecided  {run.why_undecided}"

@@ -156,7 +156,7 @@ class RecordedCluster(Cluster):
 
     def replay(self, text: str) -> tuple[Run, bool]:
         """Run a scenario of this swarm, and return True if it reached exactly the same state."""
-        from simswarm.runner.runner import run
+        from simswarm.hunt.api import run
 
         self._runner.advance(self._runner.world.t)
         done = run(text)

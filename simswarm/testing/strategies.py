@@ -28,8 +28,8 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 
 from simswarm.base.time import format_duration
+from simswarm.hunt.api import run
 from simswarm.runner.results.run import Run
-from simswarm.runner.runner import run
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import as_file
 from simswarm.scenario.model import Scenario

@@ -81,7 +81,8 @@ class Recording:
         result = self.result
         if result.get("verdict") == "pass":
             expected = f"{len(checks)} expectation{'s' * (len(checks) != 1)} and " if checks else ""
-            held = f"{expected}{len(result['invariants'])} invariants held"
+            checked = sum(bool(invariant["checked"]) for invariant in result["invariants"])
+            held = f"{expected}{checked} invariants held"
             return f"{held} with seed {result['seed']}: an example, not a probability"
         by_time = sorted(checks, key=lambda check: inf if check.at is None else check.at)
         reasons = [check.text for check in by_time if check.verdict == result.get("verdict")]

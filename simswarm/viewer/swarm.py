@@ -77,7 +77,10 @@ def _first_difference(*runs: Recording) -> Instant | None:
 
 
 def _story(run: Recording) -> list[Line]:
-    return sorted([*Story().tell(run.records), *_failures(run)], key=lambda line: line.t)
+    return sorted(
+        [*Story(raft_alone=run.scenario.hunt is not None).tell(run.records), *_failures(run)],
+        key=lambda line: line.t,
+    )
 
 
 def _failures(run: Recording) -> list[Line]:

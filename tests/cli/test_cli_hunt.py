@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
 import subprocess
 import sys
@@ -61,8 +62,8 @@ def test_a_hunts_file_runs_like_any_scenario_and_tells_its_story(capsys, file):
     assert run(["run", file, "--verify"]) == 0
     out, told = capsys.readouterr()
     assert "PASS" in out
-    assert "{at: 500ms, crash: leader, for: 200ms}" in told
-    assert told.count("wins term") >= 2
+    assert re.search(r"0.500s  m\d loses power", told)
+    assert told.count("is leader") >= 2
     assert "identical in a second process" in told
 
 
@@ -82,6 +83,51 @@ def test_a_hunts_bundle_replays_and_is_compared(capsys, file):
     assert "identical" in capsys.readouterr().out
 
 
+def test_a_hunts_bundle_is_refused_where_a_swarm_is_needed(capsys, file):
+    assert run(["run", file, "-q"]) == 0
+    for words in (
+        ["replay", "last", "--to", "1s"],
+        ["export", "last", "--to", "tla"],
+        ["explain", "last", "task", "web.1"],
+        ["compare", str(next(Path(".simswarm/runs").glob("*.swrun"))), file],
+    ):
+        capsys.readouterr()
+        assert run(words) == 2, words
+        assert "hunt" in capsys.readouterr().err, words
+
+
+def test_an_invariant_that_was_never_checked_is_not_said_to_hold(capsys, file):
+    assert run(["run", file, "-v"]) == 0
+    out = capsys.readouterr().out
+    assert "-  a lease is exclusive: nothing to check in this run" in out
+    held = out.count(": held, checked")
+    assert f"{held} of {held} invariants held ({out.count(': nothing to check')} more" in out
+
+
+WITH_BUG = """simswarm: 1
+cluster: {managers: 3, workers: 0}
+events: [{at: 1s, crash: leader, for: 1s}]
+until: 30s
+x-mutant: D03
+"""
+
+
+@pytest.mark.parametrize("command", ["sweep", "sensitivity", "serve", "live check"])
+def test_commands_that_plant_no_bug_refuse_a_file_with_one(command, file, capsys):
+    Path(file).write_text(WITH_BUG)
+    assert run([*command.split(), file]) == 2
+    assert "x-mutant" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_a_second_process_and_a_replay_plant_the_bug_too(file, capsys):
+    Path(file).write_text(WITH_BUG)
+    assert run(["run", file, "--verify", "--format", "json"]) == 1
+    digest = json.loads(capsys.readouterr().out)["digest"]
+    assert run(["replay", "last", "--to", "30s", "--format", "json"]) == 0
+    assert json.loads(capsys.readouterr().out)["digest"] == digest
+
+
 def test_a_hunt_without_a_majority_of_disks_is_undecided(capsys, file):
     path = Path(file)
     path.write_text(FILE.replace("crash: leader, for: 200ms", "crash: {target: all, lose: disk}"))
@@ -95,6 +141,9 @@ def test_a_hunt_without_a_majority_of_disks_is_undecided(capsys, file):
         ["run", "--until", "3s"],
         ["run", "--fork-at", "1s", "--with", "crash: m1"],
         ["sweep"],
+        ["sensitivity"],
+        ["serve"],
+        ["hunt"],
         ["live", "check"],
     ],
 )
@@ -110,7 +159,7 @@ def test_what_is_found_is_told_with_what_is_necessary(capsys, tmp_path):
     out, told = capsys.readouterr()
     assert "FAIL" in out
     assert "necessary" in out
-    assert "(necessary)" in told
+    assert "  necessary      {at: " in told
     path = next(tmp_path.glob("r02-swarm-*.yaml"))
     assert "Without any one of its faults" in path.read_text()
     assert run(["check", str(path)]) == 0
@@ -209,7 +258,6 @@ def test_all_mutants_are_listed(capsys):
         ["--seeds", "9..3"],
         ["--seeds", "many"],
         ["--budget", "10"],
-        ["--replay", "nowhere.yaml"],
         ["--executor", "dask"],
     ],
 )

@@ -103,7 +103,7 @@ class Alone:
 
     def step(self, given, now):
         match given:
-            case lab.Ask(id, command):
+            case lab.Request(id, command):
                 output = self.registers.apply(command)
                 return [lab.Save((command,)), lab.Answer(id, output, durable=True)]
         return []

@@ -7,14 +7,13 @@ from pathlib import Path
 
 import pytest
 
-import simswarm.hunt
 from benchmarks.situations import FAULT_KINDS, PROBES
 from simswarm.hunt.draw import PROFILES
 from simswarm.hunt.fault_generators import KINDS
+from simswarm.hunt.plan import Plan
+from simswarm.hunt.run import play
 
-PACKAGE = Path(simswarm.hunt.__file__).parent
 PAGE = Path(__file__).parents[2] / "docs" / "hunted-members.md"
-LOOKING = ("oracles", "member_checks", "recovery", "clients", "watchdog")
 
 
 def named() -> set[str]:
@@ -26,13 +25,9 @@ def test_profiles_and_kinds_are_named():
 
 
 def test_every_invariant_is_named():
-    sources = [(PACKAGE / f"{name}.py").read_text() for name in LOOKING]
-    raised = {
-        found for text in sources for found in re.findall(r'InvariantViolated\(\s*"([^"]+)"', text)
-    }
-    raised |= set(re.findall(r'\("([a-z ]+)", f?"', (PACKAGE / "recovery.py").read_text()))
-    assert len(raised) > 25
-    assert raised <= named()
+    invariants = set(play(Plan(fault_phase=0)).checked)
+    assert len(invariants) > 40
+    assert invariants <= named()
 
 
 @pytest.mark.parametrize("names", [PROBES, FAULT_KINDS])

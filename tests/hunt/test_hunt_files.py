@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import contextlib
 from pathlib import Path
 
@@ -14,9 +13,8 @@ import simswarm
 from simswarm import lab
 from simswarm.base.errors import InvalidSpec, ScenarioError
 from simswarm.base.values import replace
-from simswarm.hunt.api import is_hunt
+from simswarm.hunt import determinism
 from simswarm.hunt.draw import PROFILES, plan_of
-from simswarm.hunt.old_names import OLD_NAMES
 from simswarm.hunt.plan import (
     FAULTS,
     BadClock,
@@ -32,9 +30,7 @@ from simswarm.hunt.plan import (
     Slow,
 )
 from simswarm.hunt.planfile import Finding, check, read, write
-from simswarm.hunt.result import INVARIANTS
 from simswarm.hunt.run import play
-from simswarm.hunt.verify import difference, run_in_new_process
 from simswarm.lab.strategies import hunt_plans
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import check as check_scenario
@@ -80,7 +76,7 @@ def test_a_file_plays_like_the_plan_it_was_written_from(profile):
 def test_a_file_is_a_scenario_of_the_public_format():
     for seed in range(40):
         text = write(Finding(plan_of(seed, "swarm")))
-        assert is_hunt(text)
+        assert simswarm.load_scenario(text).hunt is not None
         assert [problem for problem in check_scenario(text) if problem.is_error] == []
         assert check(text) == []
 
@@ -219,16 +215,11 @@ WRONG = [
     ("x-hunt: {members: 5}", 3, 10, "above"),
     ("x-hunt: {mutant: R99}", 3, 18, "planted bug"),
     ("x-hunt: {violated: [1]}", 3, 20, "text"),
-    ("x-hunt: {faults: 3}", 3, 18, "list"),
-    ("x-hunt: {faults: [3]}", 3, 19, "keys and values"),
-    ("x-hunt: {faults: [{at: 1s}]}", 3, 19, "kind"),
-    ("x-hunt: {faults: [{kind: crash_on_evnt}]}", 3, 26, "'crash_on_event'"),
-    ("x-hunt: {faults: [{kind: pause, at: 1s, node: m1}]}", 3, 19, "'span'"),
-    ("x-hunt: {faults: [{kind: pause, at: 1s, node: m9, span: 1s}]}", 3, 19, "m9"),
-    (
-        "x-hunt: {faults: [{kind: crash, at: 1s, node: m1, lose: all, down: 1s}]}",
-        *(3, 57, "unsynced"),
-    ),
+    ("x-hunt:", 3, 1, "x-hunt: {}"),
+    ("x-hunt: [clients]", 3, 9, "keys and values"),
+    ("x-mutant: R07", 3, 1, "x-hunt: {mutant"),
+    ("until: 0s", 3, 1, "'until'"),
+    ("x-hunt: {faults: []}", 3, 10, "'faults'"),
 ]
 
 
@@ -294,31 +285,9 @@ def test_a_hunt_ends_by_itself():
 @pytest.mark.slow
 def test_a_fresh_process_with_other_hashes_plays_the_same():
     run = simswarm.run(write(Finding(plan_of(11, "swarm"))))
-    assert difference(run) == ""
+    assert determinism.check_again(run, run.lock()) is None
     other = simswarm.run(write(Finding(plan_of(12, "swarm"))))
-    other.result["trace_digest"] = run_in_new_process(run.lock())["trace_digest"]
-    assert difference(other).startswith("the traces are equal")
-
-
-def test_every_name_that_a_hunt_can_end_with_is_among_the_invariants_of_its_result():
-    folder = Path(simswarm.__file__).parent / "hunt"
-    named = {
-        call.args[0].value
-        for path in sorted(folder.glob("*.py"))
-        for call in ast.walk(ast.parse(path.read_text()))
-        if isinstance(call, ast.Call) and getattr(call.func, "id", "") == "InvariantViolated"
-        if isinstance(call.args[0], ast.Constant)
-    }
-    recovery = ast.parse((folder / "recovery.py").read_text())
-    named |= {
-        pair.elts[0].value
-        for pair in ast.walk(recovery)
-        if isinstance(pair, ast.Tuple) and len(pair.elts) == 2
-        if all(isinstance(one, ast.Constant | ast.JoinedStr) for one in pair.elts)
-        if isinstance(pair.elts[0], ast.Constant) and isinstance(pair.elts[0].value, str)
-    }
-    assert len(named) > 20
-    assert named - {""} <= set(INVARIANTS)
+    assert determinism.check_again(other, run.lock()) is not None
 
 
 def test_the_file_in_the_docs_shows_what_it_says():
@@ -327,16 +296,3 @@ def test_the_file_in_the_docs_shows_what_it_says():
     run = simswarm.run(text)
     assert run.outcome.invariant == read(text).violated
     assert run.verdict == "fail"
-
-
-def test_files_may_contain_former_names_of_faults_and_settings():
-    fault = "{kind: strike, at: 1s, node: m1, on: append, lose: nothing, down: 10ms}"
-    plan = read(f"{HEAD}x-hunt: {{chaos: 1500ms, faults: [{fault}]}}\n").plan
-    assert plan.fault_phase == 1500
-    assert plan.faults == (CrashOnEvent(1000, "m1", "append", "nothing", 10),)
-
-
-def test_files_may_quote_the_former_name_of_a_rule():
-    read_back = read(f"{HEAD}x-hunt: {{violated: one vote a term}}\n")
-    assert read_back.violated == "one vote per term"
-    assert set(OLD_NAMES.values()) <= set(INVARIANTS)

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from simswarm.base.effects import Reply
+from simswarm.base.effects import SetTimer
 from simswarm.base.values import replace
 from simswarm.check.ballots import Ballot, Ballots
 from simswarm.hunt import oracles as oracles_module
@@ -17,9 +17,10 @@ from simswarm.hunt import run as run_module
 from simswarm.hunt import watchdog as watchdog_module
 from simswarm.hunt.clients import Clients
 from simswarm.hunt.draw import plan_of
-from simswarm.hunt.found import InvariantViolated, violated
-from simswarm.hunt.kv_state_machine import Command, Done, Expired, KVStateMachine, Redirect, stamped
-from simswarm.hunt.oracles import Oracles, _may_change_state
+from simswarm.hunt.found import Checks, InvariantViolated, violated
+from simswarm.hunt.kv_state_machine import Command, Done, KVStateMachine, stamped
+from simswarm.hunt.node import HuntNode
+from simswarm.hunt.oracles import Oracles
 from simswarm.hunt.plan import (
     Campaign,
     Change,
@@ -32,7 +33,7 @@ from simswarm.hunt.plan import (
     Replay,
     Transfer,
 )
-from simswarm.hunt.planfile import Finding
+from simswarm.hunt.planfile import Finding, write
 from simswarm.hunt.reference import Reference
 from simswarm.hunt.result import HuntRun
 from simswarm.hunt.run import HELD, play
@@ -57,7 +58,7 @@ from simswarm.raft.sessions import SessionTable
 from simswarm.raft.step import RULES
 from simswarm.raftmember import consensus as consensus_module
 from simswarm.raftmember.wal import StoredLog
-from simswarm.wire import codec
+from simswarm.scenario.loading.load import load_scenario
 
 QUIET = Plan()
 
@@ -177,7 +178,11 @@ def test_a_wrong_snapshot_is_compared_with_the_members_of_its_own_entry():
         raft=SimpleNamespace(snapshot=SimpleNamespace(index=1, membership=Membership((1,)))),
         node=SimpleNamespace(wal=SimpleNamespace(is_deferring=False)),
     )
-    oracles = SimpleNamespace(reference=reference, count=lambda name: None)
+    oracles = SimpleNamespace(
+        reference=reference,
+        count=lambda name: None,
+        _require=Checks("snapshots match the log").require,
+    )
     with pytest.raises(InvariantViolated, match=r"entry 1 has \{m1\}, not \{m1 m2 m3\}"):
         Oracles._on_snapshot(oracles, seen)
 
@@ -420,6 +425,7 @@ def test_a_lease_that_never_ends():
 def test_an_answer_below_what_was_acknowledged_before():
     clients = Clients.__new__(Clients)
     clients.checks_indexes, clients.acknowledged = True, 9
+    clients.checks = Checks("reads see acknowledged writes")
     with pytest.raises(InvariantViolated, match="reads see acknowledged writes"):
         clients.check(Command(1, 1, "read", "k1"), Done("x", 7), 9)
 
@@ -593,16 +599,23 @@ def test_client_oracles_alone_see_what_clients_see():
         outcome = play(STALE, oracles="client")
     assert outcome.invariant == "linearizable"
     assert outcome.wrong_answer.op == "read"
-    run = HuntRun(Finding(STALE), outcome, 0)
+    run = HuntRun(load_scenario(write(Finding(STALE))), Finding(STALE), outcome, 0)
     (violation,) = [found for check in run.result["invariants"] for found in check["violations"]]
     assert round(violation["at"] * 1e9) == outcome.wrong_answer.end < outcome.at
     with planted(KVStateMachine, "snapshot", lambda self: b""):
         assert play(QUIET, oracles="client").verdict == HELD
 
 
-@pytest.mark.parametrize(
-    ("answer", "is_checked"),
-    [(Redirect(""), False), (Redirect("m2"), False), (Done("not-here"), True), (Expired(), True)],
-)
-def test_of_all_replies_only_a_refusal_spares_the_checks_of_its_step(answer, is_checked):
-    assert _may_change_state([Reply(1, codec.encode(answer))]) is is_checked
+def test_a_step_without_effects_is_checked():
+    step = HuntNode.step
+
+    def follow_a_stranger_while_quiet(node: HuntNode, given: Any, now: Any) -> Any:
+        raft = node.raw.raft
+        raft.leader = 0 if raft.leader == 9 else raft.leader
+        effects = step(node, given, now)
+        if not raft.leader and all(isinstance(effect, SetTimer) for effect in effects):
+            raft.leader = 9
+        return effects
+
+    with planted(HuntNode, "step", follow_a_stranger_while_quiet):
+        assert found_in(QUIET) == "only elected leaders are followed"

@@ -255,7 +255,7 @@ REPLAYED = ("R07", "D03", "E04", "R02")
 @pytest.mark.soak
 @pytest.mark.parametrize("mutant", REPLAYED)
 def test_a_shrunk_counterexample_reproduces_100_times_out_of_100(mutant):
-    from simswarm.hunt.verify import run_in_new_process
+    from simswarm.hunt.determinism import ask_new_process
 
     target = Managers("swarm", mutant)
     caught = target.shrink(probe(target).seed)
@@ -264,6 +264,6 @@ def test_a_shrunk_counterexample_reproduces_100_times_out_of_100(mutant):
         digests = {play(finding.plan).digest for _ in range(100)}
     assert digests == {caught.digest}
     for hash_seed in (0, 1, 4242):
-        other = run_in_new_process(caught.text, hash_seed)
-        assert (other["digest"], other["invariant"]) == (caught.digest, caught.invariant)
+        other = ask_new_process({"lock": caught.text}, hash_seed)
+        assert other["digest"] == caught.digest
     assert json.loads(json.dumps(caught.text)) == caught.text

@@ -59,17 +59,6 @@ def test_what_was_written_is_found_again(run: Any, tmp_path: Path) -> None:
     run(script())
 
 
-def test_a_file_with_the_name_of_an_earlier_version_is_renamed(run: Any, tmp_path: Path) -> None:
-    async def script() -> None:
-        (tmp_path / "seat").write_bytes(frame_file((b"a",)))
-        disk = LiveDisk(tmp_path, Done())
-        assert disk.load() == {"membership": frame_file((b"a",))}
-        assert not (tmp_path / "seat").exists()
-        await disk.close()
-
-    run(script())
-
-
 def test_crt01_what_a_node_keeps_is_for_nobody_else(run: Any, tmp_path: Path) -> None:
     async def script() -> None:
         disk = LiveDisk(tmp_path / "m1", Done())

@@ -8,12 +8,12 @@ import pytest
 
 import simswarm
 from simswarm.base.errors import ScenarioError, SimswarmError
+from simswarm.hunt.determinism import check_again
 from simswarm.model.expansion import expanded_payload
 from simswarm.model.objects import NodeDescription, TaskState
 from simswarm.model.secrets_configs import SecretOrConfigSpec, fingerprint
 from simswarm.report.story import Story
 from simswarm.runner.cluster import Cluster
-from simswarm.runner.determinism import check_again
 
 PAYLOAD = "q7Zx-never-to-be-seen-4411"
 SCENARIO = """

@@ -7,14 +7,13 @@ from collections.abc import Iterator
 import pytest
 from pydantic import TypeAdapter
 
-from simswarm.hunt.api import is_hunt
 from simswarm.hunt.swarm.target import Swarm
 from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.shipped import find_scenario, shipped_scenarios
 
-SHIPPED = {name: path for name, path in shipped_scenarios().items() if not is_hunt(path)}
+SHIPPED = shipped_scenarios()
 
 
 def parts(base: type[FrozenModel] = FrozenModel) -> Iterator[type[FrozenModel]]:

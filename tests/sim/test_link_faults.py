@@ -10,7 +10,7 @@ from simswarm.base.effects import Channel
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import MICROSECOND, MILLISECOND, SECOND
 from simswarm.sim.network.faults import LinkFault, NetworkFaults
-from simswarm.sim.network.kinds import FORMER_KINDS, KINDS, kind_tags
+from simswarm.sim.network.kinds import KINDS
 from simswarm.sim.network.streams import STREAM_TIMEOUT
 from simswarm.wire import codec
 from simswarm.wire.dispatcher import Heartbeat, OpenAssignments
@@ -234,10 +234,6 @@ def test_an_unknown_kind_is_refused():
     assert "AppendEntries" in KINDS
     with pytest.raises(InvalidSpec, match="unknown kind of message 'AppendEntry'"):
         gossiping().set_link("m1", "m2", LinkFault(drop=("AppendEntry",)))
-
-
-def test_former_names_of_messages_still_work():
-    assert kind_tags(FORMER_KINDS) == kind_tags(FORMER_KINDS.values())
 
 
 def test_rarer_faults_add_up_like_the_others():

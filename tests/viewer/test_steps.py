@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 import simswarm
-from simswarm.base.effects import Channel, Observe
+from simswarm.base.effects import Channel
 from simswarm.base.time import SECOND
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.sim.network.streams import Datagrams
@@ -37,15 +37,6 @@ def formed(**settings):
 def test_followers_have_the_term_of_their_leader(outage):
     terms = {record.node: record.get("term") for record in outage.trace.records("raft.role")}
     assert terms == dict.fromkeys(("m1", "m2", "m3"), outage.result["raft"]["term"])
-
-
-def test_the_record_of_a_new_term_moves_no_planned_crash():
-    host = formed().world.host("m2")
-    host.crash_at_effect(1, "nothing")
-    host._perform([Observe("raft.role", (("role", "follower"), ("term", 2), ("previous_term", 1)))])
-    assert host.up
-    host._perform([Observe("raft.role", (("role", "candidate"), ("term", 3)))])
-    assert not host.up
 
 
 def test_each_message_ends_once_under_the_id_with_which_it_was_sent(outage):

@@ -18,6 +18,7 @@ from simswarm.base.errors import StorageCorrupt
 from simswarm.base.records import HEADER, Recovered, recover
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
 from simswarm.hunt.nemesis import Nemesis
+from simswarm.hunt.plan import raft_id
 from simswarm.raft import Entry, HardState, Role, leader
 from simswarm.raft.log import Log
 from simswarm.raft.messages import AppendEntriesReply
@@ -243,7 +244,7 @@ def _empty_disk_comes_back(original: Any, nemesis: Nemesis, *args: object) -> No
 )
 def _removed_member_restarts_empty(original: Any, nemesis: Nemesis, host: Host, *args: Any) -> None:
     def restart_empty(name: str) -> None:
-        nemesis.operator._removed.pop(int(name[1:]), None)
+        nemesis.operator._removed.pop(raft_id(name), None)
         nemesis.world.restart(name)
         nemesis.world.crash(name, "disk")
         nemesis.world.restart(name)

@@ -84,7 +84,7 @@ def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = 
     """
     try:
         with planted(scenario.x_mutant or ""):
-            run = play(scenario, seed=seed, digest=digest)
+            run = play(scenario, seed=seed, digest=digest, planted=scenario.x_mutant)
     except (ScenarioError, Unsupported, FormationFailed):
         raise
     except Exception as error:

@@ -32,6 +32,7 @@ from simswarm.sim.digest import Checkpoint
 
 if TYPE_CHECKING:
     from simswarm.report.figure import Drawing
+    from simswarm.report.story import Line
     from simswarm.viewer import Page, Recording
 
 Resolved: TypeAlias = Mapping[int, Mapping[str, tuple[str, ...]]]
@@ -117,11 +118,20 @@ class Run:
         """The records, with methods to filter and plot them."""
         return Trace(self.records)
 
-    def story(self) -> list[str]:
-        """Return the story of the run: its main events, one per line."""
+    @property
+    def why_undecided(self) -> str:
+        """The reason why there is no verdict, if no expectation or invariant gives it."""
+        return str(self.result.get("live", {}).get("undecided") or "")
+
+    def story_lines(self) -> list[Line]:
+        """Return the sentences of the story, with their times and causes."""
         from simswarm.report.story import Story
 
-        return [f"{line.t / 1e9:7.1f}s  {line.text}" for line in Story().tell(self.records)]
+        return Story(raft_alone=self.scenario.hunt is not None).tell(self.records)
+
+    def story(self) -> list[str]:
+        """Return the story of the run: its main events, one per line."""
+        return [f"{line.time}  {line.text}" for line in self.story_lines()]
 
     def view(
         self,
@@ -146,7 +156,7 @@ class Run:
         from simswarm.viewer import raft_page, swarm_page
 
         moment = None if at is None else duration_argument(at)
-        if not raft and "hunt" not in self.result:
+        if not raft and self.scenario.hunt is None:
             second = None if other is None else other.recording()
             return swarm_page(self.recording(), second, at=moment, predict=predict)
         if other is not None or predict:
@@ -183,7 +193,7 @@ class Run:
         name = bundle_name(self.scenario.name, self.seed, self.digest)
         path = (folder or Path()) / name if path is None else Path(path)
         self.result["bundle"] = str(path)
-        if "hunt" in self.result:
+        if self.scenario.hunt is not None:
             meta["hunt"] = True
         if self.command:
             meta["command"] = self.command

@@ -47,7 +47,7 @@ from simswarm.scenario.text.translate import Translator
 Settings = Mapping[str, Any]
 LOCKED = "scenario.lock.yaml"
 _NODE = re.compile(r"[mw][1-9][0-9]{0,5}")
-_KNOWN_EXTENSIONS = ("x-trace", "x-live", "x-mutant", "x-services")
+_KNOWN_EXTENSIONS = ("x-trace", "x-live", "x-mutant", "x-services", "x-hunt")
 """All other `x-` keys are the author's notes, and are ignored."""
 _VERBS_THAT_ADD_NAMES = ("deploy", "docker", "join")
 _PLACEHOLDERS: dict[str, dict[str, Any]] = {
@@ -307,7 +307,8 @@ class _Loader:
         file = self._document.file
         has_no_effect = stacks.uses_networks and not scenario.traffic
         warnings = (*([NO_EFFECT] if has_no_effect else []), *dict.fromkeys(stacks.remarks))
-        scenario._origin = Origin(file, 1, warnings)
+        document = None if scenario.hunt is None else self._document
+        scenario._origin = Origin(file, 1, warnings, document)
         parts: Sequence[tuple[str, Sequence[Any]]] = (
             ("events", scenario.events),
             ("expect", scenario.expect),

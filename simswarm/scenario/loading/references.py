@@ -135,7 +135,7 @@ class _Checker:
                 hint = f"event number {first + 1} of the file has it"
                 self._report("E122", f"the id '{event.id}' is taken", (*path, "id"), hint)
             seen.append(event.id or "")
-            if (key := event.raft_only_key) and "x-hunt" not in self._reading.document.data:
+            if (key := event.raft_only_key) and "x-hunt" not in self._reading.data:
                 hint = "x-hunt: {} makes the file a hunt of managers alone"
                 message = f"'{key}' doesn't work in a whole swarm"
                 self._report("E110", message, (*path, event.verb), hint)

@@ -54,7 +54,7 @@ from simswarm.scenario.model.service_actions import Update as Update
 from simswarm.scenario.model.stack import SecretOrConfigDataField, StackField
 from simswarm.scenario.text.errors import did_you_mean
 from simswarm.sim.network.faults import LinkKind
-from simswarm.sim.network.kinds import FORMER_KINDS, KINDS
+from simswarm.sim.network.kinds import KINDS
 from simswarm.wire import codec
 from simswarm.wire.control import LocalRequest, Request
 
@@ -342,7 +342,7 @@ class LinkFault(Link):
             keys = ", ".join(_LINK_KEYS)
             raise invalid("E102", "a link fault needs something to do", f"one of: {keys}")
         for kind in self.drop or ():
-            if kind not in KINDS and kind not in FORMER_KINDS:
+            if kind not in KINDS:
                 hint = did_you_mean(kind, KINDS) or "such as AppendEntries, LeaderHeartbeat"
                 raise invalid("E104", f"unknown kind of message '{kind}'", hint, key="drop")
         if self.burst is not None and self.loss is None:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from pydantic import PrivateAttr
 
 from simswarm.scenario.grammar.forms import FrozenModel
+from simswarm.scenario.text.positions import Document
 
 
 @dataclass(frozen=True)
@@ -14,6 +15,8 @@ class Origin:
     file: str = field(default="", compare=False)
     line: int = field(default=0, compare=False)
     warnings: tuple[str, ...] = field(default=(), compare=False)
+    document: Document | None = field(default=None, compare=False)
+    """The text of a hunt, for the places of errors that only the hunter can find."""
 
 
 class Located(FrozenModel):

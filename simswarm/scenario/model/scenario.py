@@ -33,6 +33,7 @@ from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.scenario.model.origin import Located
 from simswarm.scenario.model.stack import StacksField
 from simswarm.scenario.model.traffic import Flow
+from simswarm.scenario.text.positions import Document
 
 Fault = Literal["crash", "pause", "slow", "partition", "link", "disk", "clock", "operate"]
 """Kinds of random faults; `operate` stands for many commands of an operator in a short time."""
@@ -48,6 +49,19 @@ def _name(value: object) -> str:
 
 Name = Annotated[str, CustomSyntax(_name, None, {"type": "string", "pattern": "^[A-Za-z0-9]"})]
 """A name that can be part of a file's name."""
+
+
+def _hunt_settings(value: object) -> dict[str, Any]:
+    if isinstance(value, dict):
+        return value
+    hint = "x-hunt: {} is a hunt with the default settings"
+    raise invalid("E103", f"expected keys and values, found {describe(value)}", hint)
+
+
+HuntSettings = Annotated[
+    Mapping[str, Any] | None, CustomSyntax(_hunt_settings, None, {"type": "object"})
+]
+"""The settings of a hunt as the file has them; `hunt/planfile.py` checks them."""
 
 
 class Nemesis(FrozenModel):
@@ -116,6 +130,8 @@ class Scenario(Located):
     x_services: Annotated[Literal["drawn"] | None, Field(alias="x-services")] = None
     """`drawn`: `simswarm hunt` replaces the file's services by randomly generated ones in most
     runs."""
+    hunt: Annotated[HuntSettings, Field(alias="x-hunt")] = None
+    """Makes the file a hunt of managers alone, and holds its settings; `{}` for the defaults."""
 
     @property
     def services(self) -> tuple[ServiceSpec, ...]:
@@ -144,6 +160,11 @@ class Scenario(Located):
     def warnings(self) -> tuple[str, ...]:
         """Remarks for the reader of a result: parts of the file without effect."""
         return self._origin.warnings
+
+    @property
+    def document(self) -> Document:
+        """The text of a hunt, which gives errors their places; empty for other scenarios."""
+        return self._origin.document or Document("", self.file or "scenario")
 
     def event(self, id: str) -> Event | None:
         """Return the event with this id."""

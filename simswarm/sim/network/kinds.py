@@ -14,16 +14,6 @@ from simswarm.wire.codec import Message, tags
 _CLASSES: dict[str, type] = {cls.__name__: cls for cls in get_args(Message)}
 KINDS: tuple[str, ...] = tuple(_CLASSES)
 """The names of all kinds: AppendEntries, LeaderHeartbeat, Assignments, …"""
-FORMER_KINDS = {
-    "SeatRequest": "JoinRaft",
-    "SeatGranted": "RaftJoined",
-    "SeatRefused": "JoinRaftRefused",
-    "SeatProbe": "MemberHealthCheck",
-    "SeatProbed": "MemberHealthy",
-    "SnapshotPiece": "SnapshotChunk",
-    "SnapshotReceipt": "SnapshotStatus",
-}
-"""Names up to engine 2, which scenario files may still contain."""
 
 
 def kind_tags(names: Iterable[str]) -> bytes:
@@ -34,7 +24,7 @@ def kind_tags(names: Iterable[str]) -> bytes:
     """
     found = []
     for name in names:
-        kind = _CLASSES.get(FORMER_KINDS.get(name, name))
+        kind = _CLASSES.get(name)
         if kind is None:
             raise InvalidSpec(f"unknown kind of message '{name}'")
         found.append(kind)

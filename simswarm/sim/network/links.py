@@ -58,6 +58,8 @@ class Link:
         self._added: Sampler | None = None
         self._constant: Duration = self._base.minimum
         """The delay if it is constant, else -1."""
+        self.generation = 0
+        """Datagrams that were sent in an earlier generation don't arrive."""
         self.cut = False
         self.plain = True
         """Messages are only delayed: none is lost, duplicated, reordered or throttled."""

@@ -85,6 +85,7 @@ class Network:
         flow: Stream | Datagrams
         if channel in DATAGRAMS:
             flow = Datagrams(self._env, source, target, channel, self.tap)
+            flow.generation = self.link(source, target, _kind(channel)).generation
         else:
             flow = Stream(self._env, source, target, channel, self.tap)
             flow.back = self.link(target, source, _kind(channel))
@@ -198,6 +199,14 @@ class Network:
                 if stream.source.name == source:
                     count += stream.reset(half_open=half_open)
         return count
+
+    def drop_datagrams(self) -> None:
+        """Lose all datagrams that are under way; later ones travel in new flows."""
+        for link in self._links.values():
+            link.generation += 1
+        for port in self._ports.values():
+            for channel in DATAGRAMS:
+                port.outgoing[channel].clear()
 
     def use(self, profile: Profile) -> None:
         """Use another profile of latencies and losses from now on."""

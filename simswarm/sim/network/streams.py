@@ -460,6 +460,8 @@ class Datagrams:
         self.verified_peer = NOT_VERIFIED
         """The sender's identity, as last verified by the receiver."""
         self.link: Link
+        self.generation = 0
+        """The generation of its link at the time when it was opened."""
         self.queued = 0
         """Datagrams that have arrived but weren't read yet."""
 
@@ -505,6 +507,8 @@ class Datagrams:
     def _on_arrival(self, frame: bytes) -> None:
         if self.link.cut:
             self._drop(frame, "link cut")
+        elif self.generation != self.link.generation:
+            self._drop(frame, "lost")
         elif not self.target.running:
             self._drop(frame, "nobody there")
         elif self.queued >= DATAGRAM_QUEUE_LIMIT:

@@ -1,6 +1,6 @@
 """Check that a run is deterministic: repeat it in a second process with another hash seed.
 
-    this process                         python -m simswarm.runner.determinism
+    this process                         python -m simswarm.hunt.determinism
     Run ──digest, checkpoints──> compare <── digest, checkpoints ── Run   (other PYTHONHASHSEED)
                                     └─ different: repeat both, compare step by step
 
@@ -19,6 +19,7 @@ import msgspec
 
 from simswarm.base.errors import SimswarmError
 from simswarm.base.values import Value
+from simswarm.hunt.api import bug_of
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner
@@ -86,11 +87,8 @@ def _describe_step(records: Sequence[StepRecord], number: int) -> str:
     return "(the run is over)"
 
 
-def ask_new_process(
-    request: Json, module: str = "simswarm.runner.determinism", hash_seed: int | None = None
-) -> Json:
-    """Send a JSON request to a module that runs as a second process, by default with another
-    PYTHONHASHSEED.
+def ask_new_process(request: Json, hash_seed: int | None = None) -> Json:
+    """Get the `answer` to a request from a second process, by default with another PYTHONHASHSEED.
 
     Raises:
         SimswarmError: the second process failed.
@@ -98,7 +96,7 @@ def ask_new_process(
     if hash_seed is None:
         hash_seed = 1 if os.environ.get("PYTHONHASHSEED") != "1" else 2
     done = subprocess.run(
-        [sys.executable, "-m", module],
+        [sys.executable, "-m", "simswarm.hunt.determinism"],
         input=json.dumps(request).encode(),
         env={**os.environ, "PYTHONHASHSEED": str(hash_seed)},
         capture_output=True,
@@ -113,15 +111,23 @@ def ask_new_process(
 
 def answer(request: Json) -> Json:
     """Run a locked scenario and return its digest, checkpoints and the steps in `window`."""
-    window = request.get("window")
+    window = tuple(request["window"]) if request.get("window") else None
     scenario = load_locked(request["lock"])
-    runner = ScenarioRunner(scenario, record_steps=tuple(window) if window else None)
-    run = runner.run()
+    run: Run
+    if scenario.hunt is None:
+        with bug_of(scenario):
+            runner = ScenarioRunner(scenario, record_steps=window, planted=scenario.x_mutant)
+            run, steps = runner.run(), tuple(runner.world.recorded_steps)
+    else:
+        from simswarm.hunt.result import perform
+
+        hunt = perform(scenario, record_steps=window)
+        run, steps = hunt, hunt.outcome.recorded_steps
     return {
         "digest": run.digest,
         "trace_digest": run.result["trace_digest"],
         "checkpoints": [(number, prefix.hex()) for number, prefix in run.checkpoints],
-        "records": msgspec.to_builtins(runner.world.recorded_steps),
+        "records": msgspec.to_builtins(steps),
     }
 
 
