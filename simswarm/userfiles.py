@@ -1,12 +1,17 @@
-"""Opens files that users name: scenarios, stacks, secrets, recordings, bundles, histories.
+"""Reads and writes the files of users: scenarios, stacks, bundles, recordings, journals, pages.
 
 A path may lead to a pipe, a terminal or a device, which may block or never end, or to more data
-than fits into memory. These are refused with an `OSError`.
+than fits into memory. The current folder may be somebody else's project, with links in the places
+where simswarm writes. All of these are refused with an `OSError`, or do no harm.
 
 Invariants:
-    I1. Only regular files are opened, and opening never waits.
+    I1. Only regular files are read, and opening never waits.
     I2. Nothing longer than the caller allows is read, and nothing unpacks to more than
         `MOST_UNPACKED` or `MOST_LINES` for each `PACKED_STEP` of its size.
+    I3. Nothing is written through a link to a file, symbolic or hard. `replacing` replaces the
+        link, and `appending` refuses it.
+    I4. A link to a folder is followed only if the user named it. Folders whose names simswarm
+        chose must be real: `.simswarm`, all below it, and those of `make_subfolder`.
 """
 
 from __future__ import annotations
@@ -16,7 +21,7 @@ import gzip
 import os
 import stat
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, BinaryIO
 
@@ -27,10 +32,14 @@ MOST_LINES = 1_500_000
 """Of the same; each takes a few hundred bytes of memory, however short it is."""
 PACKED_STEP = 10_000_000
 """Both limits rise with every step of this many packed bytes, so that large runs can be read."""
-_READING = sum(
+_OPENING = sum(
     getattr(os, name, 0)  # Windows has only the last
-    for name in ("O_RDONLY", "O_NONBLOCK", "O_NOCTTY", "O_CLOEXEC", "O_BINARY")
+    for name in ("O_NONBLOCK", "O_NOCTTY", "O_CLOEXEC", "O_BINARY")
 )
+_NO_FOLLOW = getattr(os, "O_NOFOLLOW", 0)
+_OWN_FOLDER = ".simswarm"
+_DEVICE_FOLDERS = (Path("/dev"), Path("/dev/fd"), Path("/proc/self/fd"))
+_LINK = "a link, and simswarm writes through no link here: remove it, or name another folder"
 SPECIAL = "not a regular file (a pipe or a device: save its content to a file first)"
 
 
@@ -40,7 +49,7 @@ def open_file(path: Path) -> BinaryIO:
     Raises:
         OSError: it can't be opened, or is something else.
     """
-    descriptor = os.open(path, _READING)
+    descriptor = os.open(path, os.O_RDONLY | _OPENING)
     try:
         found = os.fstat(descriptor)
         if stat.S_ISDIR(found.st_mode):
@@ -75,25 +84,6 @@ def read_file(path: Path, max_bytes: int) -> bytes:
     if len(content) > max_bytes:
         raise OSError(errno.EFBIG, f"larger than {max_bytes:,} bytes", str(path))
     return content
-
-
-def write_atomically(path: Path, content: bytes) -> None:
-    """Write a file, and create its folder if needed. Readers never see a part of the file."""
-    with replacing(path) as file:
-        file.write(content)
-
-
-@contextmanager
-def replacing(path: Path) -> Iterator[BinaryIO]:
-    """Yield a new file, which takes the place of `path` if the block ends without an error."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    temporary = path.with_name(path.name + ".part")
-    try:
-        with temporary.open("wb") as file:
-            yield file
-        temporary.replace(path)
-    finally:
-        temporary.unlink(missing_ok=True)
 
 
 def read_lines(stream: IO[bytes] | gzip.GzipFile) -> Iterator[bytes]:
@@ -136,3 +126,164 @@ def unpacked_lines(packed: IO[bytes]) -> Iterator[bytes]:
                 yield line
     if left < 0:
         raise OSError(errno.EFBIG, f"too large: it unpacks to more than {max_bytes:,} bytes")
+
+
+# ── writing ──────────────────────────────────────────────────────────────────────────────────
+
+
+def write_file(
+    path: Path, content: bytes | str, *, private: bool = False, durable: bool = False
+) -> None:
+    """Write a whole file, a text as UTF-8. Options and errors are those of `replacing`."""
+    with replacing(path, private=private, durable=durable) as file:
+        file.write(content.encode() if isinstance(content, str) else content)
+
+
+@contextmanager
+def replacing(path: Path, *, private: bool = False, durable: bool = False) -> Iterator[BinaryIO]:
+    """Yield a new file, which takes the place of `path` if the block ends without an error.
+
+    Its folder is created if needed. Its mode follows the umask, and allows no more than that of
+    the file it replaces. `/dev/stdout` and the user's own named pipes are written directly.
+
+    Args:
+        path: The file.
+        private: Only the owner may read it.
+        durable: It is on the disk before it replaces the old one.
+
+    Raises:
+        OSError: it can't be written. The error names `path`, whose old content remains.
+    """
+    check_writable(path)
+    temporary = path.with_name(f".simswarm-{os.urandom(8).hex()}.part")
+    try:
+        if _is_stream(path):
+            with _open_stream(path) as stream:
+                yield stream
+            return
+        mode = (0o600 if private else 0o666) & _permissions(path)
+        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | _OPENING
+        with open(os.open(temporary, flags, mode), "wb") as file:
+            yield file
+            if durable:
+                file.flush()
+                os.fsync(file.fileno())
+        temporary.replace(path)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror or str(error), str(path)) from None
+    finally:
+        with suppress(OSError):
+            temporary.unlink()
+
+
+def check_writable(path: Path) -> None:
+    """Create a file's folder, and fail now if `replacing` would refuse the file later.
+
+    Raises:
+        OSError: its folder is a link (I4), it is a folder or a device, or it is write-protected.
+    """
+    make_folder(path.parent)
+    if _is_stream(path):
+        return
+    found = _status(path)
+    kind = stat.S_IFLNK if found is None else stat.S_IFMT(found.st_mode)  # both are replaceable
+    if kind == stat.S_IFDIR:
+        raise OSError(errno.EISDIR, os.strerror(errno.EISDIR), str(path))
+    if kind not in (stat.S_IFREG, stat.S_IFLNK):
+        raise OSError(errno.EINVAL, "not a regular file: name another one", str(path))
+    is_protected = kind == stat.S_IFREG and not os.access(path, os.W_OK)
+    if is_protected or not os.access(path.parent, os.W_OK):
+        raise OSError(errno.EACCES, os.strerror(errno.EACCES), str(path))
+
+
+def appending(path: Path, *, private: bool = False) -> BinaryIO:
+    """Open a journal, log or lock file for reading and appending. Its folder must exist.
+
+    Raises:
+        OSError: it can't be opened, is no regular file, or it or its folder is a link.
+    """
+    _refuse_linked_folders(path.parent)
+    _refuse_link(path)  # for the message, and for Windows, which has no O_NOFOLLOW
+    flags = os.O_RDWR | os.O_CREAT | os.O_APPEND | _NO_FOLLOW | _OPENING
+    descriptor = os.open(path, flags, 0o600 if private else 0o666)
+    found = os.fstat(descriptor)
+    if stat.S_ISREG(found.st_mode) and found.st_nlink <= 1:
+        return open(descriptor, "a+b")
+    os.close(descriptor)
+    reason = "a hard link, or no regular file: replace it by a copy, or remove it"
+    raise OSError(errno.EINVAL, reason, str(path))
+
+
+def remove_file(path: Path) -> None:
+    """Remove a file if it exists; of a link, only the link.
+
+    Raises:
+        OSError: it can't be removed, or its folder is a link (I4).
+    """
+    _refuse_linked_folders(path.parent)
+    path.unlink(missing_ok=True)
+
+
+def make_folder(path: Path, *, private: bool = False) -> None:
+    """Create a folder and its parents if needed. `private`: only the owner may enter a new one.
+
+    Raises:
+        OSError: it can't be created, or `.simswarm` or a folder below that is a link.
+    """
+    _refuse_linked_folders(path)
+    path.mkdir(mode=0o700 if private else 0o777, parents=True, exist_ok=True)
+
+
+def make_subfolder(parent: Path, name: str, *, private: bool = False) -> Path:
+    """Create a folder whose name the user didn't choose, and return its path.
+
+    Raises:
+        OSError: as `make_folder`, or it is a link, or the name leads out of `parent`.
+    """
+    if name in ("", "..") or Path(name).name != name or "\0" in name:
+        raise OSError(errno.EINVAL, f"{name!r} can't be the name of a folder", str(parent))
+    _refuse_link(parent / name)
+    make_folder(parent / name, private=private)
+    return parent / name
+
+
+def _refuse_linked_folders(folder: Path) -> None:
+    for one in (*reversed(folder.parents), folder):
+        if _OWN_FOLDER in one.parts:
+            _refuse_link(one)
+
+
+def _refuse_link(path: Path) -> None:
+    if path.is_symlink():
+        raise OSError(errno.ELOOP, _LINK, str(path))
+
+
+def _status(path: Path) -> os.stat_result | None:
+    """Return the status of a file or link itself; None if there is none."""
+    try:
+        return path.lstat()
+    except FileNotFoundError:
+        return None
+
+
+def _permissions(path: Path) -> int:
+    """Return the mode of a regular file; for anything else, a mode that allows everything."""
+    found = _status(path)
+    return found.st_mode if found is not None and stat.S_ISREG(found.st_mode) else 0o777
+
+
+def _is_stream(path: Path) -> bool:
+    """Return True for a path such as `/dev/stdout`, and for a named pipe of this user."""
+    if path.parent in _DEVICE_FOLDERS:
+        return True
+    found = _status(path)
+    return found is not None and stat.S_ISFIFO(found.st_mode) and found.st_uid == os.getuid()
+
+
+def _open_stream(path: Path) -> BinaryIO:
+    """Open a device or pipe for writing. A pipe without a reader is an error."""
+    # the links in /dev are the system's own
+    no_follow = 0 if path.parent in _DEVICE_FOLDERS else _NO_FOLLOW
+    descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | no_follow | _OPENING)
+    os.set_blocking(descriptor, True)
+    return open(descriptor, "wb")

@@ -25,6 +25,7 @@ from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.settings import parse_setting
+from simswarm.userfiles import make_subfolder
 
 BUG = "bug"
 FIGURES = ("verdict", "digest", "simulated_seconds", "events")
@@ -82,7 +83,7 @@ def run_job(job: Job) -> list[Row]:
 def save_bundle(job: Job, seed: int, folder: Path) -> None:
     """Repeat a run with all records, and save its bundle."""
     scenario = cell_scenario(job.text, job.cell)
-    folder.mkdir(parents=True, exist_ok=True)
+    make_subfolder(folder.parent, folder.name)
     play(scenario, seed=seed, views=True).save(folder / f"cell{job.number}-seed{seed}.swrun")
 
 

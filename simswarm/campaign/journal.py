@@ -18,7 +18,7 @@ from typing import Any
 from simswarm import __version__
 from simswarm.base.edition import ENGINE
 from simswarm.base.errors import FailedPrecondition
-from simswarm.userfiles import open_file
+from simswarm.userfiles import appending, make_folder, remove_file
 
 Row = dict[str, Any]
 
@@ -41,8 +41,8 @@ def locked_folder(folder: Path) -> Iterator[None]:
     Raises:
         FailedPrecondition: another process uses it.
     """
-    folder.mkdir(parents=True, exist_ok=True)
-    with (folder / "journal.lock").open("wb") as file:
+    make_folder(folder)
+    with appending(folder / "journal.lock") as file:
         try:
             _lock(file.fileno())
         except (BlockingIOError, PermissionError):
@@ -84,7 +84,7 @@ class Journal:
         Raises:
             FailedPrecondition: it is damaged, or was started with other parameters.
         """
-        self.path.parent.mkdir(parents=True, exist_ok=True)
+        make_folder(self.path.parent)
         if not self.path.exists():
             self.add([parameters])
             return []
@@ -101,20 +101,20 @@ class Journal:
 
     def delete(self) -> None:
         """Delete the journal."""
-        self.path.unlink(missing_ok=True)
+        remove_file(self.path)
 
     def add(self, rows: list[Row]) -> None:
         """Append finished runs."""
-        with self.path.open("a", encoding="utf-8") as file:
-            file.write("".join(json.dumps(row) + "\n" for row in rows))
+        with appending(self.path) as file:
+            file.write("".join(json.dumps(row) + "\n" for row in rows).encode())
 
     def _whole_lines(self) -> list[Row]:
-        with open_file(self.path) as file:
-            text = file.read().decode()
-        whole, _, torn = text.rpartition("\n")
-        if torn:
-            self.path.write_text(whole + "\n" if whole else "", encoding="utf-8")
-        lines = [json.loads(line) for line in whole.splitlines()]
+        with appending(self.path) as file:
+            file.seek(0)
+            whole, newline, torn = file.read().rpartition(b"\n")
+            if torn:
+                file.truncate(len(whole + newline))
+        lines = [json.loads(line) for line in whole.decode().splitlines()]
         if not all(isinstance(line, dict) for line in lines):
             raise ValueError("a line is no object")
         return lines

@@ -43,6 +43,7 @@ from simswarm.report.sample import Sample, share_interval
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.expect import expectation_names
+from simswarm.userfiles import replacing, write_file
 
 SEEDS_PER_JOB = 4
 WAITING_JOBS = 4
@@ -210,7 +211,7 @@ class Sweep:
         write_csv(runs, self._columns(), table)
         rows = summary_rows(self.summary())
         write_csv(summary, list(rows[0]) if rows else ["runs"], rows)
-        (self.folder / "scenario.lock.yaml").write_text(lock(self.plan.scenario), encoding="utf-8")
+        write_file(self.folder / "scenario.lock.yaml", lock(self.plan.scenario))
         written = [runs, summary]
         parquet = self._write_parquet(table)
         return [*written, parquet] if parquet else written
@@ -241,7 +242,8 @@ class Sweep:
         # these columns may be empty, and must still have the same type in every sweep
         types = {"error": arrow.string()} | dict.fromkeys(self._timed_columns(), arrow.float64())
         arrays = {name: arrow.array(values, types.get(name)) for name, values in columns.items()}
-        parquet.write_table(arrow.table(arrays), path)
+        with replacing(path) as file:
+            parquet.write_table(arrow.table(arrays), file)
         return path
 
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, say
+from simswarm.userfiles import write_file
 
 if TYPE_CHECKING:
     from simswarm.hunt.target import Counterexample, OnText
@@ -26,19 +27,12 @@ def saving(path: Path) -> Iterator[OnText]:
     """Yield a function that writes the smallest file so far, and shows how far the search is."""
 
     def save(text: str, runs: int) -> None:
-        write(path, text)
+        write_file(path, text)
         lines = text.count("\n- ") + text.count("\n  - ")
         show(f"shrinking: {lines} lines left after {runs} runs")
 
     with activity("shrinking") as show:
         yield save
-
-
-def write(path: Path, text: str) -> None:
-    """Write a text file atomically."""
-    from simswarm.userfiles import write_atomically
-
-    write_atomically(path, text.encode())
 
 
 def header_comment(found: Counterexample, name: str) -> str:

@@ -12,6 +12,7 @@ from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, guarded
 from simswarm.cli.run import duration_option
 from simswarm.cli.state import put, put_json, say, state
+from simswarm.userfiles import make_subfolder, write_file
 
 FORMATS = ("tla",)
 SPECIFICATION = ("SwarmRaft.tla", "RaftTrace.tla", "RaftTrace.cfg")
@@ -42,14 +43,13 @@ def export(
     if until is None and found.digest != opened.result.get("digest"):
         say("the run could not be reproduced: simswarm replay --verify says where it differs")
         raise typer.Exit(NOT_DETERMINISTIC)
-    folder = out or opened.path.with_suffix(".tla")
-    folder.mkdir(parents=True, exist_ok=True)
+    folder = out or make_subfolder(opened.path.parent, f"{opened.path.stem}.tla")
     note = f"{opened.path.name}: {len(found.events)} events of Raft"
     trace = folder / f"{TRACE_MODULE}.tla"
-    trace.write_text(module(found.events, found.members, note), encoding="utf-8")
+    write_file(trace, module(found.events, found.members, note))
     for name in SPECIFICATION:
         text = files("simswarm.check.formal").joinpath(name).read_text(encoding="utf-8")
-        (folder / name).write_text(text, encoding="utf-8")
+        write_file(folder / name, text)
     if state.format != "text":
         put_json({"folder": str(folder), "format": to, "events": len(found.events)})
         raise typer.Exit(OK)

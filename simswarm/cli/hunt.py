@@ -31,6 +31,7 @@ from simswarm.cli.run import overrides
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE
+from simswarm.userfiles import make_subfolder, write_file
 
 if TYPE_CHECKING:
     from simswarm.hunt.search import Search, Totals
@@ -138,7 +139,7 @@ def hunt(
     from simswarm.campaign.journal import locked_folder
     from simswarm.hunt.search import Search, journal_folder
 
-    with locked_folder(journal_folder(target, first, last, out)):
+    with locked_folder(make_subfolder(out, journal_folder(target, first, last, out).name)):
         search = Search(target, first, last, limit, keep_going, out, fresh)
         _search(search, executor, scheduler, workers, out)
 
@@ -314,15 +315,15 @@ def _announce(search: Search) -> None:
 
 def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path]:
     """Shrink a seed's failing scenario, and save the smallest file at every step."""
-    from simswarm.cli.counterexamples import header_comment, saving, write
+    from simswarm.cli.counterexamples import header_comment, saving
 
     path = out / f"{target.label}-{seed}.yaml"
     found = target.counterexample(seed)
-    write(path, header_comment(found, str(path)) + found.text)
+    write_file(path, header_comment(found, str(path)) + found.text)
     say(f"saved {path}; shrinking it …")
     with saving(path) as save:
         small = target.shrink(seed, save)
-    write(path, header_comment(small, str(path)) + small.text)
+    write_file(path, header_comment(small, str(path)) + small.text)
     return small, path
 
 

@@ -12,6 +12,7 @@ from simswarm.base.errors import Unavailable
 from simswarm.base.printable import printable
 from simswarm.cli.exits import LIVE, InvalidUsage, guarded, put_failure
 from simswarm.cli.state import put, put_json, say, state
+from simswarm.userfiles import make_subfolder, write_file
 
 EXAMPLE = {
     "scenario.yaml": b"""\
@@ -70,14 +71,12 @@ def init(
         raise InvalidUsage("--context, --with-env and --with-configs need --from-swarm")
     paths = {folder / name: content for name, content in files.items()}
     for path in paths:
-        if path.exists() and not force:
+        if (path.exists() or path.is_symlink()) and not force:
             raise InvalidUsage(f"{path} exists: name another folder, or overwrite it with --force")
+    for subfolder in {path.parent for path in paths} - {folder}:
+        make_subfolder(folder, subfolder.name)
     for path, content in paths.items():
-        path.parent.mkdir(parents=True, exist_ok=True)
-        if with_env or with_configs:
-            path.touch(0o600)
-            path.chmod(0o600)
-        path.write_bytes(content)
+        write_file(path, content, private=with_env or with_configs)
     if state.format == "text":
         put("\n".join(f"wrote {path}" for path in paths))
     else:

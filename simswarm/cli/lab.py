@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.cli.counterexamples import write
 from simswarm.cli.exits import FAILED, OK, InvalidUsage, guarded, sigterm_interrupts
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_result, say
+from simswarm.userfiles import check_writable, remove_file, write_file
 
 if TYPE_CHECKING:
     from simswarm.lab.grading.grader import Grade
@@ -59,8 +59,8 @@ def grade(
         raise InvalidUsage("grading needs Linux, or macOS with --trust; on Windows use WSL")
     if results.suffix != ".json":
         raise InvalidUsage(f"--results names a file that ends in .json, found {results}")
-    results.parent.mkdir(parents=True, exist_ok=True)
-    results.unlink(missing_ok=True)  # an old or handed-in file must not pass for this grade
+    remove_file(results)  # an old or handed-in file must not pass for this grade
+    check_writable(results)
     overrides = {name: value for name, value in (("members", members), ("seeds", seeds)) if value}
     written = read_stages(stages) if stages else [Stage(name="all faults")]
     chosen = [stage.model_copy(update=overrides) for stage in written]
@@ -90,7 +90,7 @@ def _report(grades: Sequence[Grade], path: Path, *, isolated: bool) -> None:
     score, most = (sum(test[key] for test in tests) for key in ("score", "max_score"))
     extra = {"simswarm": __version__, "isolated": isolated}
     results = {"score": score, "max_score": most, "tests": tests, "extra_data": extra}
-    write(path, json.dumps(results, indent=1) + "\n")
+    write_file(path, json.dumps(results, indent=1) + "\n")
     width = max(len(grade.stage.name) for grade in grades)
     lines = []
     for grade, page in zip(grades, pages, strict=True):

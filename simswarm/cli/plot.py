@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -60,7 +61,8 @@ def plot(
         raise InvalidUsage("--at goes with --kind spread or --kind views")
     if of_sweep:
         metric, drawing = _ecdf(source, metric, by)
-        target = out or source / f"{metric}-ecdf"
+        # the name comes from the sweep's table, and must not lead out of its folder
+        target = out or source / (re.sub(r"[^\w -]", "_", metric) + "-ecdf")
     else:
         drawing = _topology(source) if chosen == "topology" else _of_run(source, chosen, at)
         target = out or source.with_name(f"{source.stem}-{chosen}")

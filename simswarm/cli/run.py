@@ -23,6 +23,7 @@ from simswarm.cli.variables import (
     variables,
     without_secrets,
 )
+from simswarm.userfiles import check_writable, make_folder
 
 if TYPE_CHECKING:
     from simswarm.runner.determinism import Difference
@@ -140,11 +141,11 @@ def _prepare_output(out: Path | None, trace: Path | None) -> None:
     """Create the output folders, so that an unwritable one fails before the run."""
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
-    (out or DEFAULT_FOLDER).mkdir(parents=True, exist_ok=True)
+    make_folder(out or DEFAULT_FOLDER)
     if trace is not None:
         if trace.is_dir():
             raise InvalidUsage(f"--trace {trace} is a folder")
-        trace.parent.mkdir(parents=True, exist_ok=True)
+        check_writable(trace)
 
 
 class Stopped(KeyboardInterrupt):

@@ -17,6 +17,7 @@ from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import SET, settings
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, variables
+from simswarm.userfiles import check_writable, write_file
 
 if TYPE_CHECKING:
     from simswarm.engineapi.server import Addresses
@@ -129,14 +130,13 @@ def _check_writable(path: Path, scenario_file: str) -> None:
     """Fail now if the recording couldn't be saved at the end."""
     if scenario_file and path.exists() and path.samefile(scenario_file):
         raise InvalidUsage("--record would overwrite the scenario: name another file")
-    path.touch(0o600)
-    path.open("a").close()
+    check_writable(path)
 
 
 def _save(path: Path, recording: str) -> None:
     from simswarm.scenario.text.positions import is_too_large
 
-    path.write_text(recording, encoding="utf-8")
+    write_file(path, recording, private=True)
     if is_too_large(recording):
         say(f"warning: {path} is too large for simswarm run: record shorter sessions")
     else:

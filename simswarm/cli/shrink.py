@@ -13,6 +13,7 @@ import typer
 from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import OK, InvalidUsage, guarded
 from simswarm.cli.state import put, put_json, say, state
+from simswarm.userfiles import write_file
 
 if TYPE_CHECKING:
     from simswarm.hunt.target import Counterexample, OnText
@@ -31,7 +32,7 @@ def shrink(
     Faults and events are left out until each one that remains is necessary; then nodes, services
     and settings get simpler. The same invariant or expectation still fails.
     """
-    from simswarm.cli.counterexamples import header_comment, saving, to_json, write
+    from simswarm.cli.counterexamples import header_comment, saving, to_json
     from simswarm.cli.show import run_command
     from simswarm.hunt.api import is_hunt
 
@@ -45,7 +46,7 @@ def shrink(
             say(f"\nstopped: {path} is the smallest so far")
         raise
     text = header_comment(found, str(path)) + found.text
-    write(path, text)
+    write_file(path, text)
     say(f"fails: {found.invariant}", style="bold red")
     say(f"  {found.message}")
     for words, needed in zip(found.faults, found.necessary, strict=True):

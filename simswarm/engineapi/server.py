@@ -31,6 +31,7 @@ from simswarm.engineapi.request import ApiRequest, json_response
 from simswarm.engineapi.session import Session
 from simswarm.pki.certificates import host_names_of
 from simswarm.scenario.loading.load import load_locked
+from simswarm.userfiles import make_folder, remove_file
 
 FORK_LIMIT = 16
 BACKLOG = 2048
@@ -185,12 +186,12 @@ class Server:
 
     def _bind(self, path: Path, target: Target) -> socket.socket:
         """Open a Unix socket for its owner alone. Only a socket without a server is replaced."""
-        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        make_folder(path.parent, private=True)
         listening = self._cleanup.enter_context(socket.socket(socket.AF_UNIX))
         try:
             with socket.socket(socket.AF_UNIX) as probe:
                 if path.is_socket() and probe.connect_ex(str(path)) == errno.ECONNREFUSED:
-                    path.unlink()
+                    remove_file(path)
             umask = os.umask(0o177)
             try:
                 listening.bind(str(path))
@@ -198,7 +199,7 @@ class Server:
                 os.umask(umask)
         except OSError as error:
             raise OSError(error.errno, error.strerror or str(error), str(path)) from None
-        self._cleanup.callback(path.unlink, missing_ok=True)
+        self._cleanup.callback(remove_file, path)
         listening.listen(BACKLOG)
         self._targets[str(path)] = target
         return listening

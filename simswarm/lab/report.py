@@ -17,6 +17,7 @@ from simswarm.base.time import MILLISECOND
 from simswarm.hunt.plan import Plan
 from simswarm.hunt.planfile import Finding, in_words, write
 from simswarm.hunt.run import HELD, NOT_RECOVERABLE, UNKNOWN, Outcome
+from simswarm.userfiles import write_file
 from simswarm.viewer import Heading, Page, Step, protocol_page
 from simswarm.viewer.narrative import Transcript, narrate
 
@@ -203,7 +204,7 @@ class Report:
         text = self.as_test()
         if text and name.isidentifier():
             text = f"from {module} import {name}\n{text}"
-        target.write_text(text, encoding="utf-8")
+        write_file(target, text)
         return target
 
 

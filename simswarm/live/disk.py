@@ -38,6 +38,7 @@ from simswarm.base.effects import Write, WriteMode
 from simswarm.base.errors import FailedPrecondition, StorageCorrupt
 from simswarm.base.records import HEADER, frame, frame_file, recover
 from simswarm.live.background import spawn
+from simswarm.userfiles import appending, make_subfolder
 
 T = TypeVar("T")
 OUT_OF_DESCRIPTORS = (errno.EMFILE, errno.ENFILE)
@@ -84,8 +85,9 @@ class LiveDisk:
         self._busy: dict[str, asyncio.Task[None]] = {}
         self._broken: dict[str, str] = {}
         self._workers = ThreadPoolExecutor(WORKERS, thread_name_prefix="disk")
-        folder.mkdir(parents=True, exist_ok=True, mode=0o700)
-        self._lock = os.open(folder / _LOCK, os.O_CREAT | os.O_RDWR, 0o600)
+        make_subfolder(folder.parent, folder.name, private=True)
+        with appending(folder / _LOCK, private=True) as file:
+            self._lock = os.dup(file.fileno())
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
@@ -118,7 +120,7 @@ class LiveDisk:
         except StorageCorrupt:
             return  # The node will report it and stop.
         if torn:
-            with path.open("r+b") as file:
+            with appending(path) as file:
                 file.truncate(len(content) - torn)
                 self._sync(file.fileno())
 
@@ -187,7 +189,7 @@ class LiveDisk:
     def _append(self, path: Path, batch: list[Write]) -> None:
         content = b"".join(frame(record) for write in batch for record in write.records)
         created = not path.exists()
-        with self._open_when_possible(lambda: path.open("ab")) as opened:
+        with self._open_when_possible(lambda: appending(path)) as opened:
             if opened.tell() == 0:
                 content = HEADER + content
             opened.write(content)
@@ -198,7 +200,8 @@ class LiveDisk:
 
     def _replace(self, path: Path, content: bytes) -> None:
         temporary = path.with_name(path.name + _TEMPORARY)
-        with self._open_when_possible(lambda: temporary.open("wb")) as opened:
+        with self._open_when_possible(lambda: appending(temporary)) as opened:
+            opened.truncate(0)
             opened.write(content)
             opened.flush()
             self._sync(opened.fileno())

@@ -68,6 +68,7 @@ from simswarm.manager.manager import Manager
 from simswarm.model.config import NodeConfig
 from simswarm.node.node import Node
 from simswarm.store import Change, Store
+from simswarm.userfiles import appending, remove_file
 
 TRACE_FILE = "trace.ndjson"
 DISK_FOLDER = "disk"
@@ -125,7 +126,7 @@ class NodeProcess:
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._stop)
         self._endpoint = await self._driver.open()
-        Path(self._config.socket).unlink(missing_ok=True)
+        remove_file(Path(self._config.socket))
         self._server = await asyncio.start_unix_server(
             self._serve, self._config.socket, limit=MAX_LINE_BYTES
         )
@@ -133,7 +134,7 @@ class NodeProcess:
         code = await self._exit_code
         if code == STOPPED:
             with contextlib.suppress(OSError):
-                (Path(self._config.folder) / STOPPED_FILE).touch()
+                appending(Path(self._config.folder) / STOPPED_FILE).close()
         await self._close()
         return code
 
@@ -149,7 +150,7 @@ class NodeProcess:
         for writer in self._connections:
             writer.close()
         await self._driver.close()
-        Path(self._config.socket).unlink(missing_ok=True)
+        remove_file(Path(self._config.socket))
         try:
             self._trace.close()
         except OSError as error:

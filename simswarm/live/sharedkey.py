@@ -15,6 +15,8 @@ import hmac
 import os
 from pathlib import Path
 
+from simswarm.userfiles import appending
+
 KEY_FILE = "key"
 KEY_BYTES = 32
 MAC_BYTES = 16
@@ -29,13 +31,13 @@ def shared_key(path: Path) -> bytes:
     Raises:
         OSError: the file can't be used.
     """
-    descriptor = os.open(path, os.O_CREAT | os.O_RDWR | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
-    with open(descriptor, "r+b") as file:
+    with appending(path, private=True) as file:
         fcntl.flock(file, fcntl.LOCK_EX)  # Released when the file is closed.
+        file.seek(0)
         key = file.read()
         if len(key) != KEY_BYTES:
             key = os.urandom(KEY_BYTES)
-            file.seek(0)
+            file.truncate(0)
             file.write(key)
         return key
 

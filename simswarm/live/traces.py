@@ -31,6 +31,7 @@ from simswarm.base.time import Instant
 from simswarm.base.values import Value
 from simswarm.live.watch import RaftSeen
 from simswarm.store import Change
+from simswarm.userfiles import appending
 
 
 class Observed(Value, frozen=True, tag="observed"):
@@ -80,9 +81,9 @@ class TraceWriter:
     """
 
     def __init__(self, path: Path) -> None:
-        flags = os.O_CREAT | os.O_APPEND | os.O_RDWR | os.O_CLOEXEC
         self._path = path
-        self._descriptor = os.open(path, flags, 0o600)
+        with appending(path, private=True) as file:
+            self._descriptor = os.dup(file.fileno())
         self._lines: list[bytes] = []
         size = os.fstat(self._descriptor).st_size
         if size and os.pread(self._descriptor, 1, size - 1) != b"\n":

@@ -10,12 +10,12 @@ from __future__ import annotations
 import csv
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from io import BytesIO, TextIOWrapper
+from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from simswarm.base.extras import needed_by
-from simswarm.userfiles import open_file
+from simswarm.userfiles import open_file, replacing, write_file
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -36,10 +36,11 @@ class Drawing:
 
     def save(self, out: Path) -> tuple[Path, Path, Path]:
         """Save the figure as .png, .svg and .csv, and return the three paths."""
-        out.parent.mkdir(parents=True, exist_ok=True)
         paths = (out.with_suffix(".png"), out.with_suffix(".svg"), out.with_suffix(".csv"))
-        self.figure.savefig(paths[0], dpi=144, metadata={"Software": None})
-        self.figure.savefig(paths[1], metadata={"Date": None, "Creator": None})
+        with replacing(paths[0]) as file:
+            self.figure.savefig(file, format="png", dpi=144, metadata={"Software": None})
+        with replacing(paths[1]) as file:
+            self.figure.savefig(file, format="svg", metadata={"Date": None, "Creator": None})
         write_csv(paths[2], self.columns, self.rows)
         return paths
 
@@ -78,11 +79,11 @@ Cell = str | int | float | bool | None
 
 def write_csv(path: Path, columns: Sequence[str], rows: Iterable[Mapping[str, Cell]]) -> None:
     """Write rows with these columns; an absent or None cell is empty."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    with path.open("w", newline="", encoding="utf-8") as file:
-        writer = csv.DictWriter(file, columns, extrasaction="ignore", lineterminator="\n")
-        writer.writeheader()
-        writer.writerows(rows)
+    text = StringIO()
+    writer = csv.DictWriter(text, columns, extrasaction="ignore", lineterminator="\n")
+    writer.writeheader()
+    writer.writerows(rows)
+    write_file(path, text.getvalue())
 
 
 def read_csv(path: Path) -> list[dict[str, str]]:

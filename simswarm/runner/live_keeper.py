@@ -36,6 +36,7 @@ from simswarm.live.supervisor.takedown import (
 )
 from simswarm.live.supervisor.world import LiveWorld
 from simswarm.live.traces import Observed, TraceWriter
+from simswarm.userfiles import appending
 
 LOG_FILE = "keeper.log"
 POLL_SECONDS = 0.25
@@ -44,7 +45,8 @@ POLL_SECONDS = 0.25
 def start_keeper(state: StateFolder) -> None:
     """Start the process that restarts a swarm's dead nodes until the swarm is taken down."""
     try:
-        log = os.open(state.path / LOG_FILE, os.O_CREAT | os.O_APPEND | os.O_WRONLY, 0o600)
+        with appending(state.path / LOG_FILE, private=True) as file:
+            log = os.dup(file.fileno())
     except OSError:  # a full disk is no reason not to keep the swarm up
         log = os.open(os.devnull, os.O_WRONLY)
     try:

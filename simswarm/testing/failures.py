@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 from simswarm.base.errors import SimswarmError
+from simswarm.userfiles import write_file
 
 SUFFIX = ".swarm.yaml"
 _LONGEST_NAME = 60
@@ -84,12 +85,11 @@ def save_run(source: Source, folder: Path, test: str, command: str) -> SavedRun:
         command: the command that runs the test again. The report shows it if the scenario alone
             passes, because an assertion of the test failed.
     """
-    folder.mkdir(parents=True, exist_ok=True)
     stem = _file_stem(test)
     text = source.scenario_text(stem, folder)
     name = f"{stem}-{sha256(text.encode()).hexdigest()[:4]}"
     scenario = folder / f"{name}{SUFFIX}"
-    scenario.write_text(text, encoding="utf-8")
+    write_file(scenario, text)
     return _run(scenario, folder / f"{name}.swrun", command)
 
 

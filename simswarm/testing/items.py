@@ -130,7 +130,6 @@ class ScenarioItem(pytest.Item):
         bundle = None
         if self.run is not None:
             folder = runs_folder(self.config)
-            folder.mkdir(parents=True, exist_ok=True)
             stem = self.path.name.removesuffix(".swarm.yaml")
             digest = self.run.digest.rsplit(":", 1)[-1][:6]
             bundle = self.run.save(folder / f"{stem}-{self.run.seed}-{digest}.swrun")

@@ -18,6 +18,7 @@ from html import escape
 from pathlib import Path
 
 from simswarm.base.printable import printable
+from simswarm.userfiles import write_file
 
 _FOLDER = Path(__file__).parent
 
@@ -61,8 +62,7 @@ class Page:
     def save(self, path: str | Path) -> Path:
         """Write the page to a file, and return its path."""
         path = Path(path)
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(self.html.encode(errors="replace"))
+        write_file(path, self.html.encode(errors="replace"))
         return path
 
     def __repr__(self) -> str:

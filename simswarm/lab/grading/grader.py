@@ -16,6 +16,7 @@ from simswarm.lab.grading.stages import Stage
 from simswarm.lab.report import Report
 from simswarm.lab.search import hunt
 from simswarm.lab.vocabulary import MakeNode
+from simswarm.userfiles import remove_file
 
 SHRINK_BUDGET = 20
 """Runs for shrinking a failing plan. Students can shrink it further with `lab.shrink`."""
@@ -47,7 +48,7 @@ class Grade:
     def as_json(self, page: Path) -> dict[str, Any]:
         """Return an element of Gradescope's `tests`, and save the counterexample to `page`."""
         output, extra = str(self.report)[:MAX_OUTPUT], {}
-        page.unlink(missing_ok=True)
+        remove_file(page)
         if not self.report.held:
             extra = {"invariant": self.report.invariant, "page": self.report.save_page(page).name}
         elif self.failure:

@@ -45,6 +45,7 @@ from simswarm.live.sharedkey import Endpoint
 from simswarm.live.supervisor.state import MODULE, StateFolder
 from simswarm.live.supervisor.takedown import is_running, left_running, send_signal
 from simswarm.live.traces import TraceReader
+from simswarm.userfiles import appending, remove_file
 
 CONNECT_SECONDS = 30.0
 """Maximum time from a process's start until its control socket is open."""
@@ -124,9 +125,9 @@ class LiveHost:
         self.boot_number += 1
         config_file = self._state.write_config(self.name, write_config(self.process_config))
         self._state.mark_stopped(self.name, stopped=False)
-        Path(self.process_config.socket).unlink(missing_ok=True)
+        remove_file(Path(self.process_config.socket))
         self._state.note(starting=self.name, boot=self.boot_number)
-        with (self._state.node(self.name) / "log").open("ab") as log:
+        with appending(self._state.node(self.name) / "log") as log:
             self._child = subprocess.Popen(
                 [sys.executable, "-m", MODULE, str(config_file)],
                 stdin=subprocess.DEVNULL,

@@ -39,6 +39,7 @@ from simswarm.base.time import Instant
 from simswarm.base.values import Value
 from simswarm.live.control import ProcessConfig
 from simswarm.live.node_process import DISK_FOLDER, STOPPED_FILE, TRACE_FILE
+from simswarm.userfiles import appending, make_folder, make_subfolder, remove_file, write_file
 
 DEFAULT_ROOT = Path(".simswarm/live")
 SOCKET_PATH_LIMIT = 100
@@ -90,7 +91,7 @@ class StateFolder:
         Raises:
             FailedPrecondition: a swarm of this name already exists.
         """
-        self.root.mkdir(parents=True, exist_ok=True)
+        make_folder(self.root)
         try:
             self.path.mkdir(mode=0o700)
         except FileExistsError:
@@ -112,7 +113,7 @@ class StateFolder:
 
     def save(self, record: SwarmRecord) -> None:
         """Write `swarm.json`, atomically and durably."""
-        _replace(self.path / "swarm.json", _encode(record) + b"\n")
+        write_file(self.path / "swarm.json", _encode(record) + b"\n", private=True, durable=True)
 
     def load(self) -> SwarmRecord:
         """Read `swarm.json`.
@@ -133,9 +134,7 @@ class StateFolder:
 
     def node(self, name: str) -> Path:
         """Return a node's folder; create it if necessary."""
-        folder = self.path / "nodes" / name
-        folder.mkdir(parents=True, exist_ok=True)
-        return folder
+        return make_subfolder(make_subfolder(self.path, "nodes"), name)
 
     def config_file(self, name: str) -> Path:
         """Return the path of a node's configuration, which is in its process's command line."""
@@ -146,7 +145,7 @@ class StateFolder:
         self.node(name)
         path = self.config_file(name)
         if not path.exists() or path.read_bytes() != content:
-            _replace(path, content)
+            write_file(path, content, private=True, durable=True)
         return path
 
     def mark_stopped(self, name: str, *, stopped: bool = True) -> None:
@@ -154,9 +153,9 @@ class StateFolder:
         path = self.path / "nodes" / name / STOPPED_FILE
         if stopped:
             with contextlib.suppress(OSError):  # A full disk must not prevent stopping the node.
-                path.touch()
+                appending(path).close()
         else:
-            path.unlink(missing_ok=True)
+            remove_file(path)
 
     def is_stopped(self, name: str) -> bool:
         """True if somebody has stopped this node, or taken down the swarm."""
@@ -193,7 +192,7 @@ class StateFolder:
 
     def note(self, **entry: Any) -> None:
         """Add a line to the journal; durable when this returns, if the disk allows it."""
-        with contextlib.suppress(OSError), (self.path / "journal.ndjson").open("ab") as file:
+        with contextlib.suppress(OSError), appending(self.path / "journal.ndjson") as file:
             file.write(_encode(entry) + b"\n")
             file.flush()
             os.fsync(file.fileno())
@@ -230,23 +229,6 @@ class StateFolder:
         if not root.exists():
             return []
         return sorted(path.parent.name for path in root.glob("*/swarm.json"))
-
-
-def _replace(path: Path, content: bytes) -> None:
-    """Write a file atomically and durably.
-
-    Raises:
-        OSError: it can't be written; the error names the file, whose old content remains.
-    """
-    temporary = path.with_name(path.name + ".new")
-    try:
-        with temporary.open("wb") as file:
-            file.write(content)
-            file.flush()
-            os.fsync(file.fileno())
-    except OSError as error:
-        raise OSError(error.errno, error.strerror, str(path)) from None
-    temporary.replace(path)
 
 
 def _command_lines() -> list[tuple[int, list[str]]]:

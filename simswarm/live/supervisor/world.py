@@ -47,6 +47,7 @@ from simswarm.live.control import (
     UseImages,
 )
 from simswarm.live.faults import HEALTHY, LinkTable
+from simswarm.live.node_process import DISK_FOLDER
 from simswarm.live.supervisor.following import STALL, TraceFollower, Unobserved
 from simswarm.live.supervisor.host import CONNECT_SECONDS, Ending, LiveHost
 from simswarm.live.supervisor.restarts import Restarts
@@ -66,6 +67,7 @@ from simswarm.sim.network.faults import LinkFault, NetworkFaults
 from simswarm.sim.network.topology import PhysicalNetwork
 from simswarm.sim.recorder import Recorder, RecordSink
 from simswarm.store import Change
+from simswarm.userfiles import make_subfolder, write_file
 
 T = TypeVar("T")
 LAG: Duration = 30 * MILLISECOND
@@ -122,9 +124,8 @@ class LiveWorld(BaseWorld[LiveHost]):
         (`node/credentials.py`).
         """
         if identity:
-            folder = self.state.disk_folder(config.name)
-            folder.mkdir(parents=True, exist_ok=True, mode=0o700)
-            (folder / IDENTITY_FILE).write_bytes(frame_file((identity,)))
+            folder = make_subfolder(self.state.node(config.name), DISK_FOLDER, private=True)
+            write_file(folder / IDENTITY_FILE, frame_file((identity,)))
         process = ProcessConfig(
             swarm=self.record.label,
             node=self._with_gossip(config),

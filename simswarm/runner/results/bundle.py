@@ -69,9 +69,8 @@ def trace_lines(records: Iterable[TraceRecord]) -> Iterator[bytes]:
 
 def write_trace(path: Path, records: Iterable[TraceRecord]) -> None:
     """Write a trace as NDJSON; compressed if the name ends in `.gz`."""
-    path.parent.mkdir(parents=True, exist_ok=True)
     lines = trace_lines(records)
-    with path.open("wb") as file:
+    with replacing(path) as file:
         file.writelines(_compress(lines) if path.suffix == ".gz" else lines)
 
 
