@@ -140,6 +140,10 @@ class ScenarioError(SimswarmError):
     code = "invalid argument"
 
 
+class PrivateFileWarning(UserWarning):
+    """A bundle or page is made from a scenario that has read a file that seems private."""
+
+
 def describe_os_error(error: OSError) -> str:
     """Format an error with its file: `/path/trace.ndjson: No space left on device`."""
     where = "" if error.filename is None else f"{error.filename}: "

@@ -22,7 +22,7 @@ from simswarm.base.errors import ScenarioError, SimswarmError
 from simswarm.base.values import Value
 from simswarm.campaign.journal import Row
 from simswarm.runner.runner import ScenarioRunner, play
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.load import load_changed
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.settings import parse_setting
 from simswarm.userfiles import make_subfolder
@@ -44,21 +44,23 @@ class Job(Value, frozen=True):
     measures: tuple[str, ...]
     failures: str | None
     """The folder for bundles of failed runs; None: the worker saves none."""
+    base: str = "."
+    """The folder that paths in the cell's values are relative to."""
 
 
 @lru_cache(maxsize=64)
-def cell_scenario(text: str, cell: Cell) -> Scenario:
+def cell_scenario(text: str, cell: Cell, base: str = ".") -> Scenario:
     """Read a locked scenario with the settings of a cell, once for all seeds in this process.
 
     Raises:
         ScenarioError: the settings make it invalid, or it can't run yet.
     """
-    return load_scenario(text, cell.settings, runnable=True)
+    return load_changed(text, cell.settings, Path(base))
 
 
 def run_job(job: Job) -> list[Row]:
     """Do all runs of a job and return their rows."""
-    scenario = cell_scenario(job.text, job.cell)
+    scenario = cell_scenario(job.text, job.cell, job.base)
     rows: list[Row] = []
     for seed in job.seeds:
         row: Row = {"cell": job.number, "seed": seed}
@@ -82,7 +84,7 @@ def run_job(job: Job) -> list[Row]:
 
 def save_bundle(job: Job, seed: int, folder: Path) -> None:
     """Repeat a run with all records, and save its bundle."""
-    scenario = cell_scenario(job.text, job.cell)
+    scenario = cell_scenario(job.text, job.cell, job.base)
     make_subfolder(folder.parent, folder.name)
     play(scenario, seed=seed, views=True).save(folder / f"cell{job.number}-seed{seed}.swrun")
 

@@ -62,6 +62,13 @@ class Plan(Value, frozen=True):
     cells: tuple[Cell, ...]
     seeds: tuple[int, ...]
     measures: tuple[str, ...]
+    file_warnings: tuple[str, ...] = ()
+    """Warnings of the private files that any cell reads."""
+
+    @property
+    def base(self) -> str:
+        """The folder that paths in the grid are relative to."""
+        return str(Path(self.scenario.file).parent)
 
     @property
     def total(self) -> int:
@@ -89,9 +96,10 @@ def plan(scenario: Scenario, seeds: Sequence[int] | None = None) -> Plan:
     chosen = tuple(seeds if seeds is not None else described.seeds if described else range(1, 101))
     found = tuple(cells(grid))
     text = lock(scenario)
+    warnings = dict(scenario.origin.file_warnings)
     for cell in found:
-        cell_scenario(text, cell)
-    return Plan(scenario, found, chosen, _measures(scenario))
+        warnings |= cell_scenario(text, cell, str(Path(scenario.file).parent)).origin.file_warnings
+    return Plan(scenario, found, chosen, _measures(scenario), tuple(warnings))
 
 
 def _measures(scenario: Scenario) -> tuple[str, ...]:
@@ -198,7 +206,7 @@ class Sweep:
                 if remote or self.not_passed >= FAILURES_KEPT
                 else str(self.folder / "failures")
             )
-            yield Job(text, plan.cells[cell], cell, seeds, plan.measures, kept)
+            yield Job(text, plan.cells[cell], cell, seeds, plan.measures, kept, plan.base)
 
     def summary(self) -> list[CellSummary]:
         """Return the results so far, one summary per cell."""

@@ -10,7 +10,7 @@ import typer
 from simswarm.cli.exits import USAGE, InvalidUsage, guarded
 from simswarm.cli.show import plural
 from simswarm.cli.state import put, put_result, state
-from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings, variables
+from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings
 
 if TYPE_CHECKING:
     from simswarm.scenario.text.errors import Problem
@@ -32,7 +32,7 @@ def check(
         return
     if not files:
         raise InvalidUsage("which file? simswarm check FILE…")
-    given = variable_settings(variables(env, env_file))
+    given = variable_settings(env, env_file)
     if client is not None:
         given["cluster.client"] = client
     found = {file: _problems(file, given) for file in files}

@@ -13,12 +13,13 @@ import signal
 import sys
 import threading
 import traceback
+import warnings
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn, ParamSpec
 
 import typer
 
-from simswarm.base.errors import describe_os_error
+from simswarm.base.errors import PrivateFileWarning, describe_os_error
 from simswarm.base.extras import needed_by
 from simswarm.base.printable import printable
 
@@ -50,7 +51,9 @@ def guarded(command: Callable[P, None]) -> Callable[P, None]:
     @functools.wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
         try:
-            with needed_by(f"simswarm {command.__name__}"):
+            # commands warn of private files themselves, before the run
+            quiet = warnings.catch_warnings(action="ignore", category=PrivateFileWarning)
+            with needed_by(f"simswarm {command.__name__}"), quiet:
                 _call_and_flush(command, *args, **kwargs)
         except typer.Exit:
             raise

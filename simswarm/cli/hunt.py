@@ -28,6 +28,7 @@ from simswarm.cli.exits import (
 )
 from simswarm.cli.progress import activity, time_left
 from simswarm.cli.run import overrides
+from simswarm.cli.show import warn_of_files
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE
@@ -186,6 +187,7 @@ def _swarm(
         raise InvalidUsage(f"{file} is what a hunt has found: simswarm run {file} plays it")
     _require_known("--profile", profile, PROFILES)
     scenario = load_scenario(path, given, runnable=True)
+    warn_of_files(scenario.origin.file_warnings)
     window = _window(between)
     if (failure := run_scenario(scenario).failure) is not None:
         why = f"{failure.name}: {failure.message}"

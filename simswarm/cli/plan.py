@@ -55,7 +55,9 @@ def plan(
     from simswarm.scenario.shipped import find_scenario
 
     given, before = variables(env, env_file), variables(old_env, None)
-    where = None if on is None else load_for_plan(find_scenario(on), variable_settings(given))
+    where = (
+        None if on is None else load_for_plan(find_scenario(on), variable_settings(env, env_file))
+    )
     with settling() as progress:
         found = plan_change(
             _files(old),

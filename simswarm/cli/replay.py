@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
-from simswarm.cli.exits import NOT_DETERMINISTIC, OK, VERDICTS, guarded
-from simswarm.cli.run import duration_option, perform
+from simswarm.cli.exits import NOT_DETERMINISTIC, OK, guarded
+from simswarm.cli.run import duration_option, exit_code, perform
 from simswarm.cli.state import put, put_json, say, state
 
 if TYPE_CHECKING:
@@ -48,7 +48,7 @@ def replay(
     tell()
     done.result["bundle"] = str(opened.path)
     show.json_result(done)
-    raise typer.Exit(VERDICTS[done.verdict])
+    raise typer.Exit(exit_code(done))
 
 
 def _tell(done: Run) -> None:
@@ -85,6 +85,9 @@ def _compare(opened: Bundle, done: Run) -> int:
     else:
         put(f"different: {expected} became {done.digest}")
         put(f"  first difference: {answer['first_difference']}")
+    if done.recorded_digest is not None and done.misses_recorded_digest:
+        say(done.recorded_digest.message)
+        return NOT_DETERMINISTIC
     return OK if same else NOT_DETERMINISTIC
 
 

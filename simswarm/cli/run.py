@@ -20,7 +20,6 @@ from simswarm.cli.variables import (
     ENV,
     ENV_FILE,
     variable_settings,
-    variables,
     without_secrets,
 )
 from simswarm.userfiles import check_writable, make_folder
@@ -103,7 +102,12 @@ def run(
         say(f"  here       {again.mine}")
         say(f"  elsewhere  {again.other}")
         raise typer.Exit(NOT_DETERMINISTIC)
-    raise typer.Exit(VERDICTS[done.verdict])
+    raise typer.Exit(exit_code(done))
+
+
+def exit_code(done: Run) -> int:
+    """Return the exit code of a finished run."""
+    return NOT_DETERMINISTIC if done.misses_recorded_digest else VERDICTS[done.verdict]
 
 
 def _compare_again(done: Run) -> Difference | None:
@@ -225,6 +229,7 @@ def perform(
             is_formed = True
             runner.play(progress)
             done = _end_early(runner) if was_interrupted else runner.finish()
+            done.check_recorded_digest()
     except Interrupted:
         if not is_formed:
             say("the swarm was still forming: the run hasn't begun, so there is nothing to keep")
@@ -297,7 +302,7 @@ def overrides(
     set: list[str] | None, env: Sequence[str] | None, env_files: Sequence[Path] | None
 ) -> dict[str, Any]:
     """Return the values that `--set`, `--env` and `--env-file` put in a scenario, by path."""
-    return settings(set or []) | variable_settings(variables(env, env_files))
+    return settings(set or []) | variable_settings(env, env_files)
 
 
 def settings(words: list[str]) -> dict[str, Any]:

@@ -15,8 +15,9 @@ import typer
 
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import SET, settings
+from simswarm.cli.show import warn_of_files
 from simswarm.cli.state import put, put_json, say, state
-from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, variables
+from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
 from simswarm.userfiles import check_writable, write_file
 
 if TYPE_CHECKING:
@@ -61,9 +62,10 @@ def serve(
         socket = socket_dir / "docker.sock"
     addresses = Addresses(socket, socket_dir, None if tcp is None else _tcp_address(tcp), tls)
     factor = _speed(speed)
-    given = settings(set or []) | variable_settings(variables(env, env_file))
+    given = settings(set or []) | variable_settings(env, env_file)
     given |= {"cluster.formed": False} if no_swarm else {}
     scenario = _load(file, given | ({} if seed is None else {"seed": seed}))
+    warn_of_files(scenario.origin.file_warnings)  # also without --record: clients can save it
     if record is not None:
         _check_writable(record, scenario.file if file else "")
     say(f"starting {scenario.cluster.managers + scenario.cluster.workers} nodes")

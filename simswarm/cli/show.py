@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import shlex
 import sys
-from collections.abc import Container, Sequence
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import typer
 
+from simswarm.base.printable import printable
 from simswarm.cli.state import put, put_json, say, state
 
 if TYPE_CHECKING:
@@ -43,7 +44,14 @@ def header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
         say(scenario.title)
     if scenario.question:
         say(f"Question: {scenario.question.strip()}", style="cyan")
+    warn_of_files(scenario.origin.file_warnings)
     say()
+
+
+def warn_of_files(warnings: Iterable[str]) -> None:
+    """Print the warnings of private files to stderr, also with `--quiet`."""
+    for warning in warnings:
+        sys.stderr.write(printable(f"warning: {warning}") + "\n")
 
 
 def story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
@@ -91,6 +99,9 @@ def _summary(run: Run) -> None:
     why = run.result.get("live", {}).get("undecided")
     if why:
         _verdict("undecided", f"no verdict: {why}")
+    if (recorded := run.recorded_digest) is not None:
+        label = {"same": "PASS", "different": "UNDECIDED", "not compared": "note"}[recorded.outcome]
+        _line(f"  {label}  {recorded.message}")
     held = sum(outcome.verdict == "pass" for outcome in run.expectations)
     invariants = sum(invariant.holds for invariant in run.invariants)
     timing = run.result["timing"]
@@ -142,7 +153,8 @@ def footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None:
         remarks.append("processing takes no time in this model")
     say("        " + " · ".join(remarks), style="dim")
     for warning in run.result["warnings"]:
-        say(f"  note  {warning}", style="yellow")
+        if warning not in run.scenario.origin.file_warnings:  # those are in the header
+            say(f"  note  {warning}", style="yellow")
     say()
     if run.scenario.look_for:
         say(f"Look for: {run.scenario.look_for.strip()}", style="cyan")

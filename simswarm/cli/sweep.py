@@ -14,7 +14,7 @@ import typer
 from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
-from simswarm.cli.show import plural, run_command
+from simswarm.cli.show import plural, run_command, warn_of_files
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
 
@@ -65,6 +65,7 @@ def sweep(
     given = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), given, runnable=True)
     planned = plan(scenario, read_seeds(seeds))
+    warn_of_files(planned.file_warnings)
     folder = out or SWEEPS / f"{scenario.name}-{short_id(planned.parameters)}"
     with locked_folder(folder):
         running = Sweep(planned, folder)

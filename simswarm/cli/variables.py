@@ -27,13 +27,21 @@ _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")
 
 def variables(given: Sequence[str] | None, files: Sequence[Path] | None) -> dict[str, str]:
     """Return the variables that the options name; later ones count, and `--env` before files."""
+    return {one.text: one.value for one in variable_settings(given, files).values()}
+
+
+def variable_settings(given: Sequence[str] | None, files: Sequence[Path] | None) -> dict[str, Any]:
+    """Return the variables that the options name, as settings of a scenario."""
     from simswarm.scenario.model.environment import BadLine, parse_env_file
     from simswarm.scenario.text.files import Unreadable, file_text
+    from simswarm.scenario.text.settings import FlagValue
 
-    found: dict[str, str] = {}
+    # an error message may quote a flag's text, so that is the name and never the value
+    found: dict[str, FlagValue] = {}
     for file in files or ():
         try:
-            found |= parse_env_file(file_text(file))
+            for name, value in parse_env_file(file_text(file)).items():
+                found[name] = FlagValue(value, "--env", name, str(file))
         except Unreadable as error:
             raise InvalidUsage(f"--env-file: {error.reason}") from None
         except BadLine as error:
@@ -44,16 +52,8 @@ def variables(given: Sequence[str] | None, files: Sequence[Path] | None) -> dict
             raise InvalidUsage(f"--env: '{name}' is no name of a variable; say NAME=VALUE, or NAME")
         if not equals and name not in os.environ:
             raise InvalidUsage(f"--env {name}: there is no such variable here; say {name}=VALUE")
-        found[name] = value if equals else os.environ[name]
-    return found
-
-
-def variable_settings(found: dict[str, str]) -> dict[str, Any]:
-    """Return variables as settings of a scenario."""
-    from simswarm.scenario.text.settings import FlagValue
-
-    # an error message may quote the text, which must not be the value of a secret
-    return {f'env["{name}"]': FlagValue(one, "--env", name) for name, one in found.items()}
+        found[name] = FlagValue(value if equals else os.environ[name], "--env", name)
+    return {f'env["{name}"]': one for name, one in found.items()}
 
 
 def without_secrets(

@@ -30,7 +30,6 @@ from simswarm.engineapi.errors import ApiError
 from simswarm.engineapi.request import ApiRequest, json_response
 from simswarm.engineapi.session import Session
 from simswarm.pki.certificates import host_names_of
-from simswarm.scenario.loading.load import load_locked
 from simswarm.userfiles import make_folder, remove_file
 
 FORK_LIMIT = 16
@@ -233,7 +232,7 @@ class Server:
         main = self._addresses.socket
         path = main.with_name(f"{main.stem}-fork{self._forks}.sock")
         end, state = request.session.now, deepcopy(request.engines.state)
-        session = Session(load_locked(request.session.recording()), request.session.speed)
+        session = Session(request.session.recorded_scenario(), request.session.speed)
         session.waiting = list(request.session.waiting)
         self._cleanup.callback(session.close)
         while session.now < end:

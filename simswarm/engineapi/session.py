@@ -21,8 +21,11 @@ from itertools import count
 
 from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant, format_duration
 from simswarm.base.values import Value
+from simswarm.runner.results.recorded_digest import digest_lines
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.state.variables import snapshot
+from simswarm.scenario.loading.load import load_locked
+from simswarm.scenario.loading.variables import used_variables, without_variables
 from simswarm.scenario.loading.write import in_words, written
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.sim.trace_store import TraceStore
@@ -58,6 +61,9 @@ class Session:
         self.waiting: list[tuple[Event, bool]] = []
         """Injected events with `after` or `when`, each with the last value of its trigger."""
         self._number = len(events)
+        self._used_variables: set[str] = set()
+        self.joining = {event.join.node for event in events if event.join is not None}
+        """The nodes that events have let join, or will."""
         self._spool = tempfile.TemporaryFile("w+", encoding="utf-8")  # noqa: SIM115 - see close
         self._spool.writelines(f"- {in_words(event)}\n" for event in events)
         self._anchor = (time.monotonic(), 0)
@@ -169,6 +175,11 @@ class Session:
 
     # ── changes ──────────────────────────────────────────────────────────────────────────────
 
+    @property
+    def event_count(self) -> int:
+        """The number of recorded events, which is the number of the next one."""
+        return self._number
+
     def inject(self, event: Event, at: Instant | None = None) -> None:
         """Fire an event now, or schedule it for a later time. One with `every` starts now."""
         while self.world.env.next_due() <= self.world.now:
@@ -213,6 +224,7 @@ class Session:
 
     def _add(self, event: Event) -> None:
         self._spool.write(f"- {in_words(event)}\n")
+        self._used_variables |= used_variables((), [event])
         self.runner.simulation.inject(self._number, event)
         self._number += 1
 
@@ -261,12 +273,20 @@ class Session:
 
     # ── results ──────────────────────────────────────────────────────────────────────────────
 
+    def recorded_scenario(self) -> Scenario:
+        """Return the session so far, with the variables that later events may need."""
+        recorded, variables = load_locked(self.recording()), self.runner.scenario.all_variables
+        unused = variables.keys() - recorded.env.keys()
+        return without_variables(recorded.model_copy(update={"env": variables}), unused)
+
     def recording(self) -> str:
         """Return the session so far as a scenario file."""
         scenario = self.runner.scenario.model_copy(update={"events": (), "until": None})
+        unused = scenario.origin.unused_variables.keys() - self._used_variables
+        scenario = without_variables(scenario, unused)
         head = written(scenario, "A session of `simswarm serve`. `simswarm run` repeats it.")
         self._spool.seek(0)
         events = self._spool.read()
-        return f"{head}until: {format_duration(self.now)}\nx-digest: {self.world.digest}\n" + (
+        return f"{head}until: {format_duration(self.now)}\n{digest_lines(self.world.digest)}" + (
             f"events:\n{events}" if events else ""
         )

@@ -15,8 +15,9 @@ Invariants:
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
+from pathlib import Path
 from typing import Any, Literal
 
 from pydantic import ValidationError
@@ -38,12 +39,14 @@ from simswarm.runner.results.result import (
     services_json,
     state_json,
 )
-from simswarm.runner.results.run import Trace
+from simswarm.runner.results.run import Trace, warn_of_private_files
 from simswarm.runner.runner import ScenarioRunner
-from simswarm.scenario.grammar.targets import WORDS, Named, Random
+from simswarm.runner.state.targets import named_nodes
+from simswarm.scenario.grammar.targets import WORDS
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.model import Event, actions
+from simswarm.scenario.text.files import NamedFiles
 from simswarm.sim.machine.engine import Fate
 from simswarm.viewer import Page, Recording, swarm_page
 from simswarm.viewer.tables import swarm_table
@@ -108,6 +111,7 @@ class Cluster:
         self._runner = ScenarioRunner(scenario, seed=seed)
         self._runner.form()
         self._action_count = 0
+        self._files = NamedFiles(Path())
 
     def __repr__(self) -> str:
         return f"<{self._summary()}>"
@@ -194,7 +198,9 @@ class Cluster:
             Unsupported: it can't be run, or never ends (`follow` is for that).
             ScenarioErrors: a stack file that it names is wrong.
         """
-        return self._run_docker(parse_docker_action(line, stdin, self._runner.scenario))
+        return self._run_docker(
+            parse_docker_action(line, stdin, self._runner.scenario, self._files)
+        )
 
     def follow(self, line: str) -> StreamingCommand:
         """Start `service logs --follow …` or `events`, which don't end: their `lines` grow as
@@ -304,7 +310,7 @@ class Cluster:
 
     def _check_names(self, event: Event) -> None:
         nodes = self._view.nodes
-        for name in _node_names(tuple(dict(event.action).values())):
+        for name in named_nodes(event):
             if name in nodes or self._view.topology.forwards(name):
                 continue
             (nearest,) = get_close_matches(name, [*nodes, *WORDS], n=1, cutoff=0)
@@ -315,6 +321,7 @@ class Cluster:
 
     def view(self, *, at: Span | None = None, predict: bool = False) -> Page:
         """Return the run so far as a page that opens at `at` or now; see `Run.view`."""
+        warn_of_private_files(self.file_warnings)
         scenario = self._runner.scenario
         result = {
             "simulated_seconds": self.now,
@@ -328,6 +335,11 @@ class Cluster:
     def plot(self, kind: str = "tasks") -> Drawing:
         """Return a figure of the run so far; see `Run.plot`."""
         return self.trace.plot(kind, self.now, self._runner.scenario.cluster)
+
+    @property
+    def file_warnings(self) -> tuple[str, ...]:
+        """Warnings of the private files that the stack and the commands have read so far."""
+        return tuple({**self._runner.scenario.origin.file_warnings, **self._files.warnings})
 
     @property
     def leader(self) -> str | None:
@@ -379,15 +391,3 @@ class Cluster:
     def _view(self) -> Any:
         self._runner.simulation.view.now = self._runner.end
         return self._runner.simulation.view
-
-
-def _node_names(value: object) -> Iterator[str]:
-    """Yield the names of nodes in the targets and groups of an action."""
-    match value:
-        case Named(name):
-            yield name
-        case Random(_, among):
-            yield from _node_names(among)
-        case tuple():
-            for item in value:
-                yield from _node_names(item)

@@ -11,6 +11,7 @@ Not here: when events fire (`timeline.py`), what conversations ask for (`dockerc
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, NamedTuple
@@ -19,7 +20,7 @@ from simswarm.base.effects import Shutdown
 from simswarm.base.entropy import Entropy
 from simswarm.base.errors import InvalidSpec
 from simswarm.base.time import SECOND
-from simswarm.dockercli import operations
+from simswarm.dockercli import Done, operations
 from simswarm.model.specs import Availability
 from simswarm.pki.tokens import without_secrets
 from simswarm.runner.bootstrap import joining_config
@@ -83,6 +84,10 @@ class EventExecutor:
         self.resolved: dict[int, dict[str, tuple[str, ...]]] = {}
         """The nodes of random targets: event number → field → nodes; for the locked scenario."""
         self.warnings: list[str] = []
+        self.failures: dict[int, str] = {}
+        """Events that did nothing or whose command failed: event number → the first reason."""
+        self.commands_sent, self.commands_ended = Counter[int](), Counter[int]()
+        """By event number. Commands that are repeated until they succeed aren't counted."""
 
     def perform(self, number: int, event: Event) -> Undo:
         """Carry out an event's action."""
@@ -159,6 +164,8 @@ class EventExecutor:
             self._warn(event, remark)
         reason = (remark or f"{event.verb} finds nothing to do") if idle is True else idle or ""
         self._view.action_results.record_event(event.id, reason)
+        if reason and not isinstance(event.action, actions.Note):
+            self.failures.setdefault(self._number, reason)
         text = text or f"{event.verb} {' '.join(nodes) or 'nobody'}"
         id, verb = event.id, event.verb
         self._observe(id=id, action=verb, targets=tuple(nodes), text=text, remark=remark)
@@ -197,7 +204,15 @@ class EventExecutor:
 
     def _send(self, event: Event, request: ClientRequest) -> None:
         request.event = event.id
+        if request.retry is None:
+            self.commands_sent[self._number] += 1
+            request.on_done = partial(self._on_command_done, self._number)
         self._clients.ask(request)
+
+    def _on_command_done(self, number: int, done: Done) -> None:
+        self.commands_ended[number] += 1
+        if done.error:
+            self.failures.setdefault(number, without_secrets(done.error).strip())
 
     def _join(self, event: Event, action: actions.Join) -> Undo:
         """Let a machine join: a new one, one that has left, or one with a new disk."""

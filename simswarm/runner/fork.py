@@ -7,12 +7,15 @@ events it is the same run throughout.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from simswarm.base.errors import ScenarioError
 from simswarm.base.time import Duration, format_duration
 from simswarm.runner.faults import expand
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.load import load_changed
+from simswarm.scenario.loading.variables import used_variables, without_variables
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.event import TRIGGERS
@@ -50,14 +53,19 @@ def forked(
         added[f"events.{len(scenario.events) + len(added)}"] = FlagValue(event, "--with", text)
     # placeholders for the new events, so that errors in them quote the `--with` option
     empty = tuple(Event.model_validate({"at": format_duration(at), "note": FORK_ID}) for _ in added)
-    extended = scenario.model_copy(update={"events": (*scenario.events, *empty)})
-    changed = load_scenario(lock(extended), added, runnable=True)
-    changed._origin = scenario._origin
+    extended = {"events": (*scenario.events, *empty), "env": scenario.all_variables}
+    changed = load_changed(lock(scenario.model_copy(update=extended)), added, Path())
+    warnings = {**scenario.origin.file_warnings, **changed.origin.file_warnings}
+    changed._origin = replace(
+        scenario.origin, file_warnings=warnings, unused_variables={}, is_changed=True
+    )
     for copied, known in zip(changed.events, scenario.events, strict=False):
         copied._origin = known._origin
     for expectation, expected in zip(changed.expect, scenario.expect, strict=True):
         expectation._origin = expected._origin
-    return changed
+    unused = scenario.origin.unused_variables.keys() - used_variables((), changed.events)
+    recorded = {"x_digest": scenario.x_digest, "x_engine": scenario.x_engine}
+    return without_variables(changed, unused).model_copy(update=recorded)
 
 
 def _follows(event: dict[str, Any], added: Mapping[str, FlagValue]) -> bool:

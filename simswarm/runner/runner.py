@@ -401,7 +401,9 @@ def run(
     else:
         scenario = load_scenario(find_scenario(str(source)), set, runnable=True)
     end = None if until is None else duration_argument(until)
-    return play(scenario, seed=seed, until=end, views=True)
+    done = play(scenario, seed=seed, until=end, views=True)
+    done.check_recorded_digest()
+    return done
 
 
 def external_ca_lookup(committed: CommittedState) -> Callable[[str], SimulatedCA | None]:

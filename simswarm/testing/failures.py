@@ -17,11 +17,17 @@ Not here: when a test has failed (`plugin.py`).
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from warnings import catch_warnings
 
-from simswarm.base.errors import SimswarmError
+from simswarm.base.errors import PrivateFileWarning, SimswarmError
+from simswarm.base.printable import printable
+
+if TYPE_CHECKING:
+    from simswarm.runner.results.run import Run
 from simswarm.userfiles import write_file
 
 SUFFIX = ".swarm.yaml"
@@ -30,6 +36,10 @@ _LONGEST_NAME = 60
 
 class Source(Protocol):
     """A run in a test that can be written as a scenario."""
+
+    @property
+    def file_warnings(self) -> Sequence[str]:
+        """Warnings of the private files that the run has read."""
 
     def scenario_text(self, name: str, folder: Path) -> str:
         """Return a scenario that repeats the run, for a file in the folder `beside`."""
@@ -61,6 +71,8 @@ class SavedRun(NamedTuple):
     again: str
     """The command that repeats the run."""
     remark: str = ""
+    warnings: Sequence[str] = ()
+    """Warnings of private files that are in the saved files."""
 
     def lines(self) -> list[str]:
         """Return the lines for the report."""
@@ -72,7 +84,7 @@ class SavedRun(NamedTuple):
             found.append(f"look                 simswarm replay {relative_path(self.bundle)}")
         if self.remark:
             found.append(f"note                 {self.remark}")
-        return found
+        return found + [f"warning              {printable(one)}" for one in self.warnings]
 
 
 def save_run(source: Source, folder: Path, test: str, command: str) -> SavedRun:
@@ -90,7 +102,15 @@ def save_run(source: Source, folder: Path, test: str, command: str) -> SavedRun:
     name = f"{stem}-{sha256(text.encode()).hexdigest()[:4]}"
     scenario = folder / f"{name}{SUFFIX}"
     write_file(scenario, text)
-    return _run(scenario, folder / f"{name}.swrun", command)
+    saved = _run(scenario, folder / f"{name}.swrun", command)
+    return saved._replace(warnings=source.file_warnings)
+
+
+def save_bundle(done: Run, path: Path) -> Path:
+    """Save a run without Python's warnings of private files, which pytest may turn into errors.
+    The report shows them."""
+    with catch_warnings(action="ignore", category=PrivateFileWarning):
+        return done.save(path)
 
 
 def _run(scenario: Path, bundle: Path, command: str) -> SavedRun:
@@ -98,7 +118,7 @@ def _run(scenario: Path, bundle: Path, command: str) -> SavedRun:
 
     try:
         done = run(scenario)
-        done.save(bundle)
+        save_bundle(done, bundle)
     except SimswarmError as error:
         return SavedRun(scenario, None, command, f"the scenario can't be run: {error.message}")
     except Exception as error:

@@ -122,18 +122,19 @@ class ScenarioItem(pytest.Item):
 
     def report_lines(self, _: pytest.Item) -> list[str]:
         """Return the lines for the report; the file itself is the falsifying scenario."""
-        from simswarm.testing.failures import SavedRun, relative_path, runs_folder
+        from simswarm.testing.failures import SavedRun, relative_path, runs_folder, save_bundle
 
         command = f"simswarm run {shlex.quote(relative_path(self.path))}"
         if self.seed is not None:
             command += f" --seed {self.seed}"
-        bundle = None
+        bundle, warnings = None, list[str]()
         if self.run is not None:
+            warnings += self.run.scenario.origin.file_warnings
             folder = runs_folder(self.config)
             stem = self.path.name.removesuffix(".swarm.yaml")
             digest = self.run.digest.rsplit(":", 1)[-1][:6]
-            bundle = self.run.save(folder / f"{stem}-{self.run.seed}-{digest}.swrun")
-        return SavedRun(self.path, bundle, command).lines()
+            bundle = save_bundle(self.run, folder / f"{stem}-{self.run.seed}-{digest}.swrun")
+        return SavedRun(self.path, bundle, command, warnings=warnings).lines()
 
 
 def _lines_of(run: Run) -> Iterator[str]:
@@ -147,6 +148,8 @@ def _lines_of(run: Run) -> Iterator[str]:
             yield f"fail  {invariant.name}: {violation}"
         if invariant.stopped:
             yield f"undecided  {invariant.name}: its checker stopped ({invariant.stopped})"
+    if run.recorded_digest is not None and run.misses_recorded_digest:
+        yield f"undecided  {run.recorded_digest.message}"
     why: str = getattr(run, "why_undecided", "")
     if why:
         yield f"undecided  {why}"

@@ -271,6 +271,11 @@ class SwarmMachine(RuleBasedStateMachine):
 
     # ── failures ─────────────────────────────────────────────────────────────────────────────
 
+    @property
+    def file_warnings(self) -> tuple[str, ...]:
+        """Warnings of the private files that the swarm has read."""
+        return self.swarm.file_warnings
+
     def scenario_text(self, name: str = "falsifying", folder: Path | None = None) -> str:
         """Return the events so far as a scenario."""
         return self.swarm.scenario(name, expect=self._expect, beside=folder)

@@ -80,7 +80,7 @@ class RecordedCluster(Cluster):
 
     def docker(self, line: str, stdin: str | bytes = b"") -> str:
         """Run a docker command line and return its output; see `simswarm.Cluster`."""
-        action = parse_docker_action(line.strip(), stdin, self._runner.scenario)
+        action = parse_docker_action(line.strip(), stdin, self._runner.scenario, self._files)
         self._action_count += 1
         self._advance_to_event()
         written = action.model_dump(exclude_none=True)
@@ -148,7 +148,8 @@ class RecordedCluster(Cluster):
         if expect:
             parts["expect"] = expect
         parts["until"] = format_duration(self._runner.world.t // MICROSECOND * MICROSECOND)
-        return as_file(parts)
+        comments = (f"# warning: {one!r}\n" for one in self.file_warnings)
+        return "".join(comments) + as_file(parts)
 
     def scenario_text(self, name: str, folder: Path) -> str:
         """Return the scenario of a failed test (`failures.py`)."""

@@ -72,6 +72,11 @@ class Drawn:
         """The scenario's events."""
         return list(self.parts.get("events", ()))
 
+    @property
+    def file_warnings(self) -> tuple[str, ...]:
+        """No warnings: a drawn scenario names no files."""
+        return ()
+
     def scenario_text(self, name: str, folder: Path) -> str:
         """Return the scenario of a failed test (`failures.py`)."""
         return as_file({"simswarm": 1, **self.parts, "name": name})
@@ -278,6 +283,7 @@ class _FinishedRun:
 
     def __init__(self, done: Run) -> None:
         self._done = done
+        self.file_warnings = tuple(done.scenario.origin.file_warnings)
 
     def scenario_text(self, name: str, folder: Path) -> str:
         """Return the scenario of a failed test (`failures.py`)."""

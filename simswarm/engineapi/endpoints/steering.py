@@ -9,18 +9,23 @@ from starlette.responses import Response
 
 from simswarm.base.time import HOUR, MINUTE, SECOND, Duration, parse_duration
 from simswarm.dockercli.api_json import Json
+from simswarm.dockercli.command import Scripted
+from simswarm.dockercli.commands.secrets import CreateSecretOrConfigCommand
+from simswarm.dockercli.commands.service import CreateCommand
 from simswarm.engineapi.errors import ApiError
 from simswarm.engineapi.request import RETURN_TIME, ApiRequest, Routes
 from simswarm.engineapi.session import MAX, Session
 from simswarm.engineapi.streams import POLL_SECONDS, Chunks, Stream
 from simswarm.runner.simulation import asks_about_gossip
+from simswarm.runner.state.targets import named_nodes
 from simswarm.scenario.loading.load import load_data
-from simswarm.scenario.model import Event
+from simswarm.scenario.model import Event, actions
 from simswarm.scenario.text.positions import Document
 
 BATCH = 1000
 LONGEST_ADVANCE: Duration = 365 * 24 * HOUR
 CONVERGENCE_LIMIT: Duration = 10 * MINUTE
+INSTEAD_OF_FILES = "give a stack inline, and create secrets and configs with docker's client"
 
 
 async def _status(request: ApiRequest) -> Json:
@@ -37,6 +42,7 @@ async def _status(request: ApiRequest) -> Json:
             for invariant in session.runner.invariants
             for violation in invariant.violations
         ],
+        "failures": list(simulation.actions.failures.values()),
     }
 
 
@@ -96,13 +102,48 @@ def _event(session: Session, given: Json) -> Event:
         earlier += [
             {"join": name} for name in list(session.world.hosts)[len(scenario.cluster.machines) :]
         ]
-    data = scenario.model_dump(include={"simswarm", "name", "cluster", "env"}, exclude_none=True)
+    data = scenario.model_dump(include={"simswarm", "name", "cluster"}, exclude_none=True)
+    data["env"] = dict(scenario.all_variables)
     trigger = {} if given.keys() & {"after", "every", "when"} else {"at": "0s"}
     events = [*({"at": "0s", **event} for event in earlier), trigger | given]
     loaded = load_data(data | {"events": events})
     if asks_about_gossip(loaded) and not scenario.cluster.gossip:
         raise ApiError(400, "this swarm has no gossip: serve it with --set cluster.gossip=on")
-    return loaded.events[-1]
+    event = loaded.events[-1]
+    if loaded.origin.named_files or _needs_file(event):
+        raise ApiError(400, f"an injected event can't name a file: {INSTEAD_OF_FILES}")
+    return event
+
+
+def _needs_file(event: Event) -> bool:
+    """Return True for a command with a file that the loader doesn't try to read."""
+    match event.docker:
+        case actions.Docker(unreadable=str()):
+            return True
+        case actions.Docker(parsed=(_, Scripted(parsed=flags))):
+            return any(flag in flags.given for flag in ("ca-cert", "ca-key"))
+        case actions.Docker(parsed=(_, CreateSecretOrConfigCommand(file=file)), payload=None):
+            return bool(file)
+        case actions.Docker(parsed=(_, CreateCommand(env_files=files)), payload=None):
+            return bool(files)
+    return False
+
+
+def _check_nodes(session: Session, event: Event) -> None:
+    """Refuse an event that names a node that doesn't exist, and that no event lets join."""
+    view = session.runner.simulation.view
+    for name in named_nodes(event):
+        if not (name in view.nodes or name in session.joining or view.topology.forwards(name)):
+            raise ApiError(400, f"there is no node {name}")
+
+
+async def _wait_for_commands(session: Session, numbers: range) -> None:
+    """Wait for the commands that events have sent. Each ends, because its requests time out."""
+    executor = session.runner.simulation.actions
+    sent = {number: executor.commands_sent[number] for number in numbers}
+    await session.spend(RETURN_TIME)
+    while any(executor.commands_ended[number] < count for number, count in sent.items()):
+        await session.spend(RETURN_TIME)
 
 
 async def _inject(request: ApiRequest) -> Json:
@@ -115,14 +156,20 @@ async def _inject(request: ApiRequest) -> Json:
     if end is not None and end < session.now:
         times = f"{end / SECOND:.3f}s is in the past: the time is {session.now / SECOND:.3f}s"
         raise ApiError(400, f"the event can't fire, because {times}")
-    warnings = session.runner.simulation.actions.warnings
-    warnings.clear()
+    _check_nodes(session, event)
+    if event.join is not None:
+        session.joining.add(event.join.node)
+    executor, first = session.runner.simulation.actions, session.event_count
+    executor.warnings.clear()
     if event.after is None and event.when is None:
         session.inject(event, event.at)
     else:
         session.await_trigger(event)
-    remarks = [warning.partition(": ")[2] for warning in warnings]
-    await session.spend(RETURN_TIME)
+    remarks = [warning.partition(": ")[2] for warning in executor.warnings]
+    numbers = range(first, session.event_count)
+    await _wait_for_commands(session, numbers)
+    if failures := [executor.failures[number] for number in numbers if number in executor.failures]:
+        raise ApiError(409, f"the event has failed: {'; '.join(failures)}")
     return await _status(request) | {"warnings": remarks}
 
 

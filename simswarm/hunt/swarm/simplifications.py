@@ -35,7 +35,7 @@ from simswarm.hunt.swarm.failures import Failure, RunOutcome, run_scenario
 from simswarm.runner.faults.budget import keeps_quorum
 from simswarm.scenario.grammar.durations import duration
 from simswarm.scenario.grammar.moments import AfterEvent, At, AtEnd, Between
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import as_file, written
 from simswarm.scenario.model import Event, Expectation, Scenario
 from simswarm.scenario.model.event import Every
@@ -69,7 +69,7 @@ class Control:
         try:
             text = written(self._without_faults(scenario))
             if text not in self._known:
-                outcome = run_scenario(load_scenario(text, runnable=True))
+                outcome = run_scenario(load_locked(text))
                 self._known[text] = not outcome.fails_like(self._failure)
         except SimswarmError:
             return False
@@ -135,7 +135,7 @@ class _Passes:
     def play(self, scenario: Scenario) -> tuple[Scenario, RunOutcome] | None:
         """Return the scenario as read from its text, and its result, if it fails alike."""
         try:
-            read = load_scenario(written(scenario), runnable=True)
+            read = load_locked(written(scenario))
             found = run_scenario(read)
         except SimswarmError:
             return None
@@ -184,7 +184,7 @@ class _Passes:
             if shrinker.is_over:
                 return
             try:
-                refused += not shrinker.attempt(load_scenario(as_file(data), runnable=True))
+                refused += not shrinker.attempt(load_locked(as_file(data)))
             except SimswarmError:
                 refused += 1
 

@@ -11,19 +11,21 @@ from __future__ import annotations
 import json
 import shlex
 import sys
-from collections.abc import Mapping, Sequence
+import warnings
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from simswarm import __version__
-from simswarm.base.errors import InvalidSpec
+from simswarm.base.errors import InvalidSpec, PrivateFileWarning
 from simswarm.base.time import Duration, Span, duration_argument
 from simswarm.base.trace import TraceRecord
 from simswarm.check.invariant import Invariant
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.results.bundle import bundle_name, write_bundle
+from simswarm.runner.results.recorded_digest import RecordedDigest, compare_digest, digest_lines
 from simswarm.runner.results.result import ENGINE, Json
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.loading.write import lock
@@ -85,6 +87,8 @@ class Run:
     resolved: Resolved = field(default_factory=dict)
     command: str = ""
     """The command line that repeats the run, if it is known."""
+    recorded_digest: RecordedDigest | None = None
+    """The comparison with the scenario's `x-digest`, if it has one."""
 
     def __repr__(self) -> str:
         held = sum(outcome.verdict == "pass" for outcome in self.expectations)
@@ -94,6 +98,8 @@ class Run:
         parts += [
             f"'{invariant.name}' violated" for invariant in self.invariants if invariant.violations
         ]
+        if self.misses_recorded_digest:
+            parts.append("x-digest missed")
         return f"<Run {self.scenario.name}, seed {self.seed}: {', '.join(parts)}>"
 
     def _repr_html_(self) -> str:
@@ -145,6 +151,8 @@ class Run:
         """
         from simswarm.viewer import raft_page, swarm_page
 
+        for run in (self, *([] if other is None else [other])):
+            warn_of_private_files(run.scenario.origin.file_warnings)
         moment = None if at is None else duration_argument(at)
         if not raft and "hunt" not in self.result:
             second = None if other is None else other.recording()
@@ -168,7 +176,26 @@ class Run:
 
     def lock(self) -> str:
         """Return the scenario file that repeats the run."""
-        return locked(self.scenario, self.seed, self.until, self.resolved)
+        text = locked(self.scenario, self.seed, self.until, self.resolved)
+        recorded = self.recorded_digest
+        if recorded is None or recorded.outcome == "not compared":
+            return text
+        return text + digest_lines(recorded.expected, self.scenario.x_engine)
+
+    def check_recorded_digest(self) -> None:
+        """Compare the digest with the scenario's `x-digest`. A run that misses it doesn't pass."""
+        scenario = self.scenario
+        is_changed = (self.seed, self.until) != (scenario.seed, scenario.until)
+        self.recorded_digest = compare_digest(scenario, self.digest, is_changed=is_changed)
+        if self.recorded_digest is not None:
+            self.result["recorded_digest"] = self.recorded_digest._asdict()
+        if self.misses_recorded_digest and self.verdict == "pass":
+            self.result["verdict"] = "undecided"
+
+    @property
+    def misses_recorded_digest(self) -> bool:
+        """True if the run should have reached the scenario's `x-digest`, and hasn't."""
+        return self.recorded_digest is not None and self.recorded_digest.outcome == "different"
 
     def save(
         self, path: str | Path | None = None, *, folder: Path | None = None, **meta: Any
@@ -180,6 +207,7 @@ class Run:
             folder: The folder of the file, if `path` is not given.
             meta: Further options of the run, for `meta.json`.
         """
+        warn_of_private_files(self.scenario.origin.file_warnings)
         name = bundle_name(self.scenario.name, self.seed, self.digest)
         path = (folder or Path()) / name if path is None else Path(path)
         self.result["bundle"] = str(path)
@@ -199,6 +227,12 @@ class Run:
             meta={**known, **meta},
         )
         return path
+
+
+def warn_of_private_files(messages: Iterable[str]) -> None:
+    """Issue a `PrivateFileWarning` for each message, at the caller of the calling method."""
+    for message in messages:
+        warnings.warn(message, PrivateFileWarning, stacklevel=3)
 
 
 def locked(scenario: Scenario, seed: int, until: int | None, resolved: Resolved) -> str:

@@ -13,12 +13,13 @@ Not here: how targets are written (`scenario/grammar/targets.py`).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from simswarm.base.entropy import Entropy
 from simswarm.base.values import label
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import Group, Labelled, Named, Random, Running, Target
+from simswarm.scenario.model import Event
 
 
 class Resolver:
@@ -87,6 +88,22 @@ def absent(view: ClusterView, targets: Iterable[Target]) -> list[str]:
     """Return the names among the targets that no node, rack or switch has."""
     named = (target.name for target in targets if isinstance(target, Named))
     return [name for name in named if name not in view.nodes and not view.topology.forwards(name)]
+
+
+def named_nodes(event: Event) -> Iterator[str]:
+    """Yield the names of nodes, racks and switches in the targets and groups of an event."""
+    return _names(tuple(dict(event.action).values()))
+
+
+def _names(value: object) -> Iterator[str]:
+    match value:
+        case Named(name):
+            yield name
+        case Random(_, among):
+            yield from _names(among)
+        case tuple():
+            for item in value:
+                yield from _names(item)
 
 
 def is_random(targets: Iterable[Target]) -> bool:

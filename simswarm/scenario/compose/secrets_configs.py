@@ -23,14 +23,17 @@ from simswarm.scenario.compose.client import DEFAULT_CLIENT, ClientChoice
 from simswarm.scenario.compose.loader import FileKind
 from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.grammar.quantities import AnyText, Text
-from simswarm.userfiles import open_file
+from simswarm.scenario.text.files import Kept, NamedFiles
 
 MAX_BYTES = 2_000_000
 """More than the swarm takes: what is cut here is refused there."""
 _VALUE = re.compile(rb"^([^\r\n#][^\r\n=]*=)([^\r\n]+)", re.MULTILINE)
 _COMMENT = re.compile(rb"^[ \t]*#[^\n]*", re.MULTILINE)
-_OTHERS = 0o044
-"""The right to read, of a file's group and of everybody."""
+_KEPT: Mapping[FileKind, Kept] = {
+    "config": "content",
+    "env_file": "variables",
+    "secret": "fingerprint",
+}
 
 
 class Payload(FrozenModel):
@@ -46,18 +49,23 @@ class Payload(FrozenModel):
 class Files(NamedTuple):
     """The things outside of a stack file that its meaning depends on."""
 
-    folder: FilePath | None
-    """The folder that paths are relative to; None: no file is read."""
+    named: NamedFiles
+    """Reads the files."""
     keep_secrets: bool = False
     """True: secrets are kept as they are, for live runs and for `plan`."""
-    remarks: list[str] | None = None
-    """Receives remarks on private files that will be in bundles."""
+    base: FilePath | None = None
+    """The folder of the stack file; None: the stack is a part of the scenario."""
     variables: Mapping[str, str] = {}
     client: ClientChoice = DEFAULT_CLIENT
     real_paths: bool = False
     """Relative paths of bind mounts begin at `folder`, as in live runs."""
     default_network: bool = False
     """Services that name no network share one, even if the stack has no name."""
+
+    @property
+    def folder(self) -> FilePath | None:
+        """The folder that paths are relative to; None: no file is read."""
+        return self.base or self.named.folder
 
 
 class SecretOrConfigData(NamedTuple):
@@ -103,10 +111,8 @@ class StackFiles:
         return found.data
 
 
-def read_payload(
-    kind: SecretOrConfigKind, paths: Sequence[str], files: Files
-) -> SecretOrConfigData:
-    """Return the content of a file that a docker command names, or of several, one after the other.
+def read_payload(kind: FileKind, paths: Sequence[str], files: Files) -> SecretOrConfigData:
+    """Return the content of a docker command's secret or config, or of its files of variables.
 
     Raises:
         NoPayload: it can't be read.
@@ -114,40 +120,35 @@ def read_payload(
     found = []
     for path in paths:
         try:
-            found.append(_read(kind, path, files))
+            found.append(files.named.read(path, _KEPT[kind], MAX_BYTES))
         except OSError as error:
             raise NoPayload(f"open {path}: {(error.strerror or 'not a path').lower()}") from None
-    return found[0] if len(found) == 1 else hold(kind, b"\n".join(one.data for one in found), files)
+    data = b"\n".join(found)
+    if kind == "env_file":
+        return hold("config", _COMMENT.sub(b"", data))  # comments often hold old passwords
+    return hold(kind, data, keep_secrets=files.keep_secrets)
 
 
 def _read(kind: FileKind, path: str, files: Files) -> SecretOrConfigData:
-    if files.folder is None:
-        raise PermissionError(1, "this scenario stands alone")
-    try:
-        with open_file(files.folder / path) as stream:
-            data = stream.read(MAX_BYTES)
-    except ValueError:
-        raise OSError(22, "Invalid argument") from None
-    if kind == "config" and files.remarks is not None:
-        why = _why_private(files.folder / path, files.folder, data)
-        if why:
-            files.remarks.append(f"the content of {path} will be in the run's bundle, and {why}")
+    data = files.named.read(path, _KEPT[kind], MAX_BYTES, files.base)
     if kind == "env_file":
-        hidden = hold("config", _VALUE.sub(_fingerprinted, _COMMENT.sub(b"", data)), files)
+        hidden = hold("config", _VALUE.sub(_fingerprinted, _COMMENT.sub(b"", data)))
         return SecretOrConfigData(data, hidden.kept) if files.keep_secrets else hidden
-    return hold(kind, data, files)
+    return hold(kind, data, keep_secrets=files.keep_secrets)
 
 
 def _fingerprinted(variable: re.Match[bytes]) -> bytes:
     return variable[1] + fingerprint(variable[2]).encode()
 
 
-def hold(kind: SecretOrConfigKind, data: bytes, files: Files) -> SecretOrConfigData:
+def hold(
+    kind: SecretOrConfigKind, data: bytes, *, keep_secrets: bool = False
+) -> SecretOrConfigData:
     """Return the data of a config; for a secret, placeholder data unless `keep_secrets` is set."""
     if kind == "config":
         return SecretOrConfigData(data, Payload(base64=base64.b64encode(data).decode()))
     kept = Payload(sha256=fingerprint(data), size=len(data))
-    return SecretOrConfigData(data, kept) if files.keep_secrets or not data else from_lock(kept)
+    return SecretOrConfigData(data, kept) if keep_secrets or not data else from_lock(kept)
 
 
 def from_lock(payload: Payload) -> SecretOrConfigData:
@@ -163,14 +164,3 @@ def from_lock(payload: Payload) -> SecretOrConfigData:
         return SecretOrConfigData(base64.b64decode(payload.base64, validate=True), payload)
     except (binascii.Error, ValueError):
         raise NoPayload("the payload is not base64") from None
-
-
-def _why_private(path: FilePath, folder: FilePath, data: bytes) -> str:
-    if not path.resolve().is_relative_to(folder.resolve()):
-        return f"it is outside {folder.resolve()}"
-    if b"PRIVATE KEY-----" in data:
-        return "it holds a private key"
-    # where a folder is closed as well, that is its owner's habit and says nothing of the file
-    if folder.stat().st_mode & _OTHERS and not path.stat().st_mode & _OTHERS:
-        return "only its owner may read it"
-    return ""

@@ -9,7 +9,7 @@ Source: docker/cli cli/compose/template, interpolation, and loader/interpolate.g
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from simswarm.dockercli.flags import quoted
@@ -82,6 +82,24 @@ _PATTERNS: dict[tuple[str, ...], Cast] = {
     **{tuple(f"services.*.{path}".split(".")): cast for cast, paths in _CASTS for path in paths},
     **{(key, "*", name): _switch for key, names in _SECTIONS.items() for name in names},
 }
+
+
+class WatchedVariables(Mapping[str, str]):
+    """Variables that remember which of them were looked up."""
+
+    def __init__(self, values: Mapping[str, str]) -> None:
+        self._values = values
+        self.used: set[str] = set()
+
+    def __getitem__(self, name: str) -> str:
+        self.used.add(name)
+        return self._values[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._values)
+
+    def __len__(self) -> int:
+        return len(self._values)
 
 
 class _Interpolation(NamedTuple):

@@ -79,9 +79,11 @@ def lint(reading: Reading) -> Iterator[Problem]:
                 yield stack.document.problem("W209", message, path, hint, key=True)
     for index, event in enumerate(scenario.events):
         yield from _event(reading, event, ("events", index, event.verb), nodes)
-    for warning in scenario.warnings:
+    if NO_EFFECT in scenario.warnings:
         where: Path = ("stack",) if reading.value(("stack",)) is not reading.data else ("events",)
-        yield problem("W220" if warning == NO_EFFECT else "W214", warning, where, key=True)
+        yield problem("W220", NO_EFFECT, where, key=True)
+    for warning, name in scenario.origin.file_warnings.items():
+        yield problem("W214", warning, reading.place_of(name, ()))
     yield from external_lints(reading.stacks, scenario)
 
 

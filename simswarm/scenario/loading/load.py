@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path as FilePath
 from typing import Any
 
@@ -29,7 +30,7 @@ from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import reference_problems
 from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import unsupported
-from simswarm.scenario.loading.variables import read_variables
+from simswarm.scenario.loading.variables import read_variables, used_variables, without_variables
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.origin import Origin
@@ -39,7 +40,7 @@ from simswarm.scenario.text.errors import (
     sorted_problems,
     without_repeated_warnings,
 )
-from simswarm.scenario.text.files import base_folder, read_text
+from simswarm.scenario.text.files import NamedFiles, Unreadable, read_text
 from simswarm.scenario.text.positions import Document, Path
 from simswarm.scenario.text.settings import BadPath, FlagValue, assign
 from simswarm.scenario.text.translate import Translator
@@ -47,7 +48,7 @@ from simswarm.scenario.text.translate import Translator
 Settings = Mapping[str, Any]
 LOCKED = "scenario.lock.yaml"
 _NODE = re.compile(r"[mw][1-9][0-9]{0,5}")
-_KNOWN_EXTENSIONS = ("x-trace", "x-live", "x-mutant", "x-services")
+_KNOWN_EXTENSIONS = ("x-trace", "x-live", "x-mutant", "x-services", "x-digest", "x-engine")
 """All other `x-` keys are the author's notes, and are ignored."""
 _VERBS_THAT_ADD_NAMES = ("deploy", "docker", "join")
 _PLACEHOLDERS: dict[str, dict[str, Any]] = {
@@ -62,7 +63,7 @@ def load_locked(text: str) -> Scenario:
     Raises:
         ScenarioErrors: it is wrong, names a file, or can't be run yet.
     """
-    return require_valid(*_Loader(Document(text, LOCKED), None).run({})).scenario
+    return require_valid(*_Loader(Document(text, LOCKED), NamedFiles(None)).run({})).scenario
 
 
 def load_data(data: dict[str, Any]) -> Scenario:
@@ -73,7 +74,7 @@ def load_data(data: dict[str, Any]) -> Scenario:
     """
     document = Document("", "scenario")
     document.data = data
-    return require_valid(*_Loader(document, None).run({})).scenario
+    return require_valid(*_Loader(document, NamedFiles(None)).run({})).scenario
 
 
 def load_scenario(
@@ -92,6 +93,15 @@ def load_scenario(
     return require_valid(*read(source, set or {}), runnable=runnable).scenario
 
 
+def load_changed(text: str, settings: Settings, folder: FilePath) -> Scenario:
+    """Read the text of a locked scenario with settings, which may name files in `folder`.
+
+    Raises:
+        ScenarioErrors: it is wrong, or can't be run yet.
+    """
+    return require_valid(*_Loader(_document(text), NamedFiles(folder)).run(settings)).scenario
+
+
 def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
     """Read a scenario whose specs are compared, and of which no bundle is written: with the real
     values of secrets and variables, and with the default network of stacks.
@@ -99,7 +109,7 @@ def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
     Raises:
         ScenarioErrors: it is wrong, or can't be run yet.
     """
-    loading = _Loader(_document(source), base_folder(source), keep_secrets=True, for_plan=True)
+    loading = _Loader(_document(source), NamedFiles.of(source), keep_secrets=True, for_plan=True)
     return require_valid(*loading.run(set)).scenario
 
 
@@ -129,11 +139,11 @@ def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
         document = None if _looks_like_stack(text) else Document(text, file)
         if document is None or _is_stack(document.data):
             return without_repeated_warnings(
-                sorted_problems(_check_stack([(text, file)], base_folder(source), set or {}))
+                sorted_problems(_check_stack([(text, file)], NamedFiles.of(source), set or {}))
             )
     except ScenarioErrors as errors:
         return sorted_problems(errors.problems)
-    reading, problems = _Loader(document, base_folder(source)).run(set or {})
+    reading, problems = _Loader(document, NamedFiles.of(source)).run(set or {})
     if reading is not None:
         problems += unsupported(reading, "W")
         problems += lint(reading)
@@ -143,7 +153,7 @@ def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
 def check_merged(files: Sequence[FilePath], set: Settings) -> list[Problem]:
     """Return every error and warning about stack files that are deployed together."""
     try:
-        problems = _check_stack(list(map(read_text, files)), base_folder(files[0]), set)
+        problems = _check_stack(list(map(read_text, files)), NamedFiles.of(files[0]), set)
     except ScenarioErrors as errors:
         problems = list(errors.problems)
     return without_repeated_warnings(sorted_problems(problems))
@@ -161,7 +171,7 @@ def read(
         document = _document(source)
     except ScenarioErrors as errors:
         return None, list(errors.problems)
-    return _Loader(document, base_folder(source), keep_secrets=keep_secrets).run(settings)
+    return _Loader(document, NamedFiles.of(source), keep_secrets=keep_secrets).run(settings)
 
 
 def _document(source: str | FilePath) -> Document:
@@ -178,7 +188,7 @@ def _is_stack(data: Any) -> bool:
 
 
 def _check_stack(
-    texts: Sequence[tuple[str, str]], folder: FilePath | None, settings: Settings
+    texts: Sequence[tuple[str, str]], named: NamedFiles, settings: Settings
 ) -> list[Problem]:
     """Check a stack file alone; of the settings only `env` and `cluster.client` have a meaning."""
     data: Any = {}
@@ -186,8 +196,8 @@ def _check_stack(
         data, _ = assign(data, path, value.value if isinstance(value, FlagValue) else value)
     choice = client_choice(data.get("cluster"))
     documents = [StackDocument(text, file, client(choice.name)) for text, file in texts]
-    variables = read_variables(data, None, documents[0].problem).values
-    files = Files(folder, variables=variables, client=choice)
+    variables = read_variables(data, NamedFiles(None), documents[0].problem).values
+    files = Files(named, variables=variables, client=choice)
     stack = read_stack([Source(document, document) for document in documents], files)
     return [
         *stack.problems,
@@ -202,15 +212,17 @@ class _Loader:
     def __init__(
         self,
         document: Document,
-        folder: FilePath | None,
+        named: NamedFiles,
         *,
         keep_secrets: bool = False,
         for_plan: bool = False,
     ) -> None:
-        """`folder`: what paths are relative to; None: no other file is read."""
-        self._document, self._folder, self._keep_secrets = document, folder, keep_secrets
+        self._document, self._named, self._keep_secrets = document, named, keep_secrets
         self._for_plan = for_plan
         self._problems: list[Problem] = []
+        self._from_files: set[str] = set()
+        """The names of the variables that come from files."""
+        self._used_by_grid: set[str] = set()
 
     def run(self, settings: Settings) -> tuple[Reading | None, list[Problem]]:
         """Go through all stages."""
@@ -223,7 +235,10 @@ class _Loader:
             self._report("E004", "this is a stack file, not a scenario", (), hint)
         elif "simswarm" not in data:
             self._report("E004", "the version of the format is missing", (), "add: simswarm: 1")
+        if "x-hunt" in data and "x-digest" in data:
+            self._report("E004", "a hunt's file can't have x-digest", ("x-digest",), "remove it")
         data = self._with_settings(data, settings)
+        self._note_variable_files(settings)
         if self._problems:
             return None, self._problems
         reading = self._scenario(data)
@@ -233,7 +248,31 @@ class _Loader:
         if reading.is_partial:
             return None, self._problems
         self._problems += self._grid_problems(reading)
-        return reading, self._problems
+        return reading._replace(scenario=self._finished(reading.scenario, settings)), self._problems
+
+    def _finished(self, scenario: Scenario, settings: Settings) -> Scenario:
+        """Note which files were read, and leave out their variables that nothing uses."""
+        origin = replace(
+            scenario.origin,
+            named_files=tuple(self._named.names),
+            file_warnings=self._named.warnings,
+            is_changed=bool(settings),
+        )
+        scenario = scenario.with_origin(origin)
+        if self._for_plan or not self._from_files:  # a plan adds stacks, and writes no bundle
+            return scenario
+        used = used_variables(scenario.stack, scenario.events) | self._used_by_grid
+        return without_variables(scenario, self._from_files - used)
+
+    def _note_variable_files(self, settings: Settings) -> None:
+        """Treat the files of `--env-file` as those of the scenario's own `env_file`."""
+        given = [one for one in settings.values() if isinstance(one, FlagValue) and one.file]
+        self._from_files |= {one.text for one in given}
+        for file in dict.fromkeys(one.file for one in given):
+            try:
+                self._named.text(file, "variables", FilePath())
+            except Unreadable as error:
+                self._problems.append(Problem("E002", error.reason, "--env-file", 1, 1))
 
     def _report(self, code: str, message: str, path: Path, hint: str = "") -> None:
         self._problems.append(self._document.problem(code, message, path, hint))
@@ -269,10 +308,11 @@ class _Loader:
         """Return data in the models' shape: with variables and stacks read."""
         prepared = _expand_shorthands({"name": name, **_without_notes(data)})
         environment = read_variables(
-            prepared, self._folder, self._document.problem, keep_secrets=self._keep_secrets
+            prepared, self._named, self._document.problem, keep_secrets=self._keep_secrets
         )
+        self._from_files |= environment.from_files
         settings = Files(
-            self._folder,
+            self._named,
             keep_secrets=self._keep_secrets,
             variables=environment.values,
             client=client_choice(prepared.get("cluster")),
@@ -306,8 +346,7 @@ class _Loader:
     def _mark_origins(self, scenario: Scenario, stacks: StackReader) -> None:
         file = self._document.file
         has_no_effect = stacks.uses_networks and not scenario.traffic
-        warnings = (*([NO_EFFECT] if has_no_effect else []), *dict.fromkeys(stacks.remarks))
-        scenario._origin = Origin(file, 1, warnings)
+        scenario._origin = Origin(file, 1, (NO_EFFECT,) if has_no_effect else ())
         parts: Sequence[tuple[str, Sequence[Any]]] = (
             ("events", scenario.events),
             ("expect", scenario.expect),
@@ -340,7 +379,8 @@ class _Loader:
         prepared, stacks = self._prepare("x", data)
         wrong = [problem for problem in stacks.problems if problem.is_error]
         try:
-            Scenario.model_validate(prepared)
+            varied = Scenario.model_validate(prepared)
+            self._used_by_grid |= used_variables(varied.stack, varied.events)
         except ValidationError as error:
             wrong += Translator(self._document, (), Scenario, prepared).problems(error)
         if not wrong:

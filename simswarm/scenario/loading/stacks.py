@@ -24,9 +24,9 @@ from simswarm.dockercli.commands.service import CreateCommand
 from simswarm.dockercli.commands.stack import ConfigCommand, DeployCommand
 from simswarm.dockercli.commands.swarm import UnlockCommand
 from simswarm.model.compose import Config, Purpose
-from simswarm.model.secrets_configs import SecretOrConfigKind
 from simswarm.scenario.compose import ReadStack, Source, read_stack
 from simswarm.scenario.compose.client import client as client_of
+from simswarm.scenario.compose.loader import FileKind
 from simswarm.scenario.compose.secrets_configs import (
     Files,
     NoPayload,
@@ -36,6 +36,7 @@ from simswarm.scenario.compose.secrets_configs import (
     hold,
     read_payload,
 )
+from simswarm.scenario.compose.variables import WatchedVariables
 from simswarm.scenario.compose.yaml import StackDocument
 from simswarm.scenario.grammar.forms import describe
 from simswarm.scenario.model import Scenario
@@ -43,7 +44,7 @@ from simswarm.scenario.model.actions import Docker
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.text.errors import Problem, ScenarioErrors
-from simswarm.scenario.text.files import Unreadable, file_text
+from simswarm.scenario.text.files import NamedFiles, Unreadable
 from simswarm.scenario.text.positions import Document, Path
 
 _LONG_DEPLOY = ("stack", "name", "prune")
@@ -54,14 +55,11 @@ class StackReader:
 
     def __init__(self, document: Document, settings: Files) -> None:
         """`document`: the scenario; `settings`: its folder, and the way to read files there."""
-        self._document, self._folder, self._client = document, settings.folder, settings.client
+        self._document, self._settings, self._client = document, settings, settings.client
         self._files: dict[str, StackDocument] = {}
         self._stdin: str | None = None
         self.problems: list[Problem] = []
         self.read: list[ReadStack] = []
-        self.remarks: list[str] = []
-        """Remarks on private files that will be in bundles."""
-        self._settings = settings._replace(remarks=self.remarks)
 
     @property
     def uses_networks(self) -> bool:
@@ -133,28 +131,28 @@ class StackReader:
         except (UsageError, Unsupported):
             return value  # references.py reports it
         match command:
+            case CreateSecretOrConfigCommand() | CreateCommand() if settings.get("unreadable"):
+                return value  # as in a locked scenario, which must not find the file elsewhere
             case DeployCommand(files=files):
                 settings["stack"] = self._stack("", settings.get("stack", files), path)
             case ConfigCommand(files=files, purpose=purpose):
                 settings["stack"] = self._stack("", settings.get("stack", files), path, purpose)
-            case CreateSecretOrConfigCommand(kind=kind, file=file):
+            case CreateSecretOrConfigCommand(kind=kind, file=file) if file:
                 settings |= self._payload(kind, (file,), settings.pop("payload", None))
             case CreateCommand(env_files=files) if files:
-                settings |= self._payload("config", files, settings.pop("payload", None))
+                settings |= self._payload("env_file", files, settings.pop("payload", None))
             case _:
                 return value
         return settings
 
     def _payload(
-        self, kind: SecretOrConfigKind, paths: Sequence[str], locked: Any
+        self, kind: FileKind, paths: Sequence[str], locked: Any
     ) -> dict[str, SecretOrConfigData | str]:
         """Return the content of a command's files, or the error that the command reports when it
         runs."""
         try:
             if locked is not None:
                 return {"payload": from_lock(Payload.model_validate(locked))}
-            if self._folder is None:
-                return {}  # a locked scenario has the reason already
             return {"payload": read_payload(kind, paths, self._settings)}
         except NoPayload as error:
             return {"unreadable": str(error)}
@@ -165,7 +163,7 @@ class StackReader:
         """Read a stack: the path of a file, several paths, its content, or one that was read."""
         if isinstance(value, Stack):
             return value
-        folder = self._folder
+        base = None
         if isinstance(value, Mapping):
             sources = [Source(self._document, value, path)]
         else:
@@ -178,27 +176,29 @@ class StackReader:
             sources = [Source(document, document) for document in documents if document is not None]
             if len(sources) < len(names):
                 return Stack(name, {}, Config(self._client.name))
-            folder = FilePath(sources[0].document.file).parent
-        files = self._settings._replace(folder=folder)
+            base = FilePath(sources[0].document.file).parent
+        variables = WatchedVariables(self._settings.variables)
+        files = self._settings._replace(base=base, variables=variables)
         found = read_stack(sources, files, purpose)
         self.problems += found.problems
         if purpose == "deploy":
             self.read.append(found)
-        return Stack(name, found.content, found.config, found.services)
+        return Stack(name, found.content, found.config, found.services, frozenset(variables.used))
 
     def _file(self, name: str, path: Path) -> StackDocument | None:
         if name in self._files:
             return self._files[name]
-        if self._folder is None:
-            self._report("E002", f"{name} is not read: this scenario stands alone", path)
-            return None
-        file = self._folder / name
+        named = self._settings.named
+        file = (named.folder or FilePath()) / name
         try:
-            text = self._stdin if name == STDIN and self._stdin is not None else file_text(file)
+            text = self._stdin if name == STDIN else None
+            if text is None:
+                text = named.text(name, "content")
             text = text.replace("\r\n", "\n").replace("\r", "\n")
             self._files[name] = StackDocument(text, str(file), client_of(self._client.name))
         except Unreadable as error:
-            self._report("E002", error.reason, path, "paths are relative to the scenario file")
+            hint = "" if named.folder is None else "paths are relative to the scenario file"
+            self._report("E002", error.reason, path, hint)
             return None
         except ScenarioErrors as errors:
             self.problems += errors.problems
@@ -219,11 +219,12 @@ def _are_paths(value: Any) -> bool:
     return is_list and all(isinstance(one, str) for one in value)
 
 
-def parse_docker_action(line: str, stdin: str | bytes, scenario: Scenario) -> Docker:
+def parse_docker_action(
+    line: str, stdin: str | bytes, scenario: Scenario, named: NamedFiles
+) -> Docker:
     """Return a command line that a person or a test types, as an action.
 
-    Files are relative to the current folder. Stacks are read with the scenario's client and
-    variables.
+    Its files are read by `named`, and stacks with the scenario's client and variables.
 
     Raises:
         UsageError: docker would refuse it without asking anybody.
@@ -235,16 +236,16 @@ def parse_docker_action(line: str, stdin: str | bytes, scenario: Scenario) -> Do
         raise Unsupported(command.endless.text, "Cluster.follow goes on while time passes")
     data = stdin.encode() if isinstance(stdin, str) else stdin
     if isinstance(command, CreateSecretOrConfigCommand) and command.file == STDIN:
-        held = hold(command.kind, data, Files(None))
+        held = hold(command.kind, data)
         return Docker(command=line, payload=held)
     if isinstance(command, UnlockCommand):
         # the key itself is used, and only its fingerprint kept
-        held = hold("secret", data, Files(None, keep_secrets=True))
+        held = hold("secret", data, keep_secrets=True)
         return Docker(command=line, payload=held)
     # in quotes: a line may look like a mapping
     document = Document(json.dumps(line, ensure_ascii=False), "command")
     client = client_choice(scenario.cluster)
-    reader = StackReader(document, Files(FilePath(), variables=scenario.variables, client=client))
+    reader = StackReader(document, Files(named, variables=scenario.variables, client=client))
     reader.use_stdin(data.decode(errors="replace"))
     action = Docker.model_validate(reader.command(line))
     if any(problem.is_error for problem in reader.problems):

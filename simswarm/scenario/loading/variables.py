@@ -5,24 +5,28 @@ Not here: which values are hidden, and the syntax of the files (`model/environme
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
-from pathlib import Path as FilePath
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from pydantic_core import PydanticCustomError
 
 from simswarm.base.errors import SimswarmError
-from simswarm.dockercli import parse
+from simswarm.dockercli import parse, values
 from simswarm.dockercli.commands.secrets import CreateSecretOrConfigCommand
+from simswarm.dockercli.commands.service import CreateCommand, UpdateCommand
+from simswarm.dockercli.flags import BadValue
+from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.environment import (
     BadLine,
     Variable,
     parse_env_file,
     read_variable,
 )
+from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.text.errors import Problem
-from simswarm.scenario.text.files import Unreadable, file_text
+from simswarm.scenario.text.files import NamedFiles, Unreadable
 from simswarm.scenario.text.positions import Path
 
 Report = Callable[[str, str, Path], Problem]
@@ -36,6 +40,8 @@ class Environment(NamedTuple):
     problems: list[Problem]
     has_files: bool
     """True if files were read, or the problems say why not."""
+    from_files: frozenset[str]
+    """The names of the variables that only the files give."""
 
     @property
     def values(self) -> dict[str, str]:
@@ -53,7 +59,7 @@ class Environment(NamedTuple):
 
 
 def read_variables(
-    data: Mapping[str, Any], folder: FilePath | None, report: Report, *, keep_secrets: bool = False
+    data: Mapping[str, Any], named: NamedFiles, report: Report, *, keep_secrets: bool = False
 ) -> Environment:
     """Read the variables of a scenario: those of its files, then its own.
 
@@ -61,7 +67,7 @@ def read_variables(
 
     Args:
         data: The scenario's data.
-        folder: The folder that its paths are relative to; None: no file is read.
+        named: Reads its files.
         report: Makes a problem.
         keep_secrets: Keep the values of secrets, for a live run.
     """
@@ -74,15 +80,15 @@ def read_variables(
     for index, name in enumerate(names):
         path: Path = ("env_file", index) if isinstance(files, list) else ("env_file",)
         try:
-            if folder is None:
-                raise Unreadable(f"{name} is not read: this scenario stands alone")
-            found |= parse_env_file(file_text(folder / str(name)))
+            found |= parse_env_file(named.text(str(name), "variables"))
         except Unreadable as error:
             problems.append(report("E002", error.reason, path))
         except BadLine as error:
             problems.append(report("E110", f"{name}: {error}", path))
     own = data.get("env")
-    found |= own if isinstance(own, Mapping) else {}
+    own = own if isinstance(own, Mapping) else {}
+    from_files = frozenset(found.keys() - own.keys())
+    found |= own
     variables: dict[str, Variable] = {}
     public = _object_names(data)
     for name, value in found.items():
@@ -94,7 +100,40 @@ def read_variables(
                 if is_name
                 else read_variable(name, value, keep_secrets=keep_secrets)
             )
-    return Environment(variables, problems, has_files=bool(names))
+    return Environment(variables, problems, has_files=bool(names), from_files=from_files)
+
+
+def used_variables(stacks: Iterable[Stack], events: Iterable[Event]) -> set[str]:
+    """Return the names of the variables that stacks and events may ask for."""
+    used = {name for stack in stacks for name in stack.variables}
+    for event in events:
+        match event.action:
+            case actions.Deploy(stack=stack) | actions.Docker(stack=Stack() as stack):
+                used |= stack.variables
+            case actions.Docker(parsed=(_, CreateCommand() | UpdateCommand() as command)) as docker:
+                used |= _passed_on(command, docker)
+    return used
+
+
+def _passed_on(command: CreateCommand | UpdateCommand, action: actions.Docker) -> set[str]:
+    """Return the variables that a command passes on to a service: `--env NAME`, without a value."""
+    names: set[str] = set()
+    change = command.change if isinstance(command, UpdateCommand) else command.service.settings
+    # `add` returns None, which stands for a variable without a value
+    change.in_environment(names.add)
+    if action.payload is not None:
+        with suppress(BadValue):
+            values.variables(action.payload.data, names.add)
+    return names
+
+
+def without_variables(scenario: Scenario, unused: Collection[str]) -> Scenario:
+    """Return a scenario that has these variables only in memory, so that no bundle gets them."""
+    variables = scenario.all_variables
+    env = {name: one for name, one in variables.items() if name not in unused}
+    others = {name: one for name, one in variables.items() if name in unused}
+    origin = replace(scenario.origin, unused_variables=others)
+    return scenario.model_copy(update={"env": env}).with_origin(origin)
 
 
 def _object_names(data: Mapping[str, Any]) -> list[object]:

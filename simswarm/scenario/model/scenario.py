@@ -26,7 +26,7 @@ from simswarm.scenario.grammar.quantities import (
     Text,
 )
 from simswarm.scenario.model.cluster import Cluster
-from simswarm.scenario.model.environment import VariableField
+from simswarm.scenario.model.environment import Variable, VariableField
 from simswarm.scenario.model.event import Event
 from simswarm.scenario.model.expect import Expectation
 from simswarm.scenario.model.images import ImageBehaviour
@@ -116,6 +116,11 @@ class Scenario(Located):
     x_services: Annotated[Literal["drawn"] | None, Field(alias="x-services")] = None
     """`drawn`: `simswarm hunt` replaces the file's services by randomly generated ones in most
     runs."""
+    # Never written with the rest: a scenario that is derived from this one has another digest.
+    x_digest: Annotated[Text | None, Field(alias="x-digest", exclude=True)] = None
+    """The digest that a run of this file must reach; recordings have one."""
+    x_engine: Annotated[Integer | None, Field(alias="x-engine", exclude=True)] = None
+    """The engine number of the simswarm that reached `x-digest`."""
 
     @property
     def services(self) -> tuple[ServiceSpec, ...]:
@@ -123,10 +128,15 @@ class Scenario(Located):
         return tuple(service for stack in self.stack for service in stack.services)
 
     @property
+    def all_variables(self) -> Mapping[str, Variable]:
+        """The variables of `env`, and those of its files that nothing uses."""
+        return {**self.env, **self._origin.unused_variables}
+
+    @property
     def variables(self) -> Mapping[str, str]:
         """The variables of stack files and docker commands; secrets are replaced by
         fingerprints."""
-        return {name: variable.value for name, variable in self.env.items()}
+        return {name: variable.value for name, variable in self.all_variables.items()}
 
     @property
     def drawn_events(self) -> Sequence[Event]:
@@ -142,8 +152,8 @@ class Scenario(Located):
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """Remarks for the reader of a result: parts of the file without effect."""
-        return self._origin.warnings
+        """Remarks for the reader of a result: parts without effect, and private files."""
+        return (*self._origin.warnings, *self._origin.file_warnings)
 
     def event(self, id: str) -> Event | None:
         """Return the event with this id."""

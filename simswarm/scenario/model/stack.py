@@ -24,6 +24,8 @@ class Stack(NamedTuple):
     """The same as `docker stack deploy` reads it."""
     services: tuple[ServiceSpec, ...] = ()
     """Its services as deployed without a stack's name, in the order of the file."""
+    variables: frozenset[str] = frozenset()
+    """The names of the variables that it asks for."""
 
 
 _STACK_SCHEMA: JsonSchema = {

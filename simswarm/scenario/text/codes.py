@@ -83,7 +83,7 @@ EXPLANATIONS: dict[str, str] = {
     "W213": "The stack needs a network, secret or config that is there already. Name it under "
     "`existing` of `cluster`, or create it by an event; else the deploy fails. Of a volume that no "
     "node has, Docker creates an empty one.",
-    "W214": "A config or a file of variables seems private, and bundles hold its content: whoever "
+    "W214": "A file that the scenario names seems private, and bundles hold its content: whoever "
     "gets the bundle can read it. Of secrets they hold a fingerprint only.",
     "W215": "The command will fail: a file that it names can't be read, or the swarm refuses it.",
     "W216": "All requests will fail: from outside they need a port that the service publishes in "

@@ -1,16 +1,27 @@
-"""Reads scenario and stack files, and reports why one can't be read."""
+"""Reads a scenario and the files that it names, and reports why one can't be read.
+
+A scenario may come from somebody else, and its run's bundle may go back to them. So every file that
+it names is read by `NamedFiles.read`, which warns of those that seem private.
+"""
 
 from __future__ import annotations
 
+import errno
 from pathlib import Path as FilePath
+from typing import Literal
 
 from simswarm.scenario.shipped import shipped_scenarios
 from simswarm.scenario.text.errors import Problem, ScenarioErrors, did_you_mean
-from simswarm.userfiles import read_file
+from simswarm.userfiles import open_file, read_file
 
 TEXT_NAME = "scenario"
 """The file name that messages show for a scenario that was given as text."""
 MAX_BYTES = 8_000_000
+_OTHERS = 0o044
+"""The right to read, of a file's group and of everybody."""
+
+Kept = Literal["content", "variables", "fingerprint"]
+"""The part of a file that bundles, pages and recordings contain."""
 
 
 def read_text(source: str | FilePath) -> tuple[str, str]:
@@ -60,18 +71,115 @@ def file_text(path: FilePath) -> str:
         Unreadable: it is missing, not a file, too large, or not UTF-8.
     """
     try:
-        content = read_file(path, MAX_BYTES)
-    except FileNotFoundError:
-        raise Unreadable(f"there is no file {path}") from None
-    except IsADirectoryError:
-        raise Unreadable(f"{path} is a folder") from None
+        return _decoded(read_file(path, MAX_BYTES), path)
     except (OSError, ValueError) as error:
-        reason = getattr(error, "strerror", None) or "not a path"
-        raise Unreadable(f"{path} can't be read: {reason}") from None
+        raise _unreadable(error, path) from None
+
+
+def _unreadable(error: OSError | ValueError, path: FilePath) -> Unreadable:
+    match error:
+        case FileNotFoundError():
+            return Unreadable(f"there is no file {path}")
+        case IsADirectoryError():
+            return Unreadable(f"{path} is a folder")
+    reason = getattr(error, "strerror", None) or "not a path"
+    return Unreadable(f"{path} can't be read: {reason}")
+
+
+def _decoded(content: bytes, path: FilePath) -> str:
     try:
         return content.decode("utf-8-sig")
     except UnicodeDecodeError:
         raise Unreadable(f"{path} is not UTF-8") from None
+
+
+class NamedFiles:
+    """The files that one scenario names: stacks, variables, configs and secrets."""
+
+    def __init__(self, folder: FilePath | None, scenario: FilePath | None = None) -> None:
+        """Prepare to read.
+
+        Args:
+            folder: The scenario's folder; None: it stands alone, and no file is read.
+            scenario: The scenario's own file, if it has one.
+        """
+        self.folder, self._scenario = folder, scenario
+        self.names: list[str] = []
+        """The names of all files that were asked for, read or not."""
+        self.warnings: dict[str, str] = {}
+        """Warnings of private files, each with the file's name as it was written."""
+
+    @classmethod
+    def of(cls, source: str | FilePath) -> NamedFiles:
+        """Return the reader for a scenario's file or text."""
+        return cls(base_folder(source), None if is_text(source) else FilePath(source))
+
+    def read(self, name: str, kept: Kept, max_bytes: int, base: FilePath | None = None) -> bytes:
+        """Return the first `max_bytes` bytes of a file, and warn if it seems private.
+
+        Args:
+            name: Its path as it was written.
+            kept: The part of it that will be in bundles.
+            max_bytes: The rest is not read.
+            base: The folder that `name` is relative to, if that is not the scenario's.
+
+        Raises:
+            OSError: it can't be read.
+        """
+        self.names.append(name)
+        if self.folder is None:
+            raise PermissionError(errno.EPERM, "this scenario stands alone")
+        path = (base or self.folder) / name
+        try:
+            with open_file(path) as stream:
+                content = stream.read(max_bytes)
+        except ValueError:  # a NUL in the name
+            raise OSError(errno.EINVAL, "Invalid argument") from None
+        why = _why_foreign(path, self.folder)
+        if not why and kept != "fingerprint":  # the file of a secret is meant to be private
+            why = self._why_private(path, self.folder, content)
+        if why:
+            warning = f"the {kept} of {name} will be in bundles and recordings, and {why}"
+            self.warnings[warning] = name
+        return content
+
+    def text(self, name: str, kept: Kept, base: FilePath | None = None) -> str:
+        """Return the text of a file; see `read`.
+
+        Raises:
+            Unreadable: it is missing, not a file, too large, or not UTF-8.
+        """
+        path = (base or self.folder or FilePath()) / name
+        try:
+            content = self.read(name, kept, MAX_BYTES + 1, base)
+        except OSError as error:
+            if self.folder is None:
+                raise Unreadable(f"{name} is not read: {error.strerror}") from None
+            raise _unreadable(error, path) from None
+        if len(content) > MAX_BYTES:
+            raise Unreadable(f"{path} can't be read: larger than {MAX_BYTES:,} bytes")
+        return _decoded(content, path)
+
+    def _why_private(self, path: FilePath, folder: FilePath, content: bytes) -> str:
+        if b"PRIVATE KEY-----" in content:
+            return "it holds a private key"
+        # where the scenario and its folder are closed as well, that is their owner's habit
+        is_habit = _is_closed(folder) and _is_closed(self._scenario or folder)
+        return "only its owner may read it" if _is_closed(path) and not is_habit else ""
+
+
+def _why_foreign(path: FilePath, folder: FilePath) -> str:
+    """Explain why a file is no part of the scenario's project, after following all links."""
+    real, home = path.resolve(), folder.resolve()
+    if not real.is_relative_to(home):
+        return f"it is outside {home}"
+    # such as .git, or .aws if the scenario was saved in the home folder
+    hidden = [part for part in real.relative_to(home).parent.parts if part.startswith(".")]
+    return f"it is in the hidden folder {hidden[0]}" if hidden else ""
+
+
+def _is_closed(path: FilePath) -> bool:
+    return not path.stat().st_mode & _OTHERS
 
 
 def _lines(text: str) -> str:

@@ -39,6 +39,8 @@ class FlagValue(Value, frozen=True):
     value: Any
     flag: str
     text: str
+    file: str = ""
+    """The file of variables that the value is from, relative to the current folder."""
 
 
 def parse_setting(text: str) -> tuple[str, Any]:

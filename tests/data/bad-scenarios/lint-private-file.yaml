@@ -1,4 +1,4 @@
-# expect: W214 5:1
+# expect: W214 5:62
 simswarm: 1
 cluster: {managers: 1}
 until: 5s

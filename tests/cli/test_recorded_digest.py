@@ -1,0 +1,69 @@
+"""A run that misses its file's `x-digest` doesn't pass, unless options have changed it."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+
+import pytest
+
+import simswarm
+from simswarm.cli.app import run
+from simswarm.scenario.loading.load import check, load_scenario
+from simswarm.scenario.loading.write import lock, written
+
+SCENARIO = "simswarm: 1\nname: tiny\ncluster: {managers: 1, workers: 1}\nuntil: 2s\n"
+WRONG = SCENARIO + "x-digest: sha256:0123\n"
+
+
+@pytest.fixture
+def file(tmp_path, monkeypatch) -> Path:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "t.yaml").write_text(WRONG)
+    return tmp_path / "t.yaml"
+
+
+def test_the_right_digest_passes(file, capsys):
+    file.write_text(f"{SCENARIO}x-digest: {simswarm.run(SCENARIO).digest}\n")
+    assert (run(["run", "t.yaml"]), run(["replay", "last"])) == (0, 0)
+    assert capsys.readouterr().out.count("has reached its x-digest") == 2
+
+
+@pytest.mark.parametrize("options", ["", "--seed 1", "--until 2s", "--fork-at 1s"])
+def test_a_wrong_digest_exits_with_5_and_so_does_its_bundle(file, capsys, options):
+    assert run(["run", "t.yaml", *options.split()]) == 5
+    out = capsys.readouterr().out
+    assert "x-digest is sha256:0123" in out
+    assert "PASS" not in out
+    assert (run(["replay", "last"]), run(["replay", "last", "--verify"])) == (5, 5)
+
+
+@pytest.mark.parametrize(
+    "options",
+    ["--seed 2", "--until 1s", "--set cluster.workers=2", "--fork-at 1s --with 'crash: w1'"],
+)
+def test_a_changed_run_says_that_it_wasnt_compared(file, capsys, options):
+    assert run(["run", "t.yaml", *shlex.split(options)]) == 0
+    assert "x-digest wasn't compared" in capsys.readouterr().out
+    assert run(["replay", "last"]) == 0
+
+
+def test_another_engine_number_is_named(file, capsys):
+    file.write_text(WRONG + "x-engine: 0\n")
+    assert run(["run", "t.yaml"]) == 5
+    assert "recorded by engine 0" in capsys.readouterr().out
+
+
+def test_python_gets_no_pass():
+    done = simswarm.run(load_scenario(WRONG))
+    assert (done.verdict, done.result["recorded_digest"]["outcome"]) == ("undecided", "different")
+    assert simswarm.run(WRONG, set={"cluster.workers": 2}).verdict == "pass"
+
+
+def test_scenarios_that_are_derived_from_it_dont_inherit_the_digest():
+    scenario = load_scenario(WRONG)
+    assert "x-digest" not in lock(scenario) + written(scenario)
+
+
+def test_a_hunt_cant_have_a_digest_that_nobody_compares():
+    assert "x-digest" in check(WRONG + "x-hunt: {}\n")[0].message

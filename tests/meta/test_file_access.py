@@ -1,0 +1,153 @@
+"""Only `userfiles.py` writes files, and only `NamedFiles` reads those that a scenario names."""
+
+from __future__ import annotations
+
+import ast
+import re
+from pathlib import Path
+
+import pytest
+
+PACKAGE = Path(__file__).parents[2] / "simswarm"
+
+WRITING_METHODS = {
+    *("write_text", "write_bytes", "touch", "mkdir", "unlink", "rmdir", "rename", "chmod"),
+    *("symlink_to", "hardlink_to", "extractall", "dump_stats"),
+}
+WRITING_FUNCTIONS = re.compile(
+    r"os\.(open|remove|removedirs|replace|renames|link|symlink|makedirs|truncate|mkfifo|chown)"
+    r"|shutil\.(?!which|get_terminal_size).*|tempfile\.mktemp|logging\..*FileHandler"
+    r"|(numpy|np)\.save.*|(sqlite3|shelve|dbm)\..*"
+)
+TAKE_A_FILE = {"savefig": 0, "to_csv": 0, "to_parquet": 0, "write_table": 1, "ZipFile": 0}
+"""Functions that must get an open file instead of a path, and the position of that argument."""
+TAKE_A_MODE = ("open", "FileIO", "GzipFile")
+
+OTHER_WRITERS = {
+    "cli/__init__.py": ({"open"}, "os.devnull"),
+    "cli/exits.py": ({"os.open"}, "os.devnull"),
+    "runner/live_keeper.py": ({"os.open"}, "os.devnull"),
+    "runner/results/bundle.py": ({"open"}, "a part of a zip file"),
+    "lab/grading/sandbox.py": (
+        {"mkdir", "chmod", "shutil.copytree", "shutil.copyfile"},
+        "fills a new temporary folder",
+    ),
+    "lab/grading/launcher.py": (
+        {"open", "mkdir", "os.makedirs"},
+        "builds the sandbox's root, and imports nothing of simswarm",
+    ),
+    "live/tls.py": ({"unlink"}, "a file from mkstemp"),
+    "live/disk.py": (
+        {"unlink", "rename", "replace"},
+        "entries of a folder from make_subfolder; none of these calls follows a link",
+    ),
+    "live/memoryfiles.py": (
+        {"os.open", "open", "mkdir", "chmod", "unlink", "rmdir", "shutil.rmtree"},
+        "a folder in /dev/shm whose owner it checks",
+    ),
+    "live/supervisor/state.py": (
+        {"mkdir", "rmdir", "shutil.rmtree"},
+        "creates a swarm's folder, which must be new, and deletes it",
+    ),
+    "live/supervisor/world.py": ({"shutil.rmtree"}, "a node's disk in the swarm's folder"),
+}
+"""Module → the calls that it may make, and the reason."""
+
+READING = {"open", "read_text", "read_bytes", "open_file", "read_file", "file_text"}
+OTHER_READERS = {
+    "scenario/loading/load.py": {"read_text"},  # the scenario itself
+    "runner/results/bundle.py": {"open_file", "open"},  # bundles
+    "runner/stack_plan.py": {"open_file"},  # checks that arguments are files
+    "runner/live_keeper.py": {"open"},  # os.devnull
+    "engineapi/from_swarm.py": {"read_bytes"},  # docker's contexts
+    "engineapi/server.py": {"read_bytes"},  # --tls-cert
+}
+
+
+def calls(source: str) -> list[tuple[str, ast.Call]]:
+    """Return all calls, with the names that imports stand for: `rmtree` is `shutil.rmtree`."""
+    found, imported = [], {}
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.ImportFrom | ast.Import):
+            prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
+            imported |= {one.asname or one.name: prefix + one.name for one in node.names}
+        elif isinstance(node, ast.Call):
+            found.append(node)
+    return [(dotted(call.func, imported), call) for call in found]
+
+
+def dotted(node: ast.expr, imported: dict[str, str]) -> str:
+    if isinstance(node, ast.Attribute):
+        return f"{dotted(node.value, imported)}.{node.attr}"
+    return imported.get(node.id, node.id) if isinstance(node, ast.Name) else ""
+
+
+def writers(source: str) -> set[str]:
+    """Return the names of the calls that write, create or delete files by their paths."""
+    found = set()
+    for name, call in calls(source):
+        method = name.rpartition(".")[2]
+        is_judged_by_arguments = method in (*TAKE_A_FILE, *TAKE_A_MODE, "replace")
+        given = (*call.args, *call.keywords) if is_judged_by_arguments else ()
+        arguments = [ast.unparse(one) for one in given]
+        if name == "os.open" and "os.O_RDONLY" in arguments[1] and "CREAT" not in arguments[1]:
+            continue
+        if WRITING_FUNCTIONS.fullmatch(name):
+            found.add(name)
+        elif method in WRITING_METHODS or is_writing(name, method, arguments):
+            found.add(method)
+    return found
+
+
+def is_writing(name: str, method: str, arguments: list[str]) -> bool:
+    if method in TAKE_A_FILE:
+        return arguments[TAKE_A_FILE[method]] not in ("file", "stream", "image")
+    if method == "replace":  # that of paths has one argument, that of texts has two
+        return len(arguments) == 1 and "=" not in arguments[0] and not name.endswith("s.replace")
+    modes = (re.fullmatch(r"(mode=)?'[rbt]*[wax+][bt+]*'|mode(=\w+)?", one) for one in arguments)
+    return method in TAKE_A_MODE and any(modes)
+
+
+def modules() -> dict[str, str]:
+    paths = sorted(PACKAGE.rglob("*.py"))
+    return {path.relative_to(PACKAGE).as_posix(): path.read_text() for path in paths}
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "path.write_text('x')",
+        "open(path, 'w')",
+        "path.open(mode='ab')",
+        "gzip.open(path, 'wb')",
+        "os.open(path, os.O_WRONLY)",
+        "temporary.replace(path)",
+        "from shutil import rmtree as wipe; wipe(path)",
+        "figure.savefig(path)",
+    ],
+)
+def test_the_search_finds_a_writer(line):
+    assert writers(line)
+
+
+@pytest.mark.slow
+def test_files_are_written_by_userfiles_alone():
+    found = {
+        module: unknown
+        for module, source in modules().items()
+        if module != "userfiles.py"
+        if (unknown := writers(source) - OTHER_WRITERS.get(module, (set(), ""))[0])
+    }
+    assert found == {}, "use write_file, replacing, appending, remove_file or make_folder"
+
+
+@pytest.mark.slow
+def test_the_files_of_a_scenario_are_read_by_named_files_alone():
+    found = {}
+    for module, source in modules().items():
+        is_watched = module.startswith(("scenario/", "dockercli/", "runner/", "engineapi/"))
+        if is_watched and module != "scenario/text/files.py":
+            used = {name.rpartition(".")[2] for name, _ in calls(source)} & READING
+            if unknown := used - OTHER_READERS.get(module, set()):
+                found[module] = unknown
+    assert found == {}, "use NamedFiles.read, which warns of private files"
