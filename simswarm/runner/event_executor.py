@@ -164,7 +164,9 @@ class EventExecutor:
             self._warn(event, remark)
         reason = (remark or f"{event.verb} finds nothing to do") if idle is True else idle or ""
         self._view.action_results.record_event(event.id, reason)
-        if reason and not isinstance(event.action, actions.Note):
+        # a node that is down or paused already has the fault that the event asks for
+        is_in_force = bool(nodes) and isinstance(event.action, actions.Crash | actions.Pause)
+        if reason and not is_in_force and not isinstance(event.action, actions.Note):
             self.failures.setdefault(self._number, reason)
         text = text or f"{event.verb} {' '.join(nodes) or 'nobody'}"
         id, verb = event.id, event.verb

@@ -51,9 +51,7 @@ def test_each_socket_answers_as_its_node_and_the_main_one_survives_m1(server):
     assert server.send("GET", "/_ping", node="m1").status == 503
     assert server.advance("55s")["leader"] in ("m2", "m3")
     assert server.get("/nodes/m1")["ManagerStatus"]["Reachability"] == "unreachable"
-    assert (
-        "down already" in server.send("POST", "/simswarm/inject", {"crash": "m1"}).body["message"]
-    )
+    assert "down already" in server.inject(crash="m1")["warnings"][0]
     server.advance("30s")
     assert server.get("/info")["Name"] == "m1"
 

@@ -8,10 +8,11 @@ Not here: writing recordings (`engineapi/session.py`), comparing with a bundle (
 
 from __future__ import annotations
 
+import re
 from typing import Literal, NamedTuple
 
 from simswarm.base.edition import ENGINE
-from simswarm.scenario.loading.write import as_file
+from simswarm.scenario.loading.write import scalar
 from simswarm.scenario.model import Scenario
 
 
@@ -48,4 +49,5 @@ def compare_digest(scenario: Scenario, digest: str, *, is_changed: bool) -> Reco
 
 def digest_lines(digest: str, engine: int | None = ENGINE) -> str:
     """Return the lines of a scenario file that promise a digest."""
-    return as_file({"x-digest": digest} | ({} if engine is None else {"x-engine": engine}))
+    text = digest if re.fullmatch(r"sha256:[0-9a-f]+", digest) else scalar(digest)
+    return f"x-digest: {text}\n" + ("" if engine is None else f"x-engine: {engine}\n")
