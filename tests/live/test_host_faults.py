@@ -106,7 +106,6 @@ def live_run(tmp_path: Path) -> Iterator[Callable[[str], LiveRun]]:
 
 
 def test_a_node_that_can_write_neither_trace_nor_log_says_so_and_ends(tmp_path: Path) -> None:
-    (tmp_path / "trace.ndjson").symlink_to("/dev/full")
     address = str(tmp_path / "control")
     node = NodeConfig("w1", "w1", NodeRole.WORKER, ("m1",))
     config = ProcessConfig("x", node, str(tmp_path), address, "none", "normal")
@@ -115,6 +114,7 @@ def test_a_node_that_can_write_neither_trace_nor_log_says_so_and_ends(tmp_path: 
     with open("/dev/full", "wb") as full:
         process = subprocess.Popen(command, stdout=full, stderr=full)
     wait_until(Path(address).exists)
+    resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (0, 0))
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(address)
         connection.sendall(line(Mark()))
@@ -122,7 +122,7 @@ def test_a_node_that_can_write_neither_trace_nor_log_says_so_and_ends(tmp_path: 
             said = [read_report(text) for text in reports][-1]
     assert process.wait(60) == TRACE_FAILED
     assert isinstance(said, Halted)
-    assert "No space left on device" in said.reason
+    assert "trace.ndjson: File too large" in said.reason
 
 
 @pytest.mark.parametrize("order", [Start(()), Mark()], ids=["booted", "not booted"])

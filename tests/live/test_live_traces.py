@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -165,8 +166,9 @@ def test_a_line_that_a_crash_cut_short_is_skipped(tmp_path: Path) -> None:
 
 def test_a_trace_that_can_not_be_written_is_named(tmp_path: Path) -> None:
     path = tmp_path / "trace"
-    path.symlink_to("/dev/full")
     writer = TraceWriter(path)
+    with open("/dev/full", "wb") as full:
+        os.dup2(full.fileno(), writer._descriptor)
     writer.add(Observed(1, "a", ()))
     with pytest.raises(OSError, match="No space left on device") as caught:
         writer.flush()
