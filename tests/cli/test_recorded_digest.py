@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import shlex
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -67,3 +69,10 @@ def test_scenarios_that_are_derived_from_it_dont_inherit_the_digest():
 
 def test_a_hunt_cant_have_a_digest_that_nobody_compares():
     assert "x-digest" in check(WRONG + "x-hunt: {}\n")[0].message
+
+
+@pytest.mark.slow
+def test_a_pytest_item_fails(file):
+    file.rename("test_t.swarm.yaml")
+    done = subprocess.run([sys.executable, "-m", "pytest"], capture_output=True, text=True)
+    assert (done.returncode, "x-digest is sha256:0123" in done.stdout) == (1, True)
