@@ -43,6 +43,7 @@ from simswarm.report.sample import Sample, share_interval
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.expect import expectation_names
+from simswarm.userfiles import replacing, write_file
 
 SEEDS_PER_JOB = 4
 WAITING_JOBS = 4
@@ -61,6 +62,13 @@ class Plan(Value, frozen=True):
     cells: tuple[Cell, ...]
     seeds: tuple[int, ...]
     measures: tuple[str, ...]
+    file_warnings: tuple[str, ...] = ()
+    """Warnings of the private files that any cell reads."""
+
+    @property
+    def base(self) -> str:
+        """The folder that paths in the grid are relative to."""
+        return str(Path(self.scenario.file).parent)
 
     @property
     def total(self) -> int:
@@ -88,9 +96,10 @@ def plan(scenario: Scenario, seeds: Sequence[int] | None = None) -> Plan:
     chosen = tuple(seeds if seeds is not None else described.seeds if described else range(1, 101))
     found = tuple(cells(grid))
     text = lock(scenario)
+    warnings = dict(scenario.origin.file_warnings)
     for cell in found:
-        cell_scenario(text, cell)
-    return Plan(scenario, found, chosen, _measures(scenario))
+        warnings |= cell_scenario(text, cell, str(Path(scenario.file).parent)).origin.file_warnings
+    return Plan(scenario, found, chosen, _measures(scenario), tuple(warnings))
 
 
 def _measures(scenario: Scenario) -> tuple[str, ...]:
@@ -197,7 +206,7 @@ class Sweep:
                 if remote or self.not_passed >= FAILURES_KEPT
                 else str(self.folder / "failures")
             )
-            yield Job(text, plan.cells[cell], cell, seeds, plan.measures, kept)
+            yield Job(text, plan.cells[cell], cell, seeds, plan.measures, kept, plan.base)
 
     def summary(self) -> list[CellSummary]:
         """Return the results so far, one summary per cell."""
@@ -210,7 +219,7 @@ class Sweep:
         write_csv(runs, self._columns(), table)
         rows = summary_rows(self.summary())
         write_csv(summary, list(rows[0]) if rows else ["runs"], rows)
-        (self.folder / "scenario.lock.yaml").write_text(lock(self.plan.scenario), encoding="utf-8")
+        write_file(self.folder / "scenario.lock.yaml", lock(self.plan.scenario))
         written = [runs, summary]
         parquet = self._write_parquet(table)
         return [*written, parquet] if parquet else written
@@ -246,7 +255,8 @@ class Sweep:
         types = {"error": arrow.string()} | dict.fromkeys(self._timed_columns(), arrow.float64())
         types |= dict.fromkeys(self._partial_columns(), arrow.bool_())
         arrays = {name: arrow.array(values, types.get(name)) for name, values in columns.items()}
-        parquet.write_table(arrow.table(arrays), path)
+        with replacing(path) as file:
+            parquet.write_table(arrow.table(arrays), file)
         return path
 
 

@@ -27,9 +27,11 @@ from simswarm.cli.exits import (
 )
 from simswarm.cli.progress import activity, time_left
 from simswarm.cli.run import overrides
+from simswarm.cli.show import warn_of_files
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE
+from simswarm.userfiles import make_subfolder, write_file
 
 if TYPE_CHECKING:
     from simswarm.hunt.search import Search, Totals
@@ -132,7 +134,7 @@ def hunt(
     from simswarm.campaign.journal import locked_folder
     from simswarm.hunt.search import Search, journal_folder
 
-    with locked_folder(journal_folder(target, first, last, out)):
+    with locked_folder(make_subfolder(out, journal_folder(target, first, last, out).name)):
         search = Search(target, first, last, limit, keep_going, out, fresh)
         _search(search, executor, scheduler, workers, out)
 
@@ -177,6 +179,7 @@ def _swarm(
     if scenario.hunt is not None:
         raise InvalidUsage(f"{file} is what a hunt has found: simswarm run {file} plays it")
     _require_known("--profile", profile, PROFILES)
+    warn_of_files(scenario.origin.file_warnings)
     window = _window(between)
     if (failure := run_scenario(scenario).failure) is not None:
         why = f"{failure.name}: {failure.message}"
@@ -297,15 +300,15 @@ def _announce(search: Search) -> None:
 
 def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path]:
     """Shrink a seed's failing scenario, and save the smallest file at every step."""
-    from simswarm.cli.counterexamples import header_comment, saving, write
+    from simswarm.cli.counterexamples import header_comment, saving
 
     path = out / f"{target.label}-{seed}.yaml"
     found = target.counterexample(seed)
-    write(path, header_comment(found, str(path)) + found.text)
+    write_file(path, header_comment(found, str(path)) + found.text)
     say(f"saved {path}; shrinking it …")
     with saving(path) as save:
         small = target.shrink(seed, save)
-    write(path, header_comment(small, str(path)) + small.text)
+    write_file(path, header_comment(small, str(path)) + small.text)
     return small, path
 
 

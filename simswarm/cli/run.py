@@ -19,9 +19,9 @@ from simswarm.cli.variables import (
     ENV,
     ENV_FILE,
     variable_settings,
-    variables,
     without_secrets,
 )
+from simswarm.userfiles import check_writable, make_folder
 
 if TYPE_CHECKING:
     from simswarm.hunt.determinism import Difference
@@ -91,7 +91,12 @@ def run(
         say(f"  here       {again.mine}")
         say(f"  elsewhere  {again.other}")
         raise typer.Exit(NOT_DETERMINISTIC)
-    raise typer.Exit(VERDICTS[done.verdict])
+    raise typer.Exit(exit_code(done))
+
+
+def exit_code(done: Run) -> int:
+    """Return the exit code of a finished run."""
+    return NOT_DETERMINISTIC if done.misses_recorded_digest else VERDICTS[done.verdict]
 
 
 def _compare_again(done: Run) -> Difference | None:
@@ -129,11 +134,11 @@ def _prepare_output(out: Path | None, trace: Path | None) -> None:
     """Create the output folders, so that an unwritable one fails before the run."""
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
-    (out or DEFAULT_FOLDER).mkdir(parents=True, exist_ok=True)
+    make_folder(out or DEFAULT_FOLDER)
     if trace is not None:
         if trace.is_dir():
             raise InvalidUsage(f"--trace {trace} is a folder")
-        trace.parent.mkdir(parents=True, exist_ok=True)
+        check_writable(trace)
 
 
 class Stopped(KeyboardInterrupt):
@@ -215,6 +220,7 @@ def perform(
             is_formed = True
             runner.play(progress)
             done = _end_early(runner) if was_interrupted else runner.finish()
+            done.check_recorded_digest()
     except Interrupted:
         if not is_formed:
             say("the swarm was still forming: the run hasn't begun, so there is nothing to keep")
@@ -287,7 +293,7 @@ def overrides(
     set: list[str] | None, env: Sequence[str] | None, env_files: Sequence[Path] | None
 ) -> dict[str, Any]:
     """Return the values that `--set`, `--env` and `--env-file` put in a scenario, by path."""
-    return settings(set or []) | variable_settings(variables(env, env_files))
+    return settings(set or []) | variable_settings(env, env_files)
 
 
 def settings(words: list[str]) -> dict[str, Any]:

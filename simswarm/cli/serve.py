@@ -15,8 +15,10 @@ import typer
 from simswarm.base.words import plural
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import SET, settings
+from simswarm.cli.show import warn_of_files
 from simswarm.cli.state import put, put_json, say, state
-from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, variables
+from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
+from simswarm.userfiles import check_writable, write_file
 
 if TYPE_CHECKING:
     from simswarm.engineapi.server import Addresses
@@ -60,9 +62,10 @@ def serve(
         socket = socket_dir / "docker.sock"
     addresses = Addresses(socket, socket_dir, None if tcp is None else _tcp_address(tcp), tls)
     factor = _speed(speed)
-    given = settings(set or []) | variable_settings(variables(env, env_file))
+    given = settings(set or []) | variable_settings(env, env_file)
     given |= {"cluster.formed": False} if no_swarm else {}
     scenario = _load(file, given | ({} if seed is None else {"seed": seed}))
+    warn_of_files(scenario.origin.file_warnings)  # also without --record: clients can save it
     if record is not None:
         _check_writable(record, scenario.file if file else "")
     say(f"starting {plural(scenario.cluster.managers + scenario.cluster.workers, 'node')}")
@@ -128,14 +131,13 @@ def _check_writable(path: Path, scenario_file: str) -> None:
     """Fail now if the recording couldn't be saved at the end."""
     if scenario_file and path.exists() and path.samefile(scenario_file):
         raise InvalidUsage("--record would overwrite the scenario: name another file")
-    path.touch(0o600)
-    path.open("a").close()
+    check_writable(path)
 
 
 def _save(path: Path, recording: str) -> None:
     from simswarm.scenario.text.positions import is_too_large
 
-    path.write_text(recording, encoding="utf-8")
+    write_file(path, recording, private=True)
     if is_too_large(recording):
         say(f"warning: {path} is too large for simswarm run: record shorter sessions")
     else:

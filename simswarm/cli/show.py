@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import shlex
 import sys
-from collections.abc import Container, Sequence
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import typer
 
+from simswarm.base.printable import printable
 from simswarm.base.words import plural
 from simswarm.cli.state import put, put_json, say, state
 
@@ -42,7 +43,14 @@ def header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
         say(scenario.title)
     if scenario.question:
         say(f"Question: {scenario.question.strip()}", style="cyan")
+    warn_of_files(scenario.origin.file_warnings)
     say()
+
+
+def warn_of_files(warnings: Iterable[str]) -> None:
+    """Print the warnings of private files to stderr, also with `--quiet`."""
+    for warning in warnings:
+        sys.stderr.write(printable(f"warning: {warning}") + "\n")
 
 
 def story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
@@ -91,6 +99,9 @@ def verdicts(run: Run) -> None:
 def _summary(run: Run) -> None:
     if run.why_undecided:
         _verdict("undecided", f"no verdict: {run.why_undecided}")
+    if (recorded := run.recorded_digest) is not None:
+        label = {"same": "PASS", "different": "UNDECIDED", "not compared": "note"}[recorded.outcome]
+        _line(f"  {label}  {recorded.message}")
     timing = run.result["timing"]
     from simswarm.report.story import span
 
@@ -160,7 +171,8 @@ def footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None:
         remarks.append("processing takes no time in this model")
     say("        " + " · ".join(remarks), style="dim")
     for warning in run.result["warnings"]:
-        say(f"  note  {warning}", style="yellow")
+        if warning not in run.scenario.origin.file_warnings:  # those are in the header
+            say(f"  note  {warning}", style="yellow")
     say()
     if run.scenario.look_for:
         say(f"Look for: {run.scenario.look_for.strip()}", style="cyan")

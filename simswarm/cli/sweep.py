@@ -14,7 +14,7 @@ from simswarm.base.words import plural
 from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
-from simswarm.cli.show import run_command
+from simswarm.cli.show import run_command, warn_of_files
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
 
@@ -62,6 +62,7 @@ def sweep(
     scenario = load_scenario(find_scenario(file), given, runnable=True)
     require_swarm(scenario)
     planned = plan(scenario, read_seeds(seeds))
+    warn_of_files(planned.file_warnings)
     folder = out or SWEEPS / f"{scenario.name}-{short_id(planned.parameters)}"
     with locked_folder(folder):
         running = Sweep(planned, folder)

@@ -32,7 +32,7 @@ from simswarm.engineapi.session import Session
 from simswarm.live.admission import open_files_limit
 from simswarm.live.listeners import ConnectionLimit
 from simswarm.pki.certificates import host_names_of
-from simswarm.scenario.loading.load import load_locked
+from simswarm.userfiles import make_folder, remove_file
 
 FORK_LIMIT = 16
 BACKLOG = 2048
@@ -198,13 +198,13 @@ class Server:
 
     def _bind(self, path: Path, target: Target) -> socket.socket:
         """Open a Unix socket for its owner alone. Only a socket without a server is replaced."""
-        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        make_folder(path.parent, private=True)
         listening = self._unix_connections.apply_to(socket.socket(socket.AF_UNIX))
         self._cleanup.enter_context(listening)
         try:
             with socket.socket(socket.AF_UNIX) as probe:
                 if path.is_socket() and probe.connect_ex(str(path)) == errno.ECONNREFUSED:
-                    path.unlink()
+                    remove_file(path)
             umask = os.umask(0o177)
             try:
                 listening.bind(str(path))
@@ -212,7 +212,7 @@ class Server:
                 os.umask(umask)
         except OSError as error:
             raise OSError(error.errno, error.strerror or str(error), str(path)) from None
-        self._cleanup.callback(path.unlink, missing_ok=True)
+        self._cleanup.callback(remove_file, path)
         listening.listen(BACKLOG)
         self._targets[str(path)] = target
         return listening
@@ -246,7 +246,7 @@ class Server:
         main = self._addresses.socket
         path = main.with_name(f"{main.stem}-fork{self._forks}.sock")
         end, state = request.session.now, deepcopy(request.engines.state)
-        session = Session(load_locked(request.session.recording()), request.session.speed)
+        session = Session(request.session.recorded_scenario(), request.session.speed)
         session.waiting = list(request.session.waiting)
         self._cleanup.callback(session.close)
         while session.now < end:

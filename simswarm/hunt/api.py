@@ -56,6 +56,7 @@ def run(
     if scenario.hunt is None:
         with bug_of(scenario):
             done = play(scenario, seed=seed, until=end, views=True, planted=scenario.x_mutant)
+        done.check_recorded_digest()
     elif end is None:
         from simswarm.hunt.result import perform
 

@@ -217,6 +217,7 @@ class LabTrial(Trial):
             if self.watch.counters["views"]:
                 recovery.catch_up()
         if plan.stable and self._promises == "all":
+            self.nemesis.drop_delayed_messages()
             # without views nobody knows the leader
             leads = self._leads if self.watch.counters["views"] else lambda: ("", 0)
             check_stable(

@@ -48,6 +48,7 @@ from simswarm.live.supervisor.processes import NODE_MODULE, start_process
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.takedown import is_running, left_running, send_signal
 from simswarm.live.traces import TraceReader
+from simswarm.userfiles import appending, remove_file
 
 CONNECT_SECONDS = 30.0
 """Maximum time from a process's start until its control socket is open."""
@@ -129,9 +130,9 @@ class LiveHost:
         self.boot_number += 1
         config_file = self._state.write_config(self.name, write_config(self.process_config))
         self._state.mark_stopped(self.name, stopped=False)
-        (self._state.path / self.process_config.socket).unlink(missing_ok=True)
+        remove_file(self._state.path / self.process_config.socket)
         self._state.note(starting=self.name, boot=self.boot_number)
-        with (self._state.node(self.name) / "log").open("ab") as log:
+        with appending(self._state.node(self.name) / "log") as log:
             label, folder = self.process_config.swarm, self._state.path
             self._child = start_process(
                 NODE_MODULE, [str(config_file)], label, folder=folder, log=log.fileno()

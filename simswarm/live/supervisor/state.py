@@ -43,13 +43,14 @@ from simswarm.live.control import ProcessConfig
 from simswarm.live.node_process import DISK_FOLDER, STOPPED_FILE, TRACE_FILE
 from simswarm.live.supervisor.processes import keeper_processes, node_processes
 from simswarm.model.config import NodeConfig
+from simswarm.userfiles import appending, make_folder, remove_file, write_file
 
 DEFAULT_ROOT = Path(".simswarm/live")
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,40}")
 NODE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 """A node's name is also the name of its folder and of its socket."""
 NODE_NAME_HINT = "use at most 64 letters, digits, '-', '_' and '.'"
-_TEMPORARY = re.compile(r"\.?swarm\.json\..+")
+_TEMPORARY = re.compile(r"\.simswarm-[0-9a-f]+\.part")
 """The name of `swarm.json` while it is written."""
 
 
@@ -110,7 +111,7 @@ class StateFolder:
             FailedPrecondition: a swarm of this name already exists, or the way to it is a link.
         """
         self._refuse_linked_folder()
-        self.root.mkdir(parents=True, exist_ok=True)
+        make_folder(self.root)
         try:
             self.path.mkdir(mode=0o700)
         except FileExistsError:
@@ -136,7 +137,7 @@ class StateFolder:
 
     def save(self, record: SwarmRecord) -> None:
         """Write `swarm.json`, atomically and durably."""
-        _replace(self.path / "swarm.json", _encode(record) + b"\n")
+        write_file(self.path / "swarm.json", _encode(record) + b"\n", private=True, durable=True)
 
     def load(self) -> SwarmRecord:
         """Read `swarm.json`, and check that it was created in this folder.
@@ -221,7 +222,7 @@ class StateFolder:
         self.node(name)
         path = self.config_file(name)
         if not path.exists() or path.read_bytes() != content:
-            _replace(path, content)
+            write_file(path, content, private=True, durable=True)
         return path
 
     def mark_stopped(self, name: str, *, stopped: bool = True) -> None:
@@ -229,9 +230,9 @@ class StateFolder:
         path = self._node_folder(name) / STOPPED_FILE
         if stopped:
             with contextlib.suppress(OSError):  # A full disk must not prevent stopping the node.
-                path.touch()
+                appending(path).close()
         else:
-            path.unlink(missing_ok=True)
+            remove_file(path)
 
     def is_stopped(self, name: str) -> bool:
         """True if somebody has stopped this node, or taken down the swarm."""
@@ -268,7 +269,7 @@ class StateFolder:
 
     def note(self, **entry: Any) -> None:
         """Add a line to the journal; durable when this returns, if the disk allows it."""
-        with contextlib.suppress(OSError), (self.path / "journal.ndjson").open("ab") as file:
+        with contextlib.suppress(OSError), appending(self.path / "journal.ndjson") as file:
             file.write(_encode(entry) + b"\n")
             file.flush()
             os.fsync(file.fileno())
@@ -311,7 +312,7 @@ class StateFolder:
         if not all(_TEMPORARY.fullmatch(path.name) for path in found):
             return False
         for path in found:
-            path.unlink()
+            remove_file(path)
         self.path.rmdir()
         self._delete_empty_root()
         return True
@@ -329,20 +330,3 @@ class StateFolder:
             return []
         names = (path.parent.name for path in root.glob("*/swarm.json"))
         return sorted(filter(_NAME.fullmatch, names))
-
-
-def _replace(path: Path, content: bytes) -> None:
-    """Write a file atomically and durably.
-
-    Raises:
-        OSError: it can't be written; the error names the file, whose old content remains.
-    """
-    temporary = path.with_name(path.name + ".new")
-    try:
-        with temporary.open("wb") as file:
-            file.write(content)
-            file.flush()
-            os.fsync(file.fileno())
-    except OSError as error:
-        raise OSError(error.errno, error.strerror, str(path)) from None
-    temporary.replace(path)

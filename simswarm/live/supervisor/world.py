@@ -48,6 +48,7 @@ from simswarm.live.control import (
     UseImages,
 )
 from simswarm.live.faults import HEALTHY, LinkTable
+from simswarm.live.node_process import DISK_FOLDER
 from simswarm.live.supervisor.following import STALL, TraceFollower, Unobserved
 from simswarm.live.supervisor.host import CONNECT_SECONDS, Ending, LiveHost
 from simswarm.live.supervisor.notes import RepeatedNotes
@@ -68,6 +69,7 @@ from simswarm.sim.network.faults import LinkFault, NetworkFaults
 from simswarm.sim.network.topology import PhysicalNetwork
 from simswarm.sim.recorder import Recorder, RecordSink
 from simswarm.store import Change
+from simswarm.userfiles import make_subfolder, write_file
 
 T = TypeVar("T")
 LAG: Duration = 30 * MILLISECOND
@@ -132,9 +134,8 @@ class LiveWorld(BaseWorld[LiveHost]):
         process = self.state.process_config(self.record, node)
         self.state.node(config.name)
         if identity:
-            folder = self.state.disk_folder(config.name)
-            folder.mkdir(parents=True, exist_ok=True, mode=0o700)
-            (folder / IDENTITY_FILE).write_bytes(frame_file((identity,)))
+            folder = make_subfolder(self.state.node(config.name), DISK_FOLDER, private=True)
+            write_file(folder / IDENTITY_FILE, frame_file((identity,)))
         self._save(nodes=(*self.record.nodes, node))
         return self._adopt(process)
 

@@ -89,6 +89,24 @@ _PATTERNS: dict[tuple[str, ...], Cast] = {
 }
 
 
+class WatchedVariables(Mapping[str, str]):
+    """Variables that remember which of them were looked up."""
+
+    def __init__(self, values: Mapping[str, str]) -> None:
+        self._values = values
+        self.used: set[str] = set()
+
+    def __getitem__(self, name: str) -> str:
+        self.used.add(name)
+        return self._values[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._values)
+
+    def __len__(self) -> int:
+        return len(self._values)
+
+
 class _Interpolation(NamedTuple):
     """Content without variables, the variables that had no value, and docker's errors."""
 
