@@ -34,7 +34,9 @@ def replay(
         _show_state(load_locked(opened.lock), duration_option(to, "--to"))
         raise typer.Exit(OK)
     was_interrupted = opened.result.get("interrupted") is True
-    done = perform(load_locked(opened.lock), None, None, was_interrupted=was_interrupted)
+    done = perform(
+        load_locked(opened.lock), None, None, was_interrupted=was_interrupted, verify=verify
+    )
     if verify:
         raise typer.Exit(_compare(opened, done))
     _tell(done)

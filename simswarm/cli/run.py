@@ -80,7 +80,7 @@ def run(
     options = {"--until": until, "--fork-at": fork_at, "--with": with_}
     asked = repeat_arguments(file, set, env, env_file, options)
     try:
-        done = perform(scenario, seed, end, predict=predict)
+        done = perform(scenario, seed, end, predict=predict, verify=verify)
         again = _compare_again(done) if verify else None
     except Stopped as stopped:
         report(stopped.run, asked, out, meta, trace=trace)
@@ -191,10 +191,12 @@ def perform(
     *,
     predict: bool = False,
     was_interrupted: bool = False,
+    verify: bool = False,
 ) -> Run:
     """Run a scenario, with a header and a progress bar.
 
     `was_interrupted`: it repeats a run that Ctrl-C has ended, so that its end decides nothing.
+    `verify`: it will be compared with another run, so its nodes share no objects.
 
     Raises:
         Stopped: interrupted by Ctrl-C; it contains the run so far.
@@ -211,7 +213,12 @@ def perform(
         return api.run(scenario, seed, until=None if until is None else f"{until}ns")
     with activity("creating the machines"):
         runner = ScenarioRunner(
-            scenario, seed=seed, until=until, views=True, planted=scenario.x_mutant
+            scenario,
+            seed=seed,
+            until=until,
+            views=True,
+            planted=scenario.x_mutant,
+            shares_objects=not verify,
         )
     is_formed, done = False, None
     try:

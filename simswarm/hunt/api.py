@@ -29,6 +29,7 @@ def run(
     set: Mapping[str, Any] | None = None,
     *,
     until: Span | None = None,
+    shares_objects: bool = True,
 ) -> Run:
     """Run a scenario once.
 
@@ -38,6 +39,7 @@ def run(
         seed: Instead of the scenario's own.
         set: Values to put in place of the file's, by path: `{"cluster.managers": 5}`.
         until: Where to end, instead of the scenario's own end; a hunt ends by itself.
+        shares_objects: Let the nodes of a large swarm share equal objects, to save memory.
 
     Raises:
         ScenarioError: the scenario is wrong; with every error there is.
@@ -55,7 +57,14 @@ def run(
     end = None if until is None else duration_argument(until)
     if scenario.hunt is None:
         with bug_of(scenario):
-            done = play(scenario, seed=seed, until=end, views=True, planted=scenario.x_mutant)
+            done = play(
+                scenario,
+                seed=seed,
+                until=end,
+                views=True,
+                planted=scenario.x_mutant,
+                shares_objects=shares_objects,
+            )
         done.check_recorded_digest()
     elif end is None:
         from simswarm.hunt.result import perform

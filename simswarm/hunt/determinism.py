@@ -117,7 +117,9 @@ def answer(request: Json) -> Json:
     run: Run
     if scenario.hunt is None:
         with bug_of(scenario):
-            runner = ScenarioRunner(scenario, record_steps=window, planted=scenario.x_mutant)
+            runner = ScenarioRunner(
+                scenario, record_steps=window, planted=scenario.x_mutant, shares_objects=False
+            )
             run, steps = runner.run(), tuple(runner.world.recorded_steps)
     else:
         from simswarm.hunt.result import perform

@@ -7,7 +7,7 @@
 
 Invariants:
     I1. Every limit and pause is a multiple of the node's election timeout or of the clients' pace.
-        Only TCP's own time to recover is fixed, and it never shortens a limit.
+        TCP's own time to recover and the delays of the plan's faults can only lengthen a limit.
 
 Not here: the clients (`clients.py`), the recovery of simswarm's own Raft (`hunt/recovery.py`).
 """
@@ -42,7 +42,9 @@ class LabRecovery:
         self._entropy = Entropy(plan.seed, "/recovery")
         self._keys = [f"k{number}" for number in range(1, plan.keys + 1)]
         self._timeout = timeout = plan.max_election_timeout * MILLISECOND
-        lingering = max(LINGERING_TIMEOUTS * timeout, STREAM_RECOVERY)
+        lingering = max(
+            LINGERING_TIMEOUTS * timeout, STREAM_RECOVERY, plan.longest_delay * MILLISECOND
+        )
         self._limit = RECOVERY_TIMEOUTS * timeout + lingering
         self._healed_at = self._world.now
         self._committed_before = views.counters["commits"]

@@ -161,7 +161,9 @@ def play(
 
 def _step_limit(plan: Plan) -> int:
     """Return the number of steps after which a run counts as endless."""
-    long_run = plan.fault_phase + 3 * RECOVERY_TIMEOUTS * plan.max_election_timeout
+    long_run = (
+        plan.fault_phase + plan.longest_delay + 3 * RECOVERY_TIMEOUTS * plan.max_election_timeout
+    )
     by_time = STEPS_PER_MILLISECOND * (long_run + STREAM_RECOVERY // MILLISECOND)
     by_timeouts = STEPS_PER_TIMEOUT * long_run // plan.max_election_timeout
     return plan.max_steps or max(by_time, by_timeouts) * plan.members

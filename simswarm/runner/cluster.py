@@ -76,6 +76,9 @@ class NotConverged(SimswarmError):
 class Cluster:
     """A simulated swarm that is up: every node has joined and is ready, m1 leads."""
 
+    _shares_objects = True
+    """See `ScenarioRunner`."""
+
     def __init__(
         self,
         managers: int = 3,
@@ -108,7 +111,7 @@ class Cluster:
         if images is not None:
             settings["images"] = images
         scenario = load_scenario("simswarm: 1\nname: cluster\n", settings, runnable=True)
-        self._runner = ScenarioRunner(scenario, seed=seed)
+        self._runner = ScenarioRunner(scenario, seed=seed, shares_objects=self._shares_objects)
         self._runner.form()
         self._action_count = 0
         self._files = NamedFiles(Path())

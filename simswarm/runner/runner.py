@@ -402,6 +402,7 @@ def play(
     views: bool = False,
     digest: bool = True,
     planted: str | None = None,
+    shares_objects: bool = True,
 ) -> Run:
     """Run a scenario from beginning to end.
 
@@ -412,9 +413,16 @@ def play(
         views: Keep summaries of state, for a bundle.
         digest: False saves the time for computing digests.
         planted: The bug that the caller has planted.
+        shares_objects: Let the nodes of a large swarm share equal objects, to save memory.
     """
     return ScenarioRunner(
-        scenario, seed=seed, until=until, views=views, digest=digest, planted=planted
+        scenario,
+        seed=seed,
+        until=until,
+        views=views,
+        digest=digest,
+        planted=planted,
+        shares_objects=shares_objects,
     ).run()
 
 

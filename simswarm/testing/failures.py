@@ -117,7 +117,7 @@ def _run(scenario: Path, bundle: Path, command: str) -> SavedRun:
     from simswarm import run
 
     try:
-        done = run(scenario)
+        done = run(scenario, shares_objects=False)
         save_bundle(done, bundle)
     except SimswarmError as error:
         return SavedRun(scenario, None, command, f"the scenario can't be run: {error.message}")

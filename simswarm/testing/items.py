@@ -101,7 +101,7 @@ class ScenarioItem(pytest.Item):
     def runtest(self) -> None:
         import simswarm
 
-        self.run = simswarm.run(self.path, seed=self.seed)
+        self.run = simswarm.run(self.path, seed=self.seed, shares_objects=False)
         if self.run.verdict != "pass":
             raise ScenarioFailed(self.run)
 

@@ -36,6 +36,8 @@ _NAME = "steered"
 class RecordedCluster(Cluster):
     """A `simswarm.Cluster` that records its events."""
 
+    _shares_objects = False
+
     def __init__(self, managers: int = 3, workers: int = 3, seed: int = 1, **settings: Any) -> None:
         """Start a swarm; see `simswarm.Cluster`."""
         super().__init__(managers, workers, seed, **settings)
@@ -160,5 +162,5 @@ class RecordedCluster(Cluster):
         from simswarm.hunt.api import run
 
         self._runner.advance(self._runner.world.t)
-        done = run(text)
+        done = run(text, shares_objects=False)
         return done, done.digest == self.digest

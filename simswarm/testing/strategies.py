@@ -270,9 +270,9 @@ def simulate(
     """
     if isinstance(scenario, Drawn):
         save_if_test_fails(scenario)
-        done = run(scenario.text, seed)
+        done = run(scenario.text, seed, shares_objects=False)
     else:
-        done = run(scenario, seed)
+        done = run(scenario, seed, shares_objects=False)
         save_if_test_fails(_FinishedRun(done))
     if check:
         wrong = broken(done)

@@ -6,13 +6,17 @@ import pytest
 
 import simswarm
 from simswarm.base.values import replace
+from simswarm.cli.app import run as command
 from simswarm.hunt.draw import plan_of
 from simswarm.hunt.run import play
+from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.model.objects import Task
 from simswarm.raft import AppendEntries
 from simswarm.runner import runner
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.sim.object_pool import RECENT_WRITES, ObjectPool
+from simswarm.testing import simulate
+from simswarm.testing.recorded import RecordedCluster
 from simswarm.wire import codec
 from simswarm.wire.codec import Proposal
 from simswarm.wire.dispatcher import Assignments
@@ -90,6 +94,32 @@ def test_a_large_swarm_shares_tasks_and_runs_the_same():
     sharing, plain = finished(), finished(shares_objects=False)
     assert (copies_of_each_task(sharing), copies_of_each_task(plain)) == (1, 2)
     assert sharing.world.digest == plain.world.digest
+
+
+@pytest.mark.parametrize(
+    ("start", "shares"),
+    [
+        pytest.param(lambda: command(["run", "small.yaml", "-q"]), True, id="run"),
+        pytest.param(lambda: simswarm.Cluster(1, 1), True, id="Cluster"),
+        pytest.param(lambda: command(["run", "small.yaml", "-q", "--verify"]), False, id="verify"),
+        pytest.param(lambda: run_scenario(simswarm.load_scenario("small.yaml")), False, id="hunt"),
+        pytest.param(lambda: simulate("small.yaml"), False, id="simulate"),
+        pytest.param(lambda: RecordedCluster(1, 1), False, id="fixture"),
+    ],
+)
+@pytest.mark.usefixtures("every_swarm_is_large")
+def test_tests_hunts_and_verified_runs_never_share(start, shares, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "small.yaml").write_text("simswarm: 1\ncluster: {managers: 1}\nuntil: 1s\n")
+    was_on = set()
+
+    def share(pool, value):
+        was_on.add(pool.is_on)
+        return value
+
+    monkeypatch.setattr(ObjectPool, "share", share)
+    start()
+    assert was_on == {shares}
 
 
 def test_the_pool_hands_out_only_equal_objects_and_forgets_old_ones():

@@ -84,7 +84,9 @@ def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = 
     """
     try:
         with planted(scenario.x_mutant or ""):
-            run = play(scenario, seed=seed, digest=digest, planted=scenario.x_mutant)
+            run = play(
+                scenario, seed=seed, digest=digest, planted=scenario.x_mutant, shares_objects=False
+            )
     except (ScenarioError, Unsupported, FormationFailed):
         raise
     except Exception as error:
