@@ -13,6 +13,7 @@ from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model.environment import BadLine, is_secret, parse_env_file
 from simswarm.scenario.text.errors import ScenarioErrors
+from simswarm.scenario.text.files import NamedFiles
 
 STACK = """
 stack:
@@ -197,7 +198,7 @@ def test_a_stack_that_is_typed_later_is_told_that_a_value_was_hidden():
     scenario = load_scenario("simswarm: 1\nenv: {KEYS: /keys}")
     stack = 'version: "3.9"\nservices: {web: {image: "x:1", volumes: ["${KEYS}:/a"]}}'
     with pytest.raises(Unsupported, match="volumes needs the value of KEYS, which was hidden"):
-        parse_docker_action("stack deploy -c - shop", stack, scenario)
+        parse_docker_action("stack deploy -c - shop", stack, scenario, NamedFiles(None))
 
 
 def test_one_warning_for_each_variable_without_a_value(tmp_path):
