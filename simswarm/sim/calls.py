@@ -18,6 +18,7 @@ from typing import Any, Protocol
 from msgspec import Struct
 
 from simswarm.base.effects import Call, Identity, Reply
+from simswarm.base.errors import RemoteProtocolError
 from simswarm.base.time import Duration
 from simswarm.base.values import Value
 from simswarm.model.config import NodeConfig
@@ -56,6 +57,19 @@ class _Open(Struct, frozen=True):
     on_reply: OnReply
 
 
+def _checked_frame(request: Value) -> bytes:
+    """Encode a request. A node would answer one that it can't decode with an error, and a failed
+    command is ordinary among faults: so a broken wire format has to end the run here."""
+    frame = codec.encode(request)
+    if isinstance(request, codec.Message):  # the clients of hunts have their own format
+        try:
+            codec.decode(frame)
+        except RemoteProtocolError as error:
+            kind = type(request).__name__
+            raise AssertionError(f"no node can decode this {kind}: {error.message}") from None
+    return frame
+
+
 class Calls:
     """The open calls of a world."""
 
@@ -72,7 +86,7 @@ class Calls:
         """Send a request to a node; returns the id with which the call can be cancelled."""
         self._last += 1
         id = self._last
-        self._open[id] = _Open(host, codec.encode(request), on_reply)
+        self._open[id] = _Open(host, _checked_frame(request), on_reply)
         self._env.call_in(0, self._begin, id)
         place = self._env.reserve(timeout)
         if timeout not in self._deadlines:

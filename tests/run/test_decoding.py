@@ -19,6 +19,7 @@ from simswarm.testing import simulate
 from simswarm.testing.recorded import RecordedCluster
 from simswarm.wire import codec
 from simswarm.wire.codec import Proposal
+from simswarm.wire.control import UpdateService
 from simswarm.wire.dispatcher import Assignments
 
 SCENARIO = """
@@ -71,6 +72,12 @@ def test_a_message_that_a_live_node_would_refuse_ends_the_run(is_large, monkeypa
     assert simswarm.run(SCENARIO).verdict == "pass"
     send_with_wrong_type(monkeypatch, Assignments, "kind")
     with pytest.raises(AssertionError, match="can't decode a frame from m1: not a message"):
+        simswarm.run(SCENARIO)
+
+
+def test_a_request_that_a_live_node_would_refuse_ends_the_run(monkeypatch):
+    send_with_wrong_type(monkeypatch, UpdateService, "version")
+    with pytest.raises(AssertionError, match="no node can decode this UpdateService"):
         simswarm.run(SCENARIO)
 
 
