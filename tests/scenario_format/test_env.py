@@ -172,8 +172,10 @@ def test_a_secret_that_is_only_handed_on_is_hidden_whatever_its_shape(value, ser
     assert value not in lock(found) + repr(found.services)
 
 
-def test_a_password_stays_hidden_if_it_also_makes_a_name():
-    text = scenario_with("DB_PASSWORD", "hunter2", X + "environment: {A: '$V'}, hostname: 'h$V'")
+@pytest.mark.parametrize("environment", ["{A: '$V'}", "[DB_PASSWORD]", "{DB_PASSWORD: null}"])
+def test_a_password_stays_hidden_if_it_also_makes_a_name(environment):
+    service = f"{X}environment: {environment}, hostname: 'h$V'"
+    text = scenario_with("DB_PASSWORD", "hunter2", service)
     found = load_scenario(text)
     assert "hunter2" not in lock(found) + repr(found.services)
     note = "DB_PASSWORD is a password, so services.web.hostname gets only its fingerprint"

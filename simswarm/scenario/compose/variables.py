@@ -150,6 +150,11 @@ class VariableUse(NamedTuple):
 def variable_uses(value: Any, path: tuple[str, ...] = ()) -> Iterator[VariableUse]:
     """Yield the uses of variables in a stack file's content, except in extensions (`x-…`)."""
     match value:
+        # A name without a value in `environment` gets the value of that variable.
+        case str() if path[2:] == ("environment",) and not {"=", "$"} & set(value):
+            yield VariableUse(value, ".".join(path), is_passed_on=True)
+        case None if path[2:-1] == ("environment",):
+            yield VariableUse(path[-1], ".".join(path), is_passed_on=True)
         case str():
             for found in _VARIABLE.finditer(value):
                 if name := _split(found)[0]:
