@@ -17,11 +17,15 @@ Not here: running it (`live.py`), what no run supports yet (`scenario/loading/su
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Callable, Iterator
 
 from simswarm.base.time import SECOND
 from simswarm.base.values import replace
+from simswarm.dockercli.command import Scripted
 from simswarm.dockercli.commands.service import CreateCommand, UpdateCommand
+from simswarm.dockercli.commands.service_logs import LogsCommand
+from simswarm.dockercli.commands.stack import ConfigCommand
 from simswarm.dockercli.errors import Refusal
 from simswarm.dockercli.spec_changes import ServiceChange, changed_service
 from simswarm.live.container_settings import ALLOW_FLAG, left_out, privileges
@@ -60,6 +64,7 @@ UNSUPPORTED_SETTINGS = {
     "secret_drivers": "secret drivers can't be used live yet",
 }
 """Setting of the cluster → reason."""
+_INSPECT = re.compile(r"(?<!node )(?<!network )(?<!volume )(?<!secret )\binspect\b")
 _Finding = tuple[str, Path, str, str]
 """Code, place, message and hint."""
 
@@ -118,6 +123,22 @@ def _actions(scenario: Scenario) -> Iterator[_Finding]:
             case actions.ExitContainer(exit=code) if code != KILLED:
                 message = f"a real container can't be told to exit with code {code}"
                 yield "E401", path, message, f"exit: {KILLED} is SIGKILL"
+            case actions.Docker(command=line) if _prints_secrets(event.action):
+                message = (
+                    f"the output of '{line}' will be in the run's bundle, and in a live run it can "
+                    f"contain real passwords and secrets"
+                )
+                yield "W403", path, message, "read the trace before you share the bundle"
+
+
+def _prints_secrets(action: actions.Docker) -> bool:
+    """True if a command prints the variables of services, or the output of containers."""
+    match action.parsed:
+        case (_, LogsCommand() | ConfigCommand()):
+            return True
+        case (_, Scripted()):
+            return _INSPECT.search(action.command) is not None
+    return False
 
 
 def _settings(scenario: Scenario) -> Iterator[_Finding]:
@@ -189,6 +210,8 @@ def _left_out(scenario: Scenario) -> Iterator[_Finding]:
     for path, stack in _stacks(scenario):
         for config in stack.config.services:
             keys = [key for key, _ in config.unused if not key.startswith("x-")]
+            if "env_file" in keys:  # Its variables are in the service's environment by now.
+                keys.remove("env_file")
             if config.oom_score_adj:
                 keys.append("oom_score_adj")
             if keys:

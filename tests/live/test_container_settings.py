@@ -158,6 +158,29 @@ def test_a_setting_without_effect_is_reported(setting: str, words: str, tmp_path
     assert found == [("W402", f"service 'web' runs live without {words}")]
 
 
+def test_an_env_file_is_not_reported_as_left_out(tmp_path: Path) -> None:
+    (tmp_path / "web.env").write_text("MODE=prod\n")
+    assert problems("stack: {services: {web: {image: there, env_file: web.env}}}", tmp_path) == []
+
+
+@pytest.mark.parametrize(
+    ("command", "codes"),
+    [
+        ("service logs web", ["W403"]),
+        ("--host m1 service inspect --pretty web", ["W403"]),
+        ("stack config -c stack.yml", ["W403"]),
+        ("node inspect m1", []),
+        ("service ps web", []),
+    ],
+)
+def test_a_command_that_can_print_real_passwords_is_reported(
+    command: str, codes: list[str], tmp_path: Path
+) -> None:
+    (tmp_path / "stack.yml").write_text("services: {web: {image: there}}")
+    found = problems(f"{WEB}events: [{{at: 1s, docker: {command}}}]", tmp_path)
+    assert [code for code, _ in found] == codes
+
+
 def test_ordinary_settings_and_a_plain_crash_are_not_reported(tmp_path: Path) -> None:
     service = "{image: there, cap_drop: [ALL], ulimits: {nofile: 99}, stop_signal: SIGINT}"
     text = f"stack: {{services: {{web: {service}}}}}\nevents: [{{at: 1s, crash: w1}}]"

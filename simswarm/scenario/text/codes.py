@@ -118,6 +118,8 @@ LIVE_EXPLANATIONS: dict[str, str] = {
     "W401": "A live run carries this out in another way than a simulated one, or without effect.",
     "W402": "A live container doesn't get this setting. Without its volumes it starts with the "
     "image's files, and what it writes is lost with it.",
+    "W403": "A live run uses real passwords and secrets, and its bundle contains the output of "
+    "every docker command.",
 }
 """Codes of `live check`."""
 
