@@ -64,6 +64,20 @@ def test_live_runs_use_the_value_of_a_secret_and_lock_its_fingerprint():
     assert "hunter2" not in lock(reading.scenario)
 
 
+@pytest.mark.parametrize(("is_live", "password"), [(False, b"f52fbd"), (True, b"hunter2")])
+def test_no_password_in_the_env_file_of_a_command_is_locked(tmp_path, is_live, password):
+    (tmp_path / ".env").write_text("MODE=prod\nDB_PASSWORD=hunter2\n")
+    scenario = tmp_path / "s.yaml"
+    scenario.write_text(
+        "simswarm: 1\nevents: [{at: 0s, docker: service create --name a --env-file .env a:1}]\n"
+    )
+    reading, _ = read(scenario, {}, keep_secrets=is_live)
+    assert reading is not None
+    assert reading.scenario.events[0].docker.payload.data.endswith(b"=%b\n" % password)
+    (again,) = load_locked(lock(reading.scenario)).events
+    assert again.docker.payload.data == b"MODE=prod\nDB_PASSWORD=f52fbd\n"
+
+
 def test_live_runs_lock_no_value_of_a_service_env_file(tmp_path):
     (tmp_path / "web.env").write_text("# hunter1\nDB_PASSWORD=hunter2\n")
     scenario = tmp_path / "s.yaml"

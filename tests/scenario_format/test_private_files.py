@@ -104,7 +104,9 @@ def test_outside_means_outside_the_folder_of_the_scenario_not_of_the_stack(scena
     assert sorted(warned(scenario)) == ["../prod.yml", "prod.env"]
 
 
-@pytest.mark.parametrize(("name", "mode"), [(".git/config", 0o644), (".netrc", 0o600)])
+@pytest.mark.parametrize(
+    ("name", "mode"), [(".git/config", 0o644), (".netrc", 0o600), (".npmrc", 0o644)]
+)
 def test_a_scenario_in_a_closed_home_folder_warns_of_its_neighbours(scenario, name, mode):
     scenario.parent.chmod(0o700)
     Path(".git").mkdir()

@@ -12,7 +12,8 @@ from __future__ import annotations
 import base64
 import binascii
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path as FilePath
 from typing import Annotated, Any, NamedTuple
 
@@ -29,6 +30,7 @@ MAX_BYTES = 2_000_000
 """More than the swarm takes: what is cut here is refused there."""
 _VALUE = re.compile(rb"^([^\r\n#][^\r\n=]*=)([^\r\n]+)", re.MULTILINE)
 _COMMENT = re.compile(rb"^[ \t]*#[^\n]*", re.MULTILINE)
+_IsSecret = Callable[[str, str], bool]
 _KEPT: Mapping[FileKind, Kept] = {
     "config": "content",
     "env_file": "variables",
@@ -111,8 +113,12 @@ class StackFiles:
         return found.data
 
 
-def read_payload(kind: FileKind, paths: Sequence[str], files: Files) -> SecretOrConfigData:
+def read_payload(
+    kind: FileKind, paths: Sequence[str], files: Files, is_secret: _IsSecret
+) -> SecretOrConfigData:
     """Return the content of a docker command's secret or config, or of its files of variables.
+
+    `is_secret` gets the name and the value of each variable; of secrets, fingerprints are kept.
 
     Raises:
         NoPayload: it can't be read.
@@ -125,16 +131,28 @@ def read_payload(kind: FileKind, paths: Sequence[str], files: Files) -> SecretOr
             raise NoPayload(f"open {path}: {(error.strerror or 'not a path').lower()}") from None
     data = b"\n".join(found)
     if kind == "env_file":
-        return hold("config", _COMMENT.sub(b"", data))  # comments often hold old passwords
+        return _hold_variables(data, partial(_fingerprinted_if, is_secret), files)
     return hold(kind, data, keep_secrets=files.keep_secrets)
 
 
 def _read(kind: FileKind, path: str, files: Files) -> SecretOrConfigData:
     data = files.named.read(path, _KEPT[kind], MAX_BYTES, files.base)
     if kind == "env_file":
-        hidden = hold("config", _VALUE.sub(_fingerprinted, _COMMENT.sub(b"", data)))
-        return SecretOrConfigData(data, hidden.kept) if files.keep_secrets else hidden
+        return _hold_variables(data, _fingerprinted, files)
     return hold(kind, data, keep_secrets=files.keep_secrets)
+
+
+def _hold_variables(
+    data: bytes, hide: Callable[[re.Match[bytes]], bytes], files: Files
+) -> SecretOrConfigData:
+    # comments often hold old passwords
+    hidden = hold("config", _VALUE.sub(hide, _COMMENT.sub(b"", data)))
+    return SecretOrConfigData(data, hidden.kept) if files.keep_secrets else hidden
+
+
+def _fingerprinted_if(is_secret: _IsSecret, variable: re.Match[bytes]) -> bytes:
+    name, value = (part.decode(errors="replace") for part in variable.groups())
+    return _fingerprinted(variable) if is_secret(name[:-1].strip(), value) else variable[0]
 
 
 def _fingerprinted(variable: re.Match[bytes]) -> bytes:

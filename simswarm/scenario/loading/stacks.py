@@ -43,6 +43,7 @@ from simswarm.scenario.grammar.forms import describe
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.actions import Docker
 from simswarm.scenario.model.cluster import client_choice
+from simswarm.scenario.model.environment import is_secret
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.text.errors import Problem, ScenarioErrors
 from simswarm.scenario.text.files import NamedFiles, Unreadable
@@ -157,7 +158,7 @@ class StackReader:
         try:
             if locked is not None:
                 return {"payload": from_lock(Payload.model_validate(locked))}
-            return {"payload": read_payload(kind, paths, self._settings)}
+            return {"payload": read_payload(kind, paths, self._settings, is_secret)}
         except NoPayload as error:
             return {"unreadable": str(error)}
         except ValidationError:

@@ -138,6 +138,8 @@ class NamedFiles:
         why = _why_foreign(path, self.folder)
         if not why and kept != "fingerprint":  # the file of a secret is meant to be private
             why = self._why_private(path, self.folder, content)
+        if not why and kept == "content" and path.resolve().name.startswith("."):
+            why = "it is a hidden file"  # such as .npmrc; of .env as variables, secrets are hidden
         if why:
             warning = f"the {kept} of {name} will be in bundles and recordings, and {why}"
             self.warnings[warning] = name
