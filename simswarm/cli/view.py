@@ -103,6 +103,8 @@ def _run(name: str, seed: int | None, set: list[str] | None) -> Path:
 
     scenario = load_scenario(find_scenario(name), settings(set or []), runnable=True)
     done = perform(scenario, seed, None)
+    if done.recorded_digest is not None and done.misses_recorded_digest:
+        say(f"warning: {done.recorded_digest.message}", style="yellow")
     done.command = run_command(*repeat_arguments(name, set), "--seed", done.seed)
     return done.save(folder=DEFAULT_FOLDER)
 

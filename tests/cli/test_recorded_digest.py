@@ -50,6 +50,11 @@ def test_a_changed_run_says_that_it_wasnt_compared(file, capsys, options):
     assert run(["replay", "last"]) == 0
 
 
+def test_view_says_that_it_shows_another_run(file, capsys):
+    assert run(["view", "t.yaml", "--save", "page.html"]) == 0
+    assert "not the recorded run" in capsys.readouterr().err
+
+
 def test_another_engine_number_is_named(file, capsys):
     file.write_text(WRONG + "x-engine: 0\n")
     assert run(["run", "t.yaml"]) == 5
