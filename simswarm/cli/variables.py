@@ -5,6 +5,7 @@ They are settings of the scenario's `env`, and come before the file's own.
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from collections.abc import Iterable, Sequence
@@ -72,12 +73,32 @@ def without_secrets(
         top, *below = steps(path)
         if top == "env" and below and is_secret(below[0], value):
             shown.append(below[0])
+        elif top == "env" and not below:
+            rest, names = _split_secrets(word)
+            harmless.append(rest)
+            shown += names
         else:
             harmless.append(word)
     for word in given or ():
         name, _, value = word.partition("=")
         shown.append(name if is_secret(name, value) else word)
     return harmless, shown
+
+
+def _split_secrets(word: str) -> tuple[str, list[str]]:
+    """Return the setting `env={…}` without its secrets, and their names."""
+    from simswarm.scenario.grammar.forms import text_of
+    from simswarm.scenario.model.environment import is_secret
+    from simswarm.scenario.text.settings import parse_setting
+
+    path, data = parse_setting(word)
+    if not isinstance(data, dict):
+        return word, []
+    # a float would lose its spelling: 1.10
+    data = {name: text_of(one) if isinstance(one, float) else one for name, one in data.items()}
+    names = [name for name, one in data.items() if is_secret(str(name), str(one))]
+    rest = {name: one for name, one in data.items() if name not in names}
+    return (f"{path}={json.dumps(rest)}" if names else word), names
 
 
 def _version(text: str | None) -> str | None:

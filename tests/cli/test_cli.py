@@ -482,6 +482,13 @@ def test_variables_of_the_command_line_reach_stacks_and_no_secret_is_shown(cli, 
     assert "hunter2" not in newest(here).lock + json.dumps(newest(here).meta) + out + err
 
 
+def test_no_secret_is_kept_if_all_variables_are_set_at_once(cli, here):
+    code, out, err = cli("run", "tiny.yaml", "--set", "env={TAG: 1.10, API_KEY: hunter2}")
+    assert code == 0
+    assert """--set 'env={"TAG": "1.10"}' --env API_KEY""" in out + err
+    assert "hunter2" not in json.dumps(newest(here).meta) + out + err
+
+
 @pytest.mark.parametrize(
     ("flags", "message"),
     [
