@@ -8,6 +8,7 @@ grid, engine number, …) and is refused for another one.
 from __future__ import annotations
 
 import json
+import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,7 +19,7 @@ from typing import Any
 from simswarm import __version__
 from simswarm.base.edition import ENGINE
 from simswarm.base.errors import FailedPrecondition
-from simswarm.userfiles import appending, make_folder, remove_file
+from simswarm.userfiles import appending, make_folder, read_file, remove_file, write_file
 
 Row = dict[str, Any]
 
@@ -98,6 +99,35 @@ class Journal:
                 "choose another folder with --out"
             )
         return lines[1:]
+
+    def require_started_here(self, out: Path) -> None:
+        """Tie a new journal to its folder, or check that an existing one was started there.
+
+        A folder that simswarm chose may have come with somebody else's project. `journal.origin`
+        has a digest of the folder's inode number, which a rename keeps and a copy doesn't.
+
+        Args:
+            out: The value of `--out` that names this journal, for the hint.
+
+        Raises:
+            FailedPrecondition: the journal was started in another folder.
+        """
+        origin = self.path.with_suffix(".origin")
+        if not os.path.lexists(self.path):
+            # random digits, because inode numbers are used again
+            write_file(origin, self._origin(os.urandom(16).hex().encode()), durable=True)
+            return
+        found = read_file(origin, 1000) if origin.exists() else b""
+        if found != self._origin(found.partition(b" ")[0]):
+            raise FailedPrecondition(
+                f"{self.path} was copied, cloned or started with --out, so its results aren't "
+                f"trusted: delete it, or pass --out {out} to trust it"
+            )
+
+    def _origin(self, nonce: bytes) -> bytes:
+        folder = self.path.parent.stat()
+        digest = sha256(b"%d %d %b" % (folder.st_uid, folder.st_ino, nonce)).hexdigest()
+        return b"%b %b\n" % (nonce, digest.encode())
 
     def delete(self) -> None:
         """Delete the journal."""

@@ -82,7 +82,9 @@ KEEP_GOING = Annotated[
 FRESH = Annotated[
     bool, typer.Option("--fresh", help="Start over instead of resuming a stopped hunt.")
 ]
-OUT = Annotated[Path, typer.Option(help="Folder for what is found, and the journal.")]
+OUT = Annotated[
+    Path | None, typer.Option(help=f"Folder for what is found, and the journal; default {HUNTS}.")
+]
 
 
 @guarded
@@ -100,7 +102,7 @@ def hunt(
     keep_quorum: KEEP_QUORUM = True,
     keep_going: KEEP_GOING = False,
     fresh: FRESH = False,
-    out: OUT = HUNTS,
+    out: OUT = None,
     executor: EXECUTOR = "local",
     scheduler: SCHEDULER = None,
 ) -> None:
@@ -131,12 +133,19 @@ def hunt(
         target = _swarm(file, profile, given, between, keep_quorum, mutant.upper())
     limit = _budget(budget)
     first, last = _range(seeds, endless=limit is not None)
-    from simswarm.campaign.journal import locked_folder
+    from simswarm.campaign.journal import Journal, locked_folder
     from simswarm.hunt.search import Search, journal_folder
 
-    with locked_folder(make_subfolder(out, journal_folder(target, first, last, out).name)):
-        search = Search(target, first, last, limit, keep_going, out, fresh)
-        _search(search, executor, scheduler, workers, out)
+    root = out or HUNTS
+    folder = make_subfolder(root, journal_folder(target, first, last, root).name)
+    with locked_folder(folder):
+        if out is None:
+            journal = Journal(folder)
+            if fresh:
+                journal.delete()
+            journal.require_started_here(root)
+        search = Search(target, first, last, limit, keep_going, root, fresh)
+        _search(search, executor, scheduler, workers, root)
 
 
 # ── what is asked for ────────────────────────────────────────────────────────────────────────

@@ -52,7 +52,7 @@ def sweep(
 ) -> None:
     """Run a scenario many times: seeds × grid. An interrupted sweep is resumed."""
     from simswarm.campaign.executor import open_workers
-    from simswarm.campaign.journal import locked_folder, short_id
+    from simswarm.campaign.journal import Journal, locked_folder, short_id
     from simswarm.campaign.sweep import Sweep, plan
     from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import load_scenario
@@ -65,6 +65,8 @@ def sweep(
     warn_of_files(planned.file_warnings)
     folder = out or SWEEPS / f"{scenario.name}-{short_id(planned.parameters)}"
     with locked_folder(folder):
+        if out is None:
+            Journal(folder).require_started_here(folder)
         running = Sweep(planned, folder)
         _show_plan(running)
         try:
