@@ -13,7 +13,9 @@ from simswarm.campaign.sweep import plan
 from simswarm.cli.app import run
 from simswarm.runner.fork import forked
 from simswarm.runner.results.bundle import Bundle
+from simswarm.scenario.compose.secrets_configs import Files, LockedFiles, StackFiles
 from simswarm.scenario.loading.load import check, load_locked, load_scenario
+from simswarm.scenario.text.files import NamedFiles
 from simswarm.testing.recorded import RecordedCluster
 
 
@@ -183,3 +185,43 @@ def test_paths_in_a_grid_are_relative_to_the_scenario(scenario, monkeypatch):
     monkeypatch.chdir("..")
     (warning,) = plan(load_scenario(scenario)).file_warnings
     assert "../prod.yml" in warning
+
+
+@pytest.mark.parametrize(
+    ("axis", "codes"),
+    [
+        ("env.DB_PASSWORD: [hunter2, hunter3]", ["E172"]),
+        ("env: [{TAG: 1}, {API_KEY: hunter2}]", ["E172"]),
+        ("env.DB: ['postgres://me:hunter2@db']", ["E172"]),
+        ("env.TAG: [1, 2]", []),
+    ],
+)
+def test_a_grid_cannot_vary_a_secret(scenario, axis, codes):
+    scenario.write_text(f"{HEAD}env: {{TAG: 1}}\nsweep: {{grid: {{{axis}}}}}")
+    assert [one.code for one in check(scenario) if one.is_error] == codes
+
+
+@pytest.mark.parametrize(
+    ("text", "is_valid"),
+    [
+        ('A="x\nhunter2\n"\n', True),
+        ("A='x\r\nhunter2==\r\nhunter2'\r\n", True),
+        ("A=x\nhunter2/+\n", True),
+        ('A="x\nhunter2 hunter2\n"\n', False),
+    ],
+)
+def test_further_lines_of_a_value_are_not_readable(scenario, text, is_valid):
+    Path("a.env").write_text(text + "PASSED\n")
+    kept = StackFiles(Files(NamedFiles(Path())), LockedFiles()).read("env_file", "a.env")
+    assert b"hunter2" not in kept
+    assert kept.endswith(b"\nPASSED\n")
+    scenario.write_text(HEAD + "stack: {services: {web: {image: 'a:1', env_file: a.env}}}")
+    assert any(one.is_error for one in check(scenario)) != is_valid
+
+
+@pytest.mark.parametrize("kinds", [("secret", "config"), ("config", "secret")])
+def test_a_secret_that_is_also_a_config_gets_a_warning(scenario, kinds):
+    Path("key").write_text("hunter2")
+    first, second = (f"at: 0s, docker: {kind} create a" for kind in kinds)
+    scenario.write_text(HEAD + f"events: [{{{first} key}}, {{{second} ./key}}]")
+    assert [Path(name) for name in warned(scenario)] == [Path("key")]

@@ -30,6 +30,13 @@ MAX_BYTES = 2_000_000
 """More than the swarm takes: what is cut here is refused there."""
 _VALUE = re.compile(rb"^([^\r\n#][^\r\n=]*=)([^\r\n]+)", re.MULTILINE)
 _COMMENT = re.compile(rb"^[ \t]*#[^\n]*", re.MULTILINE)
+_QUOTED = re.compile(
+    rb"""^[^\n#=]*=[ \t]*(?:"(?:[^"\\]|\\.)*"|'[^']*')[ \t\r]*(?:#[^\n]*)?$""",
+    re.MULTILINE | re.DOTALL,
+)
+"""A variable with a value in quotes, which for a shell may have several lines."""
+_NAME = re.compile(rb"[A-Za-z_][\w.-]*")
+_BOM = b"\xef\xbb\xbf"
 _IsSecret = Callable[[str, str], bool]
 _KEPT: Mapping[FileKind, Kept] = {
     "config": "content",
@@ -146,8 +153,37 @@ def _hold_variables(
     data: bytes, hide: Callable[[re.Match[bytes]], bytes], files: Files
 ) -> SecretOrConfigData:
     # comments often hold old passwords
-    hidden = hold("config", _VALUE.sub(hide, _COMMENT.sub(b"", data)))
+    hidden = hold("config", _VALUE.sub(hide, _COMMENT.sub(b"", _without_loose_lines(data))))
     return SecretOrConfigData(data, hidden.kept) if files.keep_secrets else hidden
+
+
+def _without_loose_lines(data: bytes) -> bytes:
+    """Hide the further lines of values, which docker takes for names of variables."""
+    lines, start = data.split(b"\n"), 0
+    quoted = {
+        value.start() + newline.end()
+        for value in _QUOTED.finditer(data)
+        for newline in re.finditer(rb"\n", value[0])
+    }
+    for index, line in enumerate(lines):
+        name, equals, value = line.removeprefix(_BOM).removesuffix(b"\r").lstrip().partition(b"=")
+        if start in quoted:
+            is_loose = not value.strip(b"=\"' \t")  # base64 may end with `=`
+        else:
+            is_loose = not equals and not _NAME.fullmatch(name)
+        if is_loose and name and not name.startswith(b"#"):
+            lines[index] = _hidden_name(name, index + 1) + equals + value
+        start += len(line) + 1
+    return b"\n".join(lines)
+
+
+def _hidden_name(name: bytes, line: int) -> bytes:
+    """Return a replacement that docker refuses if, and only if, it refuses the name."""
+    try:
+        text = name.decode().lstrip()
+    except UnicodeDecodeError:
+        return b"\xff"
+    return (b"hidden line %d" if " " in text or "\t" in text else b"hidden-line-%d") % line
 
 
 def _fingerprinted_if(is_secret: _IsSecret, variable: re.Match[bytes]) -> bytes:

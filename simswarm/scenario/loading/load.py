@@ -34,6 +34,7 @@ from simswarm.scenario.loading.supported import unsupported
 from simswarm.scenario.loading.variables import read_variables, used_variables, without_variables
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import client_choice
+from simswarm.scenario.model.environment import is_secret
 from simswarm.scenario.model.origin import Origin
 from simswarm.scenario.text.errors import (
     Problem,
@@ -43,7 +44,7 @@ from simswarm.scenario.text.errors import (
 )
 from simswarm.scenario.text.files import NamedFiles, Unreadable, read_text
 from simswarm.scenario.text.positions import Document, Path
-from simswarm.scenario.text.settings import BadPath, FlagValue, assign
+from simswarm.scenario.text.settings import BadPath, FlagValue, assign, steps
 from simswarm.scenario.text.translate import Translator
 
 Settings = Mapping[str, Any]
@@ -393,6 +394,11 @@ class _Loader:
                         )
                     )
                     break
+                if name := _secret_variable(path, value):
+                    message = f"{name} seems to be a secret, and a sweep shows its grid's values"
+                    hint = "give it one value under `env`, or rename it if it is no secret"
+                    found.append(self._document.problem("E172", message, where[:3], hint, key=True))
+                    break
                 found += self._grid_value_problems(data, where, path)
         return found
 
@@ -518,3 +524,13 @@ def _is_id(value: object) -> bool:
     except PydanticCustomError:
         return False
     return True
+
+
+def _secret_variable(path: str, value: object) -> str | None:
+    """Return the name of a secret that a grid's value puts into `env`, if there is one."""
+    match steps(path), value:
+        case ["env", name, *_], _:
+            return name if is_secret(name, str(value)) else None
+        case ["env"], dict(given):
+            return next((str(key) for key in given if is_secret(str(key), str(given[key]))), None)
+    return None

@@ -62,6 +62,8 @@ EXPLANATIONS: dict[str, str] = {
     "E170": "The path names nothing in the scenario. Steps are separated by dots; events and "
     "expectations are named by id or name: events.noise.link.loss.",
     "E171": "A sweep measures kinds or names of its expectations, or a known metric.",
+    "E172": "A grid can't vary a variable that holds a secret: journals and tables show its "
+    "values.",
     "W201": "The expectation can't hold with these settings: an election takes at least "
     "`election_tick` ticks, 10 s with Swarm's defaults.",
     "W202": "An even number of managers tolerates no more failures than one fewer, and splits "

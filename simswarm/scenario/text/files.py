@@ -108,6 +108,8 @@ class NamedFiles:
         """The names of all files that were asked for, read or not."""
         self.warnings: dict[str, str] = {}
         """Warnings of private files, each with the file's name as it was written."""
+        self._secrets: set[FilePath] = set()
+        self._contents: dict[FilePath, str] = {}
 
     @classmethod
     def of(cls, source: str | FilePath) -> NamedFiles:
@@ -141,9 +143,21 @@ class NamedFiles:
         if not why and kept == "content" and path.resolve().name.startswith("."):
             why = "it is a hidden file"  # such as .npmrc; of .env as variables, secrets are hidden
         if why:
-            warning = f"the {kept} of {name} will be in bundles and recordings, and {why}"
-            self.warnings[warning] = name
+            self._warn(name, kept, why)
+        self._note_use(path.resolve(), name, kept)
         return content
+
+    def _note_use(self, file: FilePath, name: str, kept: Kept) -> None:
+        """Warn of a secret's file whose content is kept for another use, in either order."""
+        if kept == "fingerprint":
+            self._secrets.add(file)
+        elif kept == "content":
+            self._contents.setdefault(file, name)
+        if file in self._secrets and file in self._contents:
+            self._warn(self._contents[file], "content", "it is also the file of a secret")
+
+    def _warn(self, name: str, kept: Kept, why: str) -> None:
+        self.warnings[f"the {kept} of {name} will be in bundles and recordings, and {why}"] = name
 
     def text(self, name: str, kept: Kept, base: FilePath | None = None) -> str:
         """Return the text of a file; see `read`.
