@@ -20,6 +20,7 @@ CREATE = "service create --name e --env-file /etc/hostname app:1"
         {"docker": "secret create s -"},
         {"docker": "stack deploy --compose-file=stack.yml shop"},
         {"docker": "swarm ca --rotate --ca-cert a.pem --ca-key b.pem"},
+        {"docker": "swarm update --external-ca protocol=cfssl,url=https://x,cacert=a.pem"},
         {
             "docker": {
                 "command": "stack config -c -",
@@ -54,6 +55,13 @@ def test_an_event_that_fails_is_an_error(server, event, status, text):
     answer = server.send("POST", "/simswarm/inject", event)
     assert answer.status == status
     assert text in answer.body["message"]
+
+
+def test_a_change_of_an_image_that_no_service_uses_gets_a_warning(server):
+    server.inject(docker="service create --detach --name user used:1")
+    change = {"image": {"typo:1": {"pull": "1s"}, "used:1": {"pull": "1s"}}}
+    answer = server.send("POST", "/simswarm/inject", change)
+    assert answer.body["warnings"] == ["no service uses the image typo:1 now"]
 
 
 def test_the_status_lists_planned_events_that_have_failed(server):

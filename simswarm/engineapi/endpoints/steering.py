@@ -121,7 +121,9 @@ def _needs_file(event: Event) -> bool:
         case actions.Docker(unreadable=str()):
             return True
         case actions.Docker(parsed=(_, Scripted(parsed=flags))):
-            return any(flag in flags.given for flag in ("ca-cert", "ca-key"))
+            fields = ",".join(flags.all("external-ca")).lower().split(",")
+            has_root = any(field.startswith("cacert=") for field in fields)
+            return has_root or any(flag in flags.given for flag in ("ca-cert", "ca-key"))
         case actions.Docker(parsed=(_, CreateSecretOrConfigCommand(file=file)), payload=None):
             return bool(file)
         case actions.Docker(parsed=(_, CreateCommand(env_files=files)), payload=None):
@@ -135,6 +137,19 @@ def _check_nodes(session: Session, event: Event) -> None:
     for name in named_nodes(event):
         if not (name in view.nodes or name in session.joining or view.topology.forwards(name)):
             raise ApiError(400, f"there is no node {name}")
+
+
+def _unused_images(session: Session, event: Event) -> list[str]:
+    """Return the images that an event changes, and that no service has in its spec."""
+
+    def plain(image: str) -> str:
+        return image.partition("@")[0].removesuffix(":latest")
+
+    if event.image is None:
+        return []
+    services = session.runner.simulation.view.committed.services.values()
+    used = {plain(facts.service.spec.task.container.image) for facts in services}
+    return [name for name in event.image.images if plain(name) not in used]
 
 
 async def _wait_for_commands(session: Session, numbers: range) -> None:
@@ -166,6 +181,7 @@ async def _inject(request: ApiRequest) -> Json:
     else:
         session.await_trigger(event)
     remarks = [warning.partition(": ")[2] for warning in executor.warnings]
+    remarks += [f"no service uses the image {name} now" for name in _unused_images(session, event)]
     numbers = range(first, session.event_count)
     await _wait_for_commands(session, numbers)
     if failures := [executor.failures[number] for number in numbers if number in executor.failures]:
