@@ -18,6 +18,12 @@ from simswarm.hunt.search import Chunk, Search, run_chunk
 from simswarm.hunt.target import Managers
 
 
+@pytest.fixture(autouse=True)
+def _own_folder(tmp_path, monkeypatch):
+    """Keep the journals of earlier test runs out of the default folder."""
+    monkeypatch.chdir(tmp_path)
+
+
 def answer(capsys, *words: str) -> tuple[int, dict]:
     code = run(["hunt", *words, "--format", "json", "-q"])
     return code, json.loads(capsys.readouterr().out)
