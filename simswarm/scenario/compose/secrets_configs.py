@@ -12,7 +12,8 @@ from __future__ import annotations
 import base64
 import binascii
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path as FilePath
 from typing import Annotated, Any, NamedTuple
 
@@ -29,6 +30,14 @@ MAX_BYTES = 2_000_000
 """More than the swarm takes: what is cut here is refused there."""
 _VALUE = re.compile(rb"^([^\r\n#][^\r\n=]*=)([^\r\n]+)", re.MULTILINE)
 _COMMENT = re.compile(rb"^[ \t]*#[^\n]*", re.MULTILINE)
+_QUOTED = re.compile(
+    rb"""^[^\n#=]*=[ \t]*(?:"(?:[^"\\]|\\.)*"|'[^']*')[ \t\r]*(?:#[^\n]*)?$""",
+    re.MULTILINE | re.DOTALL,
+)
+"""A variable with a value in quotes, which for a shell may have several lines."""
+_NAME = re.compile(rb"[A-Za-z_][\w.-]*")
+_BOM = b"\xef\xbb\xbf"
+_IsSecret = Callable[[str, str], bool]
 _KEPT: Mapping[FileKind, Kept] = {
     "config": "content",
     "env_file": "variables",
@@ -111,8 +120,12 @@ class StackFiles:
         return found.data
 
 
-def read_payload(kind: FileKind, paths: Sequence[str], files: Files) -> SecretOrConfigData:
+def read_payload(
+    kind: FileKind, paths: Sequence[str], files: Files, is_secret: _IsSecret
+) -> SecretOrConfigData:
     """Return the content of a docker command's secret or config, or of its files of variables.
+
+    `is_secret` gets the name and the value of each variable; of secrets, fingerprints are kept.
 
     Raises:
         NoPayload: it can't be read.
@@ -125,16 +138,57 @@ def read_payload(kind: FileKind, paths: Sequence[str], files: Files) -> SecretOr
             raise NoPayload(f"open {path}: {(error.strerror or 'not a path').lower()}") from None
     data = b"\n".join(found)
     if kind == "env_file":
-        return hold("config", _COMMENT.sub(b"", data))  # comments often hold old passwords
+        return _hold_variables(data, partial(_fingerprinted_if, is_secret), files)
     return hold(kind, data, keep_secrets=files.keep_secrets)
 
 
 def _read(kind: FileKind, path: str, files: Files) -> SecretOrConfigData:
     data = files.named.read(path, _KEPT[kind], MAX_BYTES, files.base)
     if kind == "env_file":
-        hidden = hold("config", _VALUE.sub(_fingerprinted, _COMMENT.sub(b"", data)))
-        return SecretOrConfigData(data, hidden.kept) if files.keep_secrets else hidden
+        return _hold_variables(data, _fingerprinted, files)
     return hold(kind, data, keep_secrets=files.keep_secrets)
+
+
+def _hold_variables(
+    data: bytes, hide: Callable[[re.Match[bytes]], bytes], files: Files
+) -> SecretOrConfigData:
+    # comments often hold old passwords
+    hidden = hold("config", _VALUE.sub(hide, _COMMENT.sub(b"", _without_loose_lines(data))))
+    return SecretOrConfigData(data, hidden.kept) if files.keep_secrets else hidden
+
+
+def _without_loose_lines(data: bytes) -> bytes:
+    """Hide the further lines of values, which docker takes for names of variables."""
+    lines, start = data.split(b"\n"), 0
+    quoted = {
+        value.start() + newline.end()
+        for value in _QUOTED.finditer(data)
+        for newline in re.finditer(rb"\n", value[0])
+    }
+    for index, line in enumerate(lines):
+        name, equals, value = line.removeprefix(_BOM).removesuffix(b"\r").lstrip().partition(b"=")
+        if start in quoted:
+            is_loose = not value.strip(b"=\"' \t")  # base64 may end with `=`
+        else:
+            is_loose = not equals and not _NAME.fullmatch(name)
+        if is_loose and name and not name.startswith(b"#"):
+            lines[index] = _hidden_name(name, index + 1) + equals + value
+        start += len(line) + 1
+    return b"\n".join(lines)
+
+
+def _hidden_name(name: bytes, line: int) -> bytes:
+    """Return a replacement that docker refuses if, and only if, it refuses the name."""
+    try:
+        text = name.decode().lstrip()
+    except UnicodeDecodeError:
+        return b"\xff"
+    return (b"hidden line %d" if " " in text or "\t" in text else b"hidden-line-%d") % line
+
+
+def _fingerprinted_if(is_secret: _IsSecret, variable: re.Match[bytes]) -> bytes:
+    name, value = (part.decode(errors="replace") for part in variable.groups())
+    return _fingerprinted(variable) if is_secret(name[:-1].strip(), value) else variable[0]
 
 
 def _fingerprinted(variable: re.Match[bytes]) -> bytes:

@@ -62,6 +62,8 @@ EXPLANATIONS: dict[str, str] = {
     "E170": "The path names nothing in the scenario. Steps are separated by dots; events and "
     "expectations are named by id or name: events.noise.link.loss.",
     "E171": "A sweep measures kinds or names of its expectations, or a known metric.",
+    "E172": "A grid can't vary a variable that holds a secret: journals and tables show its "
+    "values.",
     "W201": "The expectation can't hold with these settings: an election takes at least "
     "`election_tick` ticks, 10 s with Swarm's defaults.",
     "W202": "An even number of managers tolerates no more failures than one fewer, and splits "
@@ -118,6 +120,8 @@ LIVE_EXPLANATIONS: dict[str, str] = {
     "W401": "A live run carries this out in another way than a simulated one, or without effect.",
     "W402": "A live container doesn't get this setting. Without its volumes it starts with the "
     "image's files, and what it writes is lost with it.",
+    "W403": "A live run uses real passwords and secrets, and its bundle contains the output of "
+    "every docker command.",
 }
 """Codes of `live check`."""
 
