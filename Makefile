@@ -15,14 +15,14 @@ demo: $(VENV)/.demo
 # Live tests run in real time, so nothing else runs beside them. Other steps share the two cores.
 test: $(VENV)/.test
 	$(MAKE) --jobs 2 lint test-quick
-	$(BIN)/python -m pytest -m "not slow" -rs tests/live
+	$(BIN)/python -m pytest -m "not slow" -rs tests/worlds/live
 
 test-quick: $(VENV)/.test
-	$(PARALLEL) -m "not slow" -rs --ignore=tests/live
+	$(PARALLEL) -m "not slow" -rs --ignore=tests/worlds/live
 
 test-long: $(VENV)/.test
-	$(PARALLEL) -m "slow and not soak" -rs --durations 10 --ignore=tests/live
-	$(BIN)/python -m pytest -m "slow and not soak" -rs --durations 5 tests/live
+	$(PARALLEL) -m "slow and not soak" -rs --durations 10 --ignore=tests/worlds/live
+	$(BIN)/python -m pytest -m "slow and not soak" -rs --durations 5 tests/worlds/live
 	$(MAKE) --jobs 2 determinism docs coverage
 
 determinism: $(VENV)/.test
@@ -30,8 +30,8 @@ determinism: $(VENV)/.test
 
 # Long random searches. Each call draws other examples; what it finds becomes a test.
 soak: $(VENV)/.test
-	SIMSWARM_LONG=1 $(PARALLEL) -m soak --durations 0 --ignore=tests/live
-	SIMSWARM_LONG=1 $(BIN)/python -m pytest -m soak --durations 0 tests/live
+	SIMSWARM_LONG=1 $(PARALLEL) -m soak --durations 0 --ignore=tests/worlds/live
+	SIMSWARM_LONG=1 $(BIN)/python -m pytest -m soak --durations 0 tests/worlds/live
 	SIMSWARM_LONG=1 $(BIN)/python -m tests.determinism
 
 lint: $(VENV)/.test
@@ -47,13 +47,13 @@ docs: $(VENV)/.test
 
 # Raft by its own tests alone: branches taken (setup.cfg says how many must be), and changes noticed.
 coverage: $(VENV)/.test
-	$(BIN)/coverage run -m pytest tests/raft -m "not slow" -p no:cacheprovider
+	$(BIN)/coverage run -m pytest tests/swarm/raft -m "not slow" -p no:cacheprovider
 	$(BIN)/coverage report
 
 mutation: $(VENV)/.test
 	$(PIP) install --editable '.[mutation]'
 	nice -n 15 $(BIN)/mutmut run --max-children 1
-	$(BIN)/python -m benchmarks.mutation
+	$(BIN)/python -m tools.benchmarks.mutation
 
 # Any bytes for the scenario loader, docker command lines and the control API: make fuzz SECONDS=600
 SECONDS ?= 60
@@ -64,7 +64,7 @@ fuzz: $(VENV)/.test
 	done; test -z "$$failed"
 
 bench: $(VENV)/.test
-	$(BIN)/python -m benchmarks
+	$(BIN)/python -m tools.benchmarks
 
 figures: $(VENV)/.test
 	$(BIN)/python -m tools.figures

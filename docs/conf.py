@@ -16,18 +16,18 @@ html_copy_source = html_show_sourcelink = False
 root_doc = "README"
 include_patterns = ["*.md", "docs/*.md", "results/*.md", "results/papers/*.md"]
 include_patterns += [
-    "benchmarks/README.md",
+    "tools/benchmarks/README.md",
     "tools/README.md",
-    "simswarm/raft/README.md",
-    "simswarm/gossip/README.md",
+    "simswarm/swarm/raft/README.md",
+    "simswarm/swarm/gossip/README.md",
 ]
 CONTENTS = {
     "Use": "scenario-format networks pages docker-cli conditions testing hunting lab lab-programs "
     "teaching gossip histories serve live api",
     "Trust": "model-card invariants hunted-members formal security sources /results/* "
     "/results/papers/*",
-    "Develop": "/ARCHITECTURE /simswarm/raft/README /simswarm/gossip/README /CONTRIBUTING "
-    "style glossary trace-format /benchmarks/README /tools/README /CHANGELOG",
+    "Develop": "/ARCHITECTURE /simswarm/swarm/raft/README /simswarm/swarm/gossip/README "
+    "/CONTRIBUTING style glossary trace-format /tools/benchmarks/README /tools/README /CHANGELOG",
 }
 
 extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinx.ext.napoleon"]

@@ -5,14 +5,14 @@
     run = simswarm.run("scenarios/teaching/01-leader-crash.yaml", seed=7)
     swarm = simswarm.Cluster(managers=3, workers=2, seed=1)
 
-Names are loaded when they are used, so that importing the package is quick. `simswarm.raft` and
-`simswarm.store` are usable alone.
+Names are loaded when they are used, so that importing the package is quick. `simswarm.raft`,
+`simswarm.gossip` and `simswarm.store` are usable alone. ARCHITECTURE.md has the map of packages.
 """
 
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from simswarm.hunt.api import run
+    from simswarm.experiments.api import run
     from simswarm.runner.cluster import Cluster
     from simswarm.runner.results.run import Run
     from simswarm.scenario.loading.load import load_scenario
@@ -27,7 +27,7 @@ _HOMES = {
     "Run": "simswarm.runner.results.run",
     "Scenario": "simswarm.scenario.model",
     "load_scenario": "simswarm.scenario.loading.load",
-    "run": "simswarm.hunt.api",
+    "run": "simswarm.experiments.api",
 }
 
 

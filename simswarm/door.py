@@ -1,8 +1,6 @@
-"""Alias: `python -m simswarm.door` is `python -m simswarm.conformance`."""
+"""`python -m simswarm.door COMPONENT` runs `tools/doors`. It is in a checkout, not in the wheel."""
 
-import sys
-
-from simswarm.conformance.__main__ import main
+import runpy
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    runpy.run_module("tools.doors", run_name="__main__")

@@ -30,12 +30,12 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import redirect_stdout
 from pathlib import Path
 
-from simswarm.base.time import SECOND
 from simswarm.cli.app import run as simswarm
 from simswarm.runner.fork import forked
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.swarm.base.time import SECOND
 
 ROOT = Path(__file__).resolve().parents[1]
 VERSIONS = ("3.11", "3.12", "3.13")

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.base.entropy import Entropy
-from simswarm.base.time import Instant
-from simswarm.base.values import replace
-from simswarm.model.config import NodeConfig
-from simswarm.node.credentials import create_swarm_of, encode_credentials
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.node.credentials import create_swarm_of, encode_credentials
 
 
 def prepare_swarm(

@@ -4,9 +4,9 @@
 
 A scenario is a swarm with services. For a minute and a half there are updates, drains, crashes,
 pauses, partitions and bad links; then all faults are undone. The swarm must converge within the
-time that its own settings allow (`simswarm/testing/bound.py`), and then create no more tasks. All
-invariants must hold. Scenarios that fail are written to `.simswarm/failures/`, and the command
-fails.
+time that its own settings allow (`simswarm/experiments/testing/bound.py`), and then create no more
+tasks. All invariants must hold. Scenarios that fail are written to `.simswarm/failures/`, and the
+command fails.
 
 Method: hypothesis generates the scenarios from the number of a chunk alone, so a chunk is always
 the same.
@@ -25,12 +25,12 @@ from pathlib import Path
 from hypothesis import HealthCheck, Phase, given, seed, settings
 
 import simswarm
-from benchmarks.machine import describe
-from benchmarks.running import ROOT
-from simswarm.base.time import SECOND, parse_duration
-from simswarm.campaign.executor import process_pool
+from simswarm.experiments.executor import process_pool
+from simswarm.experiments.testing.strategies import Drawn, broken, scenarios
 from simswarm.runner.results.run import Run
-from simswarm.testing.strategies import Drawn, broken, scenarios
+from simswarm.swarm.base.time import SECOND, parse_duration
+from tools.benchmarks.machine import describe
+from tools.benchmarks.running import ROOT
 
 CHUNK = 100
 """Hypothesis begins with small examples, so smaller chunks would find little."""

@@ -17,10 +17,9 @@ from concurrent.futures import Executor
 from itertools import groupby
 from pathlib import Path
 
-from simswarm.campaign.executor import process_pool
-from simswarm.fidelity.judging import Comparison, compare
-from simswarm.fidelity.recorded import read_recording
-from simswarm.fidelity.showing import (
+from simswarm.experiments.compare.judging import Comparison, compare
+from simswarm.experiments.compare.recorded import read_recording
+from simswarm.experiments.compare.showing import (
     equal_facts,
     is_notable,
     phase_title,
@@ -28,7 +27,8 @@ from simswarm.fidelity.showing import (
     row_title,
     summary,
 )
-from simswarm.fidelity.sides import sample
+from simswarm.experiments.compare.sides import sample
+from simswarm.experiments.executor import process_pool
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 

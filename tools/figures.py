@@ -17,11 +17,11 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from simswarm.base.trace import TraceRecord
-from simswarm.campaign.executor import process_pool
+from simswarm.experiments.executor import process_pool
 from simswarm.report.sample import Sample, ecdf, quantile_rows, share_interval
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.swarm.base.trace import TraceRecord
 
 ROOT = Path(__file__).resolve().parents[1]
 SCENARIOS = ROOT / "scenarios" / "fidelity"

@@ -21,10 +21,10 @@ from pathlib import Path
 
 import numpy as np
 
-from simswarm.base.trace import TraceRecord
-from simswarm.campaign.executor import process_pool
+from simswarm.experiments.executor import process_pool
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.swarm.base.trace import TraceRecord
 
 ROOT = Path(__file__).resolve().parents[1]
 SHARES = (0.05, 0.25, 0.5, 0.75, 0.95)

@@ -15,15 +15,15 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NamedTuple
 
-from simswarm.base.effects import Channel, Deliver, Effect, Input, Observe, Send
-from simswarm.base.time import SECOND, Instant
-from simswarm.base.trace import TraceRecord
-from simswarm.base.values import Value
 from simswarm.check.invariant import Announce, Invariant, stop
-from simswarm.gossip.agent import GossipAgent, Packet, StateExchange
-from simswarm.gossip.keyring import NO_KEY, KeyTag
-from simswarm.gossip.memberlist import Alive, Dead, MemberMessage, MemberState, Suspect
-from simswarm.gossip.networkdb import (
+from simswarm.swarm.base.effects import Channel, Deliver, Effect, Input, Observe, Send
+from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.gossip.agent import GossipAgent, Packet, StateExchange
+from simswarm.swarm.gossip.keyring import NO_KEY, KeyTag
+from simswarm.swarm.gossip.memberlist import Alive, Dead, MemberMessage, MemberState, Suspect
+from simswarm.swarm.gossip.networkdb import (
     SWEEP_PERIOD,
     BulkSync,
     Change,
@@ -34,10 +34,10 @@ from simswarm.gossip.networkdb import (
     NodeState,
     TableEvent,
 )
-from simswarm.gossip.probe import Ack
-from simswarm.node.node import Node
-from simswarm.sim.driver import Host
-from simswarm.wire import codec
+from simswarm.swarm.gossip.probe import Ack
+from simswarm.swarm.node.node import Node
+from simswarm.swarm.wire import codec
+from simswarm.worlds.sim.driver import Host
 
 FOLLOWED = 8
 PRECEDENCE = "newer news of a member wins"

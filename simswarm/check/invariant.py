@@ -15,8 +15,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from simswarm.base.time import Instant
-from simswarm.base.values import Value
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.values import Value
 
 KEPT = 20
 """Maximum number of violations kept per invariant."""

@@ -14,36 +14,36 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from simswarm.base.effects import Deliver, Effect, Input, Send, Write, Written
-from simswarm.base.time import Instant
-from simswarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
-from simswarm.check import nodes, orchestration, placement, replacement, replicas, updates
-from simswarm.check.addresses import AddressesAreReleased, AddressesAreUnique
-from simswarm.check.balance import TasksAreSpreadEvenly
-from simswarm.check.committed import CommittedStream
-from simswarm.check.committed_history import CommittedHistory, HistoryInvariant
-from simswarm.check.deadlines import LeaderStalls
-from simswarm.check.durability import PROMISE_TAGS, DurableBeforeAcknowledged
 from simswarm.check.invariant import Announce, Invariant, notify, stop
-from simswarm.check.jobs import JobsStayWithinLimits
-from simswarm.check.raft_rules import FollowedMember, RaftRules
-from simswarm.check.raft_safety import FollowedLog, RaftSafety, record_heads
-from simswarm.check.tasks import OneLiveTaskPerSlot, StatesOnlyMoveForward
-from simswarm.check.trust import FROM_LEADER, MEMBERS_ONLY, SESSION, Trust
-from simswarm.check.volumes import VolumesOnlyWhereNeeded
-from simswarm.manager.allocator.allocator import Allocator
-from simswarm.manager.manager import Manager
-from simswarm.node import Node
-from simswarm.node.swarm_lifecycle import SwarmLifecycle
-from simswarm.raft import RaftID
-from simswarm.raft.messages import AppendEntriesReply
-from simswarm.raft.raft import Raft
-from simswarm.raft.ready import Role
-from simswarm.raftmember.wal import WriteAheadLog
-from simswarm.sim.driver import Host
-from simswarm.store import Change
-from simswarm.wire.codec import tag_of, tags, term_of
-from simswarm.wire.dispatcher import Assignments
+from simswarm.check.raft.durability import PROMISE_TAGS, DurableBeforeAcknowledged
+from simswarm.check.raft.rules import FollowedMember, RaftRules
+from simswarm.check.raft.safety import FollowedLog, RaftSafety, record_heads
+from simswarm.check.swarm import nodes, orchestration, placement, replacement, replicas, updates
+from simswarm.check.swarm.addresses import AddressesAreReleased, AddressesAreUnique
+from simswarm.check.swarm.balance import TasksAreSpreadEvenly
+from simswarm.check.swarm.committed import CommittedStream
+from simswarm.check.swarm.committed_history import CommittedHistory, HistoryInvariant
+from simswarm.check.swarm.deadlines import LeaderStalls
+from simswarm.check.swarm.jobs import JobsStayWithinLimits
+from simswarm.check.swarm.tasks import OneLiveTaskPerSlot, StatesOnlyMoveForward
+from simswarm.check.swarm.trust import FROM_LEADER, MEMBERS_ONLY, SESSION, Trust
+from simswarm.check.swarm.volumes import VolumesOnlyWhereNeeded
+from simswarm.swarm.base.effects import Deliver, Effect, Input, Send, Write, Written
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.manager.allocator.allocator import Allocator
+from simswarm.swarm.manager.manager import Manager
+from simswarm.swarm.node import Node
+from simswarm.swarm.node.swarm_lifecycle import SwarmLifecycle
+from simswarm.swarm.raft import RaftID
+from simswarm.swarm.raft.messages import AppendEntriesReply
+from simswarm.swarm.raft.raft import Raft
+from simswarm.swarm.raft.ready import Role
+from simswarm.swarm.raftmember.wal import WriteAheadLog
+from simswarm.swarm.store import Change
+from simswarm.swarm.wire.codec import tag_of, tags, term_of
+from simswarm.swarm.wire.dispatcher import Assignments
+from simswarm.worlds.sim.driver import Host
 
 _ASSIGNMENTS, _ACKNOWLEDGEMENT = tags(Assignments, AppendEntriesReply)
 _FOR_AGENTS = frozenset((_ASSIGNMENTS, SESSION))

@@ -18,7 +18,7 @@ def main() -> None:
     if sys.argv[1:] == ["--version"]:
         # answer before the slow imports
         from simswarm import __version__
-        from simswarm.base.edition import ENGINE
+        from simswarm.swarm.base.edition import ENGINE
 
         print(f"simswarm {__version__} (engine {ENGINE})")
         return

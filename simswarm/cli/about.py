@@ -15,7 +15,7 @@ from simswarm.cli.state import put, put_json, state
 
 def print_version() -> None:
     """Print the version and the engine number."""
-    from simswarm.base.edition import ENGINE
+    from simswarm.swarm.base.edition import ENGINE
 
     put(f"simswarm {__version__} (engine {ENGINE})")
 
@@ -45,9 +45,9 @@ def doctor() -> None:
 
 
 def _report() -> dict[str, Any]:
-    from simswarm.base.edition import ENGINE
-    from simswarm.base.extras import EXTRAS
     from simswarm.scenario.shipped import shipped_scenarios
+    from simswarm.swarm.base.edition import ENGINE
+    from simswarm.swarm.base.extras import EXTRAS
 
     return {
         "simswarm": __version__,

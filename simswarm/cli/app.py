@@ -16,10 +16,10 @@ import typer
 from typer.core import TyperGroup
 from typer.main import get_command
 
-from simswarm.base.printable import printable
 from simswarm.cli import exits
 from simswarm.cli.state import FORMATS, Format, state
 from simswarm.scenario.shipped import shipped_scenarios
+from simswarm.swarm.base.printable import printable
 
 COMMANDS = {
     "run": "run:run",

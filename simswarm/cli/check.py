@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.base.words import plural
 from simswarm.cli.exits import USAGE, InvalidUsage, guarded
 from simswarm.cli.state import put, put_result, state
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings
+from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
-    from simswarm.scenario.text.errors import Problem
+    from simswarm.problems import Problem
 
 
 @guarded
@@ -55,7 +55,7 @@ def _problems(file: str, settings: dict[str, Any]) -> list[Problem]:
 
     reading, _ = read(path, settings)
     if reading is not None and reading.scenario.hunt is not None:
-        from simswarm.hunt.planfile import check as hunt_problems
+        from simswarm.experiments.hunt.planfile import check as hunt_problems
 
         return hunt_problems(path)
     return scenario_problems(path, settings)

@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.base.words import plural
 from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import FAILED, OK, guarded
 from simswarm.cli.state import put, put_result, say, state
 from simswarm.cli.sweep import JOBS, read_seeds
+from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
-    from simswarm.fidelity.history import History
-    from simswarm.fidelity.judging import Comparison
-    from simswarm.fidelity.sides import ComparedRun
+    from simswarm.experiments.compare.history import History
+    from simswarm.experiments.compare.judging import Comparison
+    from simswarm.experiments.compare.sides import ComparedRun
 
 
 @guarded
@@ -36,8 +36,8 @@ def compare(
 
     Random results are compared with those of the run's scenario over many seeds.
     """
-    from simswarm.fidelity import judging, sides
-    from simswarm.fidelity.phases import shared_steps
+    from simswarm.experiments.compare import judging, sides
+    from simswarm.experiments.compare.phases import shared_steps
 
     recorded = sides.open_reference(reference)
     path = Path(bundle)
@@ -55,8 +55,8 @@ def _simulate_seeds(
     side: ComparedRun, seeds: list[int] | None, workers: int | None
 ) -> list[History]:
     """Simulate the run's scenario once per seed; return nothing for a live run."""
-    from simswarm.campaign.executor import process_pool
-    from simswarm.fidelity.sides import sample
+    from simswarm.experiments.compare.sides import sample
+    from simswarm.experiments.executor import process_pool
 
     if side.lock is None:
         return []
@@ -67,7 +67,7 @@ def _simulate_seeds(
 
 
 def _show(reference: str, side: ComparedRun, comparison: Comparison) -> None:
-    from simswarm.fidelity.showing import lines, summary
+    from simswarm.experiments.compare.showing import lines, summary
 
     runs, played = plural(comparison.runs, "recorded run"), plural(comparison.seeds, "seed")
     put(f"{reference}, {runs}; {side.name}, {played}")

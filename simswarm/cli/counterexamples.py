@@ -12,15 +12,15 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from simswarm.base.words import plural
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, say
+from simswarm.swarm.base.words import plural
 from simswarm.userfiles import write_file
 
 if TYPE_CHECKING:
-    from simswarm.hunt.target import Counterexample, OnText
+    from simswarm.experiments.hunt.target import Counterexample, OnText
+    from simswarm.report.viewer import Recording
     from simswarm.runner.results.run import Run
-    from simswarm.viewer import Recording
 
 
 @contextmanager
@@ -60,8 +60,8 @@ def header_comment(found: Counterexample, name: str) -> str:
 def save_page(path: Path) -> tuple[Run, Recording]:
     """Run a counterexample's file, and write its page beside it."""
     from simswarm.cli.show import run_command
-    from simswarm.hunt.api import run
-    from simswarm.viewer import raft_page, swarm_page
+    from simswarm.experiments.api import run
+    from simswarm.report.viewer import raft_page, swarm_page
 
     done = run(str(path))
     done.command = run_command(path)
@@ -82,8 +82,8 @@ def print_story(found: Counterexample, path: Path) -> None:
     say()
     show.story(done.story_lines())
     if done.scenario.hunt is not None:
-        from simswarm.viewer.narrative import Transcript, narrate
-        from simswarm.viewer.raft_trace import raft_steps
+        from simswarm.report.viewer.narrative import Transcript, narrate
+        from simswarm.report.viewer.raft_trace import raft_steps
 
         steps = narrate(Transcript(raft_steps(recording.records)), found.message)
         for line in ("what the members did", *steps, ""):

@@ -19,12 +19,12 @@ from typing import TYPE_CHECKING, Any, NoReturn, ParamSpec
 
 import typer
 
-from simswarm.base.errors import PrivateFileWarning, describe_os_error
-from simswarm.base.extras import needed_by
-from simswarm.base.printable import printable
+from simswarm.swarm.base.errors import PrivateFileWarning, describe_os_error
+from simswarm.swarm.base.extras import needed_by
+from simswarm.swarm.base.printable import printable
 
 if TYPE_CHECKING:
-    from simswarm.scenario.text.errors import Problem
+    from simswarm.problems import Problem
 
 OK, FAILED, USAGE, UNDECIDED, BUG, NOT_DETERMINISTIC, LIVE, INTERRUPTED = 0, 1, 2, 3, 4, 5, 6, 130
 VERDICTS = {"pass": OK, "fail": FAILED, "undecided": UNDECIDED}
@@ -98,8 +98,8 @@ def _call_and_flush(command: Callable[P, None], *args: P.args, **kwargs: P.kwarg
 
 
 def _exit_with_error(error: Exception) -> NoReturn:
-    from simswarm.base.errors import ScenarioError, SimswarmError, Unsupported
     from simswarm.cli.state import state
+    from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unsupported
 
     match error:
         case InvalidUsage():

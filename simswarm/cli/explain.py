@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.base.words import plural
 from simswarm.cli.bundles import BUNDLE, open_bundle, reporting_damage
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import duration_option
 from simswarm.cli.state import put, put_result
+from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
-    from simswarm.manager.scheduler.explain import Candidate, Decision
     from simswarm.runner.explain import Explanation
+    from simswarm.swarm.manager.scheduler.explain import Candidate, Decision
 
 
 @guarded

@@ -28,7 +28,7 @@ def export(
     until: Annotated[str | None, typer.Option(help="Up to here, such as 20s.")] = None,
 ) -> None:
     """Write a run's Raft events as a TLA+ trace, with the specification to check it against."""
-    from simswarm.check.formal.tla import TRACE_MODULE, module
+    from simswarm.check.raft.formal.tla import TRACE_MODULE, module
     from simswarm.runner.formal import traced
     from simswarm.scenario.loading.load import load_locked
 
@@ -45,7 +45,7 @@ def export(
     trace = folder / f"{TRACE_MODULE}.tla"
     write_file(trace, module(found.events, found.members, note))
     for name in SPECIFICATION:
-        text = files("simswarm.check.formal").joinpath(name).read_text(encoding="utf-8")
+        text = files("simswarm.check.raft.formal").joinpath(name).read_text(encoding="utf-8")
         write_file(folder / name, text)
     if state.format != "text":
         put_json({"folder": str(folder), "format": to, "events": len(found.events)})

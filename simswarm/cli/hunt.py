@@ -34,8 +34,8 @@ from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.userfiles import make_subfolder, write_file
 
 if TYPE_CHECKING:
-    from simswarm.hunt.search import Search, Totals
-    from simswarm.hunt.target import Counterexample, Target
+    from simswarm.experiments.hunt.search import Search, Totals
+    from simswarm.experiments.hunt.target import Counterexample, Target
 
 SCENARIOS = {"O": "control-plane", "Q": "gossip"}
 """The shipped scenarios in which planted bugs are hunted, by the first letter of their ids."""
@@ -133,8 +133,8 @@ def hunt(
         target = _swarm(file, profile, given, between, keep_quorum, mutant.upper())
     limit = _budget(budget)
     first, last = _range(seeds, endless=limit is not None)
-    from simswarm.campaign.journal import Journal, locked_folder
-    from simswarm.hunt.search import Search, journal_folder
+    from simswarm.experiments.hunt.search import Search, journal_folder
+    from simswarm.experiments.journal import Journal, locked_folder
 
     root = out or HUNTS
     folder = make_subfolder(root, journal_folder(target, first, last, root).name)
@@ -152,9 +152,9 @@ def hunt(
 
 
 def _managers(profile: str, mutant: str) -> Target:
-    from simswarm.hunt.draw import PROFILES
-    from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
-    from simswarm.hunt.target import Managers
+    from simswarm.experiments.hunt.mutants import MUTANTS, SWARM_MUTANTS
+    from simswarm.experiments.hunt.raft.draw import PROFILES
+    from simswarm.experiments.hunt.target import Managers
 
     _require_known("--profile", profile, PROFILES)
     if mutant:
@@ -165,7 +165,7 @@ def _managers(profile: str, mutant: str) -> Target:
 
 
 def _needs_whole_swarm(mutant: str) -> bool:
-    from simswarm.hunt.mutants import SWARM_MUTANTS
+    from simswarm.experiments.hunt.mutants import SWARM_MUTANTS
 
     return mutant.upper() in SWARM_MUTANTS
 
@@ -178,8 +178,8 @@ def _swarm(
     keep_quorum: bool,
     mutant: str = "",
 ) -> Target:
-    from simswarm.hunt.swarm.failures import run_scenario
-    from simswarm.hunt.swarm.target import PROFILES, Swarm
+    from simswarm.experiments.hunt.swarm.failures import run_scenario
+    from simswarm.experiments.hunt.swarm.target import PROFILES, Swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.loading.write import lock
     from simswarm.scenario.shipped import find_scenario
@@ -201,7 +201,7 @@ def _swarm(
 
 
 def _require_known(flag: str, word: str, known: Any, where: str = "") -> None:
-    from simswarm.scenario.text.errors import did_you_mean
+    from simswarm.problems import did_you_mean
 
     if word not in known:
         hint = did_you_mean(word, known) or where or f"there are {', '.join(known)}"
@@ -244,7 +244,7 @@ def _range(seeds: str | None, *, endless: bool) -> tuple[int, int]:
 
 
 def _list_mutants() -> None:
-    from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
+    from simswarm.experiments.hunt.mutants import MUTANTS, SWARM_MUTANTS
 
     every = (*MUTANTS.values(), *SWARM_MUTANTS.values())
     if state.format != "text":
@@ -267,8 +267,8 @@ def _list_mutants() -> None:
 def _search(
     search: Search, executor: str, scheduler: str | None, workers: int | None, out: Path
 ) -> None:
-    from simswarm.campaign.executor import open_workers
-    from simswarm.hunt.target import NotReproducible
+    from simswarm.experiments.executor import open_workers
+    from simswarm.experiments.hunt.target import NotReproducible
 
     _announce(search)
     found: list[tuple[Counterexample, Path]] = []

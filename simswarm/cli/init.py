@@ -8,10 +8,10 @@ from typing import Annotated
 
 import typer
 
-from simswarm.base.errors import Unavailable
-from simswarm.base.printable import printable
 from simswarm.cli.exits import LIVE, InvalidUsage, guarded, put_failure
 from simswarm.cli.state import put, put_json, say, state
+from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.base.printable import printable
 from simswarm.userfiles import make_subfolder, write_file
 
 EXAMPLE = {
@@ -54,7 +54,7 @@ def init(
     """Write a scenario and a stack file: an example, or a copy of a running swarm."""
     files, notes = EXAMPLE, list[str]()
     if from_swarm:
-        from simswarm.engineapi.from_swarm import SwarmCopy, read_swarm
+        from simswarm.runner.serve.from_swarm import SwarmCopy, read_swarm
 
         try:
             copy = SwarmCopy(read_swarm(context), with_env=with_env, with_configs=with_configs)

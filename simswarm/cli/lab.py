@@ -16,7 +16,7 @@ from simswarm.cli.state import put, put_result, say
 from simswarm.userfiles import check_writable, remove_file, write_file
 
 if TYPE_CHECKING:
-    from simswarm.lab.grading.grader import Grade
+    from simswarm.experiments.lab.grading.grader import Grade
 
 app = typer.Typer(
     no_args_is_help=True,
@@ -51,9 +51,9 @@ def grade(
     """Grade one hand-in in isolation. Exit code 0: full points, 1: fewer, 2: no grade."""
     from tempfile import TemporaryDirectory
 
-    from simswarm.lab.grading.grader import grade_stage
-    from simswarm.lab.grading.sandbox import HandIn, Sandbox
-    from simswarm.lab.grading.stages import Stage, read_stages
+    from simswarm.experiments.lab.grading.grader import grade_stage
+    from simswarm.experiments.lab.grading.sandbox import HandIn, Sandbox
+    from simswarm.experiments.lab.grading.stages import Stage, read_stages
 
     if os.name != "posix":
         raise InvalidUsage("grading needs Linux, or macOS with --trust; on Windows use WSL")

@@ -9,7 +9,7 @@
 Every way out of `up` and `run` — an error, Ctrl-C, SIGTERM — takes down what they started; after
 a kill, `down` does, from the state folder.
 
-Not here: what these do (`live/`, `runner/live.py`).
+Not here: what these do (`live/`, `runner/live/runner.py`).
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
 
 if TYPE_CHECKING:
-    from simswarm.live.supervisor.state import StateFolder
-    from simswarm.live.supervisor.world import LiveWorld
+    from simswarm.problems import Problem
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
-    from simswarm.scenario.text.errors import Problem
+    from simswarm.worlds.live.supervisor.state import StateFolder
+    from simswarm.worlds.live.supervisor.world import LiveWorld
 
 P = ParamSpec("P")
 EngineName = Literal["docker", "none"]
@@ -73,7 +73,7 @@ def live(command: Callable[P, None]) -> Callable[P, None]:
     @guarded
     @functools.wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
-        from simswarm.base.errors import ScenarioError, SimswarmError, Unavailable
+        from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unavailable
 
         try:
             if os.name != "posix":
@@ -118,7 +118,7 @@ def check(
 
 
 def _print_check(file: str, backend: dict[str, Any], problems: list[Problem], refused: int) -> None:
-    from simswarm.runner.live_support import CAN_DO
+    from simswarm.runner.live.support import CAN_DO
 
     put(f"backend   {backend['text']}")
     put(f"can do    {CAN_DO}")
@@ -136,12 +136,12 @@ def _backend(engine: EngineName) -> tuple[dict[str, Any], Callable[[str], bool] 
     """Return the engine's description, and a function that tells whether it has an image."""
     if engine == "none":
         return {"engine": "none", "reachable": True, "text": "none: containers in memory"}, None
-    from simswarm.base.errors import Unavailable
-    from simswarm.base.extras import MissingExtra, needed_by
+    from simswarm.swarm.base.errors import Unavailable
+    from simswarm.swarm.base.extras import MissingExtra, needed_by
 
     try:
         with needed_by("simswarm live"):
-            from simswarm.live.docker import connect, has_image
+            from simswarm.worlds.live.docker import connect, has_image
         client = connect()
     except (Unavailable, MissingExtra) as error:
         return {"engine": "docker", "reachable": False, "text": error.message}, None
@@ -163,7 +163,7 @@ def _load_and_check(
     Raises:
         ScenarioErrors: the file is wrong, or can't be run at all yet.
     """
-    from simswarm.runner.live_support import check_live
+    from simswarm.runner.live.support import check_live
     from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import read, require_valid
     from simswarm.scenario.shipped import find_scenario
@@ -187,10 +187,10 @@ def up(
     tick: Annotated[str, typer.Option(help="Raft's tick, such as 200ms.")] = "1s",
 ) -> None:
     """Start one process per node and form a swarm of them."""
-    from simswarm.base.time import MILLISECOND
-    from simswarm.runner.live import form_swarm, start_swarm
-    from simswarm.runner.live_keeper import start_keeper
+    from simswarm.runner.live.keeper import start_keeper
+    from simswarm.runner.live.runner import form_swarm, start_swarm
     from simswarm.scenario.model.cluster import Cluster, RaftTuning
+    from simswarm.swarm.base.time import MILLISECOND
 
     _require_engine(engine)
     if duration_option(tick, "--tick") < MILLISECOND:
@@ -233,7 +233,7 @@ def down(
     all: Annotated[bool, typer.Option("--all", help="Every live swarm of the folder.")] = False,
 ) -> None:
     """Stop everything of a live swarm and leave nothing behind."""
-    from simswarm.live.supervisor.state import DEFAULT_ROOT, StateFolder
+    from simswarm.worlds.live.supervisor.state import DEFAULT_ROOT, StateFolder
 
     names = StateFolder.all(dir or DEFAULT_ROOT) if all else [name]
     failed = [each for each in names if not _take_down(_folder(each, dir), keep=keep)]
@@ -243,9 +243,9 @@ def down(
 
 def _take_down(folder: StateFolder, *, keep: bool) -> bool:
     """Take one swarm down and print the outcome; False if something may be left."""
-    from simswarm.base.errors import FailedPrecondition, NotFound
-    from simswarm.base.words import plural
-    from simswarm.live.supervisor.takedown import take_down
+    from simswarm.swarm.base.errors import FailedPrecondition, NotFound
+    from simswarm.swarm.base.words import plural
+    from simswarm.worlds.live.supervisor.takedown import take_down
 
     try:
         ended = take_down(folder, keep=keep)
@@ -271,7 +271,7 @@ def watch(
     ] = None,
 ) -> None:
     """Print a live swarm's trace as it grows, from its beginning. Touches nothing."""
-    from simswarm.live.supervisor.world import LiveWorld
+    from simswarm.worlds.live.supervisor.world import LiveWorld
 
     world = LiveWorld(_folder(name, dir))
     world.observers.append(_Printer(kind, node))
@@ -345,7 +345,7 @@ def run(
 
 def _refuse(problems: list[Problem]) -> None:
     """Print all problems, and exit if any of them prevents a live run."""
-    from simswarm.base.words import plural
+    from simswarm.swarm.base.words import plural
 
     refused = [problem for problem in problems if problem.is_error]
     for problem in problems:
@@ -361,7 +361,7 @@ def _refuse(problems: list[Problem]) -> None:
 def _run_on_existing_swarm(
     folder: StateFolder, scenario: Scenario, engine: EngineName, play: Callable[[LiveWorld], Run]
 ) -> Run:
-    from simswarm.runner.live import take_over
+    from simswarm.runner.live.runner import take_over
 
     world = take_over(folder, scenario.cluster, engine)
     try:
@@ -379,9 +379,9 @@ def _run_on_new_swarm(
     *,
     keep: bool,
 ) -> Run:
-    from simswarm.live.supervisor.takedown import take_down
-    from simswarm.runner.live import start_swarm
-    from simswarm.runner.live_keeper import start_keeper
+    from simswarm.runner.live.keeper import start_keeper
+    from simswarm.runner.live.runner import start_swarm
+    from simswarm.worlds.live.supervisor.takedown import take_down
 
     with _take_down_on_error(folder):
         world = start_swarm(folder, scenario.cluster, engine, level=scenario.x_trace)
@@ -403,7 +403,7 @@ def _run_scenario(
 ) -> Run:
     from simswarm.cli import show
     from simswarm.cli.progress import simulated_time
-    from simswarm.runner.live import LiveRunner
+    from simswarm.runner.live.runner import LiveRunner
 
     show.header(scenario, scenario.seed)
     with simulated_time("ran") as progress:
@@ -445,8 +445,8 @@ def _report_run(
 
 
 def _folder(name: str, dir: Path | None) -> StateFolder:
-    from simswarm.base.errors import InvalidSpec
-    from simswarm.live.supervisor.state import DEFAULT_ROOT, StateFolder
+    from simswarm.swarm.base.errors import InvalidSpec
+    from simswarm.worlds.live.supervisor.state import DEFAULT_ROOT, StateFolder
 
     try:
         return StateFolder(name, dir or DEFAULT_ROOT)
@@ -461,10 +461,10 @@ def _require_engine(engine: EngineName) -> None:
         Unavailable: it can't.
     """
     if engine == "docker":
-        from simswarm.base.extras import needed_by
+        from simswarm.swarm.base.extras import needed_by
 
         with needed_by("simswarm live"):
-            from simswarm.live.docker import connect
+            from simswarm.worlds.live.docker import connect
 
         connect().close()
 
@@ -472,7 +472,7 @@ def _require_engine(engine: EngineName) -> None:
 @contextmanager
 def _take_down_on_error(folder: StateFolder) -> Iterator[None]:
     """Take a new swarm down if this block raises an exception."""
-    from simswarm.live.supervisor.takedown import take_down
+    from simswarm.worlds.live.supervisor.takedown import take_down
 
     try:
         yield

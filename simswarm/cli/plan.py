@@ -14,7 +14,7 @@ from simswarm.cli.state import put, put_result
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings, variables
 
 if TYPE_CHECKING:
-    from simswarm.runner.stack_plan import ServicePlan, StackPlan
+    from simswarm.experiments.plan.stack_plan import ServicePlan, StackPlan
 
 MAX_TASKS_SHOWN = 12
 """The maximum number of tasks that are named in order."""
@@ -50,7 +50,7 @@ def plan(
     OLD and NEW may each be several files, which are merged: base.yml,production.yml.
     External networks, secrets and configs are taken to be there.
     """
-    from simswarm.runner.stack_plan import plan_change
+    from simswarm.experiments.plan.stack_plan import plan_change
     from simswarm.scenario.loading.load import load_for_plan
     from simswarm.scenario.shipped import find_scenario
 

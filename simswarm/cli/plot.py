@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.base.errors import InvalidSpec
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.state import put, put_result, say
+from simswarm.swarm.base.errors import InvalidSpec
 
 if TYPE_CHECKING:
     from simswarm.report.figure import Drawing
@@ -78,7 +78,7 @@ def _found(source: Path) -> Path:
 
 
 def _ecdf(folder: Path, metric: str | None, by: str | None) -> tuple[str, Drawing]:
-    from simswarm.campaign.sweep import sample
+    from simswarm.experiments.sweep.sweep import sample
     from simswarm.report.figure import read_csv
     from simswarm.report.sample import ecdf, quantile_rows
 
@@ -108,9 +108,9 @@ def _ecdf(folder: Path, metric: str | None, by: str | None) -> tuple[str, Drawin
 
 def _axis(folder: Path, rows: list[dict[str, str]], measure: str) -> tuple[str, list[float]]:
     """Return the title of a measure's axis, and its limit unless the grid changes expectations."""
-    from simswarm.campaign.axes import axis_of
+    from simswarm.experiments.sweep.axes import axis_of
+    from simswarm.problems import ScenarioErrors
     from simswarm.scenario.loading.load import load_locked
-    from simswarm.scenario.text.errors import ScenarioErrors
     from simswarm.scenario.text.files import read_text
 
     try:
@@ -171,7 +171,7 @@ def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
 
 def _with_gossip(bundle: Bundle, end: float) -> list[dict[str, Any]]:
     """Repeat a run with gossip, which changes nothing in the control plane; return its records."""
-    from simswarm.hunt.api import run
+    from simswarm.experiments.api import run
     from simswarm.scenario.loading.load import load_locked
 
     scenario = load_locked(bundle.lock)

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from simswarm.base.printable import printable
 from simswarm.cli.state import say, state
+from simswarm.swarm.base.printable import printable
 
 LINE_PERIOD = 10.0
 """Seconds between two lines without a terminal."""

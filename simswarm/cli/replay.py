@@ -95,7 +95,7 @@ def _first_difference(opened: Bundle, done: Run) -> str:
 
 
 def _show_state(scenario: Any, to: int) -> None:
-    from simswarm.hunt.api import bug_of
+    from simswarm.experiments.hunt.planting import bug_of
     from simswarm.report.story import Story
     from simswarm.runner.results.result import state_json
     from simswarm.runner.runner import ScenarioRunner

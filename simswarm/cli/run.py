@@ -24,7 +24,7 @@ from simswarm.cli.variables import (
 from simswarm.userfiles import check_writable, make_folder
 
 if TYPE_CHECKING:
-    from simswarm.hunt.determinism import Difference
+    from simswarm.experiments.hunt.determinism import Difference
     from simswarm.runner.results.run import Run
     from simswarm.runner.runner import Progress, ScenarioRunner
     from simswarm.scenario.model import Scenario
@@ -101,7 +101,7 @@ def exit_code(done: Run) -> int:
 
 def _compare_again(done: Run) -> Difference | None:
     """Run again in a second process, and return the first step that differs."""
-    from simswarm.hunt.determinism import check_again
+    from simswarm.experiments.hunt.determinism import check_again
 
     try:
         with activity("running it again in a second process"):
@@ -202,11 +202,12 @@ def perform(
         Stopped: interrupted by Ctrl-C; it contains the run so far.
         RunCrashed: a bug in simswarm ended the run; it contains the run so far.
     """
-    from simswarm.base.errors import ScenarioError, Unsupported
     from simswarm.cli import show
-    from simswarm.hunt import api
+    from simswarm.experiments import api
+    from simswarm.experiments.hunt.planting import bug_of
     from simswarm.runner.bootstrap import FormationFailed
     from simswarm.runner.runner import ScenarioRunner
+    from simswarm.swarm.base.errors import ScenarioError, Unsupported
 
     show.header(scenario, scenario.seed if seed is None else seed, predict=predict)
     if scenario.hunt is not None:  # It takes milliseconds, and has no progress to show.
@@ -222,7 +223,7 @@ def perform(
         )
     is_formed, done = False, None
     try:
-        with api.bug_of(scenario), simulated_time() as shown, interruptible(shown) as progress:
+        with bug_of(scenario), simulated_time() as shown, interruptible(shown) as progress:
             runner.form(progress)
             is_formed = True
             runner.play(progress)
@@ -319,7 +320,7 @@ def settings(words: list[str]) -> dict[str, Any]:
 
 def duration_option(text: str, flag: str) -> int:
     """Read a duration from the command line."""
-    from simswarm.base.time import parse_duration
+    from simswarm.swarm.base.time import parse_duration
 
     try:
         return parse_duration(text)

@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.base.words import plural
 from simswarm.cli.exits import guarded
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
 from simswarm.cli.state import put, put_result, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER, failure_json, read_seeds, show_failures
 from simswarm.cli.variables import ENV, ENV_FILE
+from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
-    from simswarm.campaign.sensitivity import Effect, Input, Sensitivity
+    from simswarm.experiments.sweep.sensitivity import Effect, Input, Sensitivity
 
 MIN_TIME_CHANGE = 0.05
 """Seconds. Measured times that move less are not reported."""
@@ -34,8 +34,8 @@ def sensitivity(
     scheduler: SCHEDULER = None,
 ) -> None:
     """Rank a scenario's times by their effect on its verdicts, and say where these flip."""
-    from simswarm.campaign.executor import open_workers
-    from simswarm.campaign.sensitivity import Sensitivity
+    from simswarm.experiments.executor import open_workers
+    from simswarm.experiments.sweep.sensitivity import Sensitivity
     from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
@@ -78,13 +78,13 @@ def _show(name: str, seeds: int, analysis: Sensitivity, effects: list[Effect]) -
 
 
 def _current_value(given: Input) -> str:
-    from simswarm.campaign.sensitivity import format_time
+    from simswarm.experiments.sweep.sensitivity import format_time
 
     return format_time(given.middle) + (" (a guess)" if given.guessed else "")
 
 
 def _describe(effect: Effect) -> str:
-    from simswarm.campaign.sensitivity import format_time
+    from simswarm.experiments.sweep.sensitivity import format_time
 
     flips = [
         f"'{flip.expectation}' {'holds' if flip.holds_now else 'would hold'} while it is "

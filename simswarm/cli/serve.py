@@ -12,16 +12,16 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.base.words import plural
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import SET, settings
 from simswarm.cli.show import warn_of_files
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
+from simswarm.swarm.base.words import plural
 from simswarm.userfiles import check_writable, write_file
 
 if TYPE_CHECKING:
-    from simswarm.engineapi.server import Addresses
+    from simswarm.runner.serve.server import Addresses
     from simswarm.scenario.model import Scenario
 
 DEFAULT_FOLDER = Path(".simswarm/serve")
@@ -51,8 +51,8 @@ def serve(
     """Serve the Docker Engine API of a simulated swarm, for docker and other clients."""
     if sys.platform == "win32":
         raise InvalidUsage("simswarm serve needs Unix sockets: use WSL")
-    from simswarm.engineapi.server import Addresses, Server, Tls
-    from simswarm.engineapi.session import Session
+    from simswarm.runner.serve.server import Addresses, Server, Tls
+    from simswarm.runner.serve.session import Session
 
     tls = Tls(tls_cert, tls_key, tls_ca) if tcp and tls_cert and tls_key and tls_ca else None
     if tls is None and (tls_cert or tls_key or tls_ca):
@@ -135,7 +135,7 @@ def _check_writable(path: Path, scenario_file: str) -> None:
 
 
 def _save(path: Path, recording: str) -> None:
-    from simswarm.scenario.text.positions import is_too_large
+    from simswarm.yamltext import is_too_large
 
     write_file(path, recording, private=True)
     if is_too_large(recording):

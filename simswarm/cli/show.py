@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from simswarm.base.printable import printable
-from simswarm.base.words import plural
 from simswarm.cli.state import put, put_json, say, state
+from simswarm.swarm.base.printable import printable
+from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
     from simswarm.report.story import Line

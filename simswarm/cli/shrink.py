@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.base.words import plural
 from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import OK, InvalidUsage, guarded
 from simswarm.cli.state import put, put_json, say, state
+from simswarm.swarm.base.words import plural
 from simswarm.userfiles import write_file
 
 if TYPE_CHECKING:
-    from simswarm.hunt.target import Counterexample, OnText
+    from simswarm.experiments.hunt.target import Counterexample, OnText
     from simswarm.runner.results.bundle import Bundle
     from simswarm.scenario.model import Scenario
 
@@ -68,8 +68,8 @@ def shrink(
 
 
 def _of_hunt(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexample:
-    from simswarm.hunt.planfile import finding_of
-    from simswarm.hunt.target import smallest_of
+    from simswarm.experiments.hunt.planfile import finding_of
+    from simswarm.experiments.hunt.target import smallest_of
 
     if _failed(opened):
         on_text(opened.lock, 0)
@@ -80,8 +80,8 @@ def _of_hunt(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexam
 
 
 def _of_swarm(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexample:
-    from simswarm.hunt.swarm.failures import run_scenario
-    from simswarm.hunt.swarm.target import smallest
+    from simswarm.experiments.hunt.swarm.failures import run_scenario
+    from simswarm.experiments.hunt.swarm.target import smallest
     from simswarm.scenario.loading.write import written
 
     if _failed(opened):

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, Literal
 
-from simswarm.base.printable import printable
+from simswarm.swarm.base.printable import printable
 
 if TYPE_CHECKING:
     from rich.console import Console

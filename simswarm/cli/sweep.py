@@ -10,18 +10,18 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.base.words import plural
 from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
 from simswarm.cli.show import run_command, warn_of_files
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
+from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
-    from simswarm.campaign.job import Cell
-    from simswarm.campaign.journal import Row
-    from simswarm.campaign.sweep import CellSummary, Sweep
+    from simswarm.experiments.journal import Row
+    from simswarm.experiments.sweep.job import Cell
+    from simswarm.experiments.sweep.sweep import CellSummary, Sweep
 
 SWEEPS = Path(".simswarm/sweeps")
 SEEDS_SHOWN = 20
@@ -51,9 +51,9 @@ def sweep(
     scheduler: SCHEDULER = None,
 ) -> None:
     """Run a scenario many times: seeds × grid. An interrupted sweep is resumed."""
-    from simswarm.campaign.executor import open_workers
-    from simswarm.campaign.journal import Journal, locked_folder, short_id
-    from simswarm.campaign.sweep import Sweep, plan
+    from simswarm.experiments.executor import open_workers
+    from simswarm.experiments.journal import Journal, locked_folder, short_id
+    from simswarm.experiments.sweep.sweep import Sweep, plan
     from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
@@ -186,7 +186,7 @@ def _show_cell(summary: CellSummary) -> None:
 
 
 def _json(running: Sweep, summaries: list[CellSummary], paths: list[Path]) -> dict[str, Any]:
-    from simswarm.campaign.sweep import summary_rows
+    from simswarm.experiments.sweep.sweep import summary_rows
 
     return {
         "scenario": running.plan.scenario.name,

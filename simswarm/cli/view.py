@@ -17,8 +17,8 @@ from simswarm.cli.run import SET, duration_option, perform, repeat_arguments, se
 from simswarm.cli.state import put, put_result, say
 
 if TYPE_CHECKING:
+    from simswarm.report.viewer import Recording
     from simswarm.runner.results.bundle import Bundle
-    from simswarm.viewer import Recording
 
 
 @guarded
@@ -40,8 +40,8 @@ def view(
     set: SET = None,
 ) -> None:
     """Show a run as one HTML file that works offline."""
-    from simswarm.base.errors import InvalidSpec
-    from simswarm.viewer import raft_page, swarm_page
+    from simswarm.report.viewer import raft_page, swarm_page
+    from simswarm.swarm.base.errors import InvalidSpec
 
     moment = None if at is None else duration_option(at, "--at")
     window = None if between is None else _window(between)
@@ -110,8 +110,8 @@ def _run(name: str, seed: int | None, set: list[str] | None) -> Path:
 
 
 def _read(bundle: Bundle) -> Recording:
+    from simswarm.report.viewer import Recording
     from simswarm.scenario.loading.load import load_locked
-    from simswarm.viewer import Recording
 
     with reporting_damage(bundle):
         return Recording(load_locked(bundle.lock), bundle.result, bundle.trace(), _command(bundle))

@@ -1,5 +1,5 @@
-"""Figures and tables from the records of runs and the rows of sweeps, and the story of a run.
+"""Shows a run to people: its story in sentences, plots, and a page to explore.
 
-`figure` (style and files), `sample` (measured values and their distribution), `timeline` (tasks,
-roles and secrets over time), `story` (a run in sentences).
+`story` (a run in sentences), `figure` (style and files), `sample` (measured values and their
+distribution), `timeline` (tasks, roles and secrets over time), `viewer` (one HTML file).
 """

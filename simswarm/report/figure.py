@@ -14,7 +14,7 @@ from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from simswarm.base.extras import needed_by
+from simswarm.swarm.base.extras import needed_by
 from simswarm.userfiles import open_file, replacing, write_file
 
 if TYPE_CHECKING:

@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Iterable
 from itertools import accumulate
 
-from simswarm.base.errors import InvalidSpec
 from simswarm.report.figure import COLOURS, Cell, Drawing, line_style, new_figure
 from simswarm.report.knowledge import Knowledge, ListedTask, Periods, Record, Status
 from simswarm.report.timeline import mark_events
+from simswarm.swarm.base.errors import InvalidSpec
 
 MARKS: dict[Status, tuple[str, str, str]] = {
     "listed": (COLOURS[0], "o", "listed"),

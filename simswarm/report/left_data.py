@@ -14,9 +14,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any, TypeAlias
 
-from simswarm.base.time import Instant
-from simswarm.base.trace import TraceRecord
-from simswarm.base.values import Value
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.values import Value
 
 Slot: TypeAlias = tuple[str, int]
 """A service's name, and the number of one of its replicas."""

@@ -15,9 +15,9 @@ from collections.abc import Mapping, Sequence
 from math import sqrt
 from statistics import NormalDist
 
-from simswarm.base.values import Value
-from simswarm.base.words import plural
 from simswarm.report.figure import Cell, Drawing, line_style, new_figure
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.base.words import plural
 
 
 class Sample(Value, frozen=True):

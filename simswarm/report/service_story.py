@@ -13,9 +13,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.base.trace import TraceRecord
-from simswarm.base.words import plural
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.words import plural
 
 BURST: Duration = 500 * MILLISECOND
 """Records within this time belong to the same burst."""

@@ -23,12 +23,12 @@ from functools import partial
 from itertools import pairwise
 from operator import attrgetter
 
-from simswarm.base.time import SECOND, Duration, Instant
-from simswarm.base.trace import COMMITTED_KINDS, TraceRecord
-from simswarm.base.words import plural
-from simswarm.model.defaults import WEDGE_TIMEOUT
 from simswarm.report.left_data import LeftDataFinder
 from simswarm.report.service_story import SecretTelling, ServiceTelling
+from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.trace import COMMITTED_KINDS, TraceRecord
+from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.defaults import WEDGE_TIMEOUT
 
 REPEATS = 5
 """Number of times that the same kind of sentence is told about one subject; later ones are only

@@ -7,10 +7,10 @@ from textwrap import fill
 
 import networkx as nx
 
-from simswarm.base.time import format_duration
 from simswarm.report.figure import COLOURS, FAULT, Cell, Drawing, new_figure
 from simswarm.scenario.model import Cluster
-from simswarm.sim.network.topology import Cable, PhysicalNetwork
+from simswarm.swarm.base.time import format_duration
+from simswarm.worlds.sim.network.topology import Cable, PhysicalNetwork
 
 COLUMNS = ("from", "to", "latency_seconds", "bits_per_second", "single_point_of_failure")
 NAMED_NODES = 9

@@ -1,9 +1,10 @@
-"""Run a scenario on a simulated or live swarm, and check its expectations.
+"""One run: from a scenario file, from Python or from a docker client, with its verdict.
 
     scenario ──> runner (how long) ──> simulation: world, timeline, invariants, expectations
                                             │  timeline ──> event_executor ──> node_faults, client
                                             └─ state ─────> expectations ────> results
 
-`bootstrap` forms the swarm before t = 0. `runner.run` and `cluster` are the Python interface.
-Packages: `state` (of managers and engines), `expectations`, `faults` (random ones), `results`.
+`bootstrap` forms the swarm before t = 0. `cluster` steers it from Python, `serve` through the
+Engine API, and `live` runs a scenario on real processes. `state` is what events and expectations
+see, and `faults` draws random ones.
 """

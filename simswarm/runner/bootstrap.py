@@ -17,22 +17,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from simswarm.base.errors import SimswarmError
-from simswarm.base.time import MILLISECOND, SECOND, Duration
-from simswarm.base.values import Value, replace
-from simswarm.manager.ca.bootstrap import INGRESS, PREDEFINED
-from simswarm.model.config import NodeConfig, RaftSettings
-from simswarm.model.networks import NetworkSpec
-from simswarm.model.objects import NodeDescription, NodeState
-from simswarm.model.secrets_configs import KINDS, SecretOrConfigSpec
-from simswarm.model.specs import ClusterSpec, NodeRole, Resources
 from simswarm.runner.state.committed import CommittedState
 from simswarm.scenario.model import Cluster, Machine, Scenario
 from simswarm.scenario.model.cluster import Existing
-from simswarm.sim.machine.clock import ClockModel
-from simswarm.sim.network.profiles import perfect
-from simswarm.sim.world import World
-from simswarm.wire.control import (
+from simswarm.swarm.base.errors import SimswarmError
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
+from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
+from simswarm.swarm.model.config import NodeConfig, RaftSettings
+from simswarm.swarm.model.networks import NetworkSpec
+from simswarm.swarm.model.objects import NodeDescription, NodeState
+from simswarm.swarm.model.secrets_configs import KINDS, SecretOrConfigSpec
+from simswarm.swarm.model.specs import ClusterSpec, NodeRole, Resources
+from simswarm.swarm.wire.control import (
     CallFailed,
     ClusterResult,
     CreateNetwork,
@@ -48,6 +45,9 @@ from simswarm.wire.control import (
     Result,
     UpdateNode,
 )
+from simswarm.worlds.sim.machine.clock import ClockModel
+from simswarm.worlds.sim.network.profiles import perfect
+from simswarm.worlds.sim.world import World
 
 DEFAULT_CPUS = 4
 DEFAULT_MEMORY = 8 * 2**30

@@ -8,7 +8,7 @@ Invariants:
     I1. A slow command delays nothing: each has its own attempt under way.
     I2. Every attempt ends in exactly one `call` record, refused ones included.
 
-Not here: what a command asks for (`dockercli/`).
+Not here: what a command asks for (`docker/client/`).
 """
 
 from __future__ import annotations
@@ -18,23 +18,23 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
-from simswarm.base.errors import NotFound
-from simswarm.base.time import HOUR, SECOND, Duration, Instant
-from simswarm.base.values import Value
-from simswarm.dockercli import Command, Conversation, Done, Followable, parse
-from simswarm.dockercli.commands.service import CreateCommand
-from simswarm.dockercli.commands.stack import DeployCommand
-from simswarm.dockercli.flags import UsageError
-from simswarm.dockercli.local_networks import LocalNetworks
-from simswarm.dockercli.repeats import is_undecided, took_effect
-from simswarm.model.compose import Config
-from simswarm.model.specs import NodeRole
-from simswarm.pki.tokens import without_secrets
+from simswarm.docker.client import Command, Conversation, Done, Followable, parse
+from simswarm.docker.client.commands.service import CreateCommand
+from simswarm.docker.client.commands.stack import DeployCommand
+from simswarm.docker.client.local_networks import LocalNetworks
+from simswarm.docker.client.repeats import is_undecided, took_effect
+from simswarm.docker.compose.model import Config
+from simswarm.docker.flags import UsageError
 from simswarm.runner.state.events import Deployment, stack_deployment
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import actions
-from simswarm.sim.world import World
-from simswarm.wire.control import Result
+from simswarm.swarm.base.errors import NotFound
+from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.specs import NodeRole
+from simswarm.swarm.pki.tokens import without_secrets
+from simswarm.swarm.wire.control import Result
+from simswarm.worlds.sim.world import World
 
 RESPONSE_TIMEOUT: Duration = 60 * SECOND
 """The client's timeout for one answer; that of managers (`CALL_TIMEOUT`) is shorter."""

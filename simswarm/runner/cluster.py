@@ -22,14 +22,12 @@ from typing import Any, Literal
 
 from pydantic import ValidationError
 
-from simswarm.base.errors import InvalidSpec, NotFound, SimswarmError
-from simswarm.base.time import MILLISECOND, SECOND, Duration, Instant, Span, duration_argument
 from simswarm.check.invariant import Violation
-from simswarm.dockercli import Done, Followable, UsageError, parse
-from simswarm.dockercli.commands.service import has_start_interval
-from simswarm.model.objects import Task
-from simswarm.model.versions import rules_of
+from simswarm.docker.client import Done, Followable, UsageError, parse
+from simswarm.docker.client.commands.service import has_start_interval
 from simswarm.report.figure import Drawing
+from simswarm.report.viewer import Page, Recording, swarm_page
+from simswarm.report.viewer.tables import swarm_table
 from simswarm.runner.client import StreamingCommand, docker_request
 from simswarm.runner.results.result import (
     Json,
@@ -47,9 +45,11 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.model import Event, actions
 from simswarm.scenario.text.files import NamedFiles
-from simswarm.sim.machine.engine import Fate
-from simswarm.viewer import Page, Recording, swarm_page
-from simswarm.viewer.tables import swarm_table
+from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, Span, duration_argument
+from simswarm.swarm.model.objects import Task
+from simswarm.swarm.model.versions import rules_of
+from simswarm.worlds.sim.machine.engine import Fate
 
 STEP: Duration = 10 * MILLISECOND
 """Time advances in steps of this length while a command runs."""

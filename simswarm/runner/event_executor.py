@@ -6,7 +6,7 @@ Invariants:
     I1. Every event is recorded when it fires, with the nodes its targets meant at that moment.
     I2. An action without effect gives a warning, and `action_results` records it.
 
-Not here: when events fire (`timeline.py`), what conversations ask for (`dockercli/`).
+Not here: when events fire (`timeline.py`), what conversations ask for (`docker/client/`).
 """
 
 from __future__ import annotations
@@ -16,13 +16,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
-from simswarm.base.effects import Shutdown
-from simswarm.base.entropy import Entropy
-from simswarm.base.errors import InvalidSpec
-from simswarm.base.time import SECOND
-from simswarm.dockercli import Done, operations
-from simswarm.model.specs import Availability
-from simswarm.pki.tokens import without_secrets
+from simswarm.docker.client import Done, operations
 from simswarm.runner.bootstrap import joining_config
 from simswarm.runner.client import ClientRequest, Clients, current_token, docker_request
 from simswarm.runner.node_faults import MachineFault, MachineFaults
@@ -35,9 +29,15 @@ from simswarm.runner.topology_faults import Links, links_between, links_out_of, 
 from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent
 from simswarm.scenario.grammar.targets import Group, Target, write_target
 from simswarm.scenario.model import Event, ImageBehaviour, Scenario, actions
-from simswarm.sim.distributions import MILLION
-from simswarm.sim.network.faults import LINK_KINDS, LinkFault
-from simswarm.sim.world import World
+from simswarm.swarm.base.effects import Shutdown
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.model.specs import Availability
+from simswarm.swarm.pki.tokens import without_secrets
+from simswarm.worlds.sim.distributions import MILLION
+from simswarm.worlds.sim.network.faults import LINK_KINDS, LinkFault
+from simswarm.worlds.sim.world import World
 
 LOG_FOLDERS = ("wal/", "snap/")
 """The folders of a manager's log and snapshots."""

@@ -12,14 +12,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from simswarm.base.errors import ScenarioError
-from simswarm.base.time import SECOND, Instant
-from simswarm.base.trace import TraceRecord
-from simswarm.manager.scheduler.explain import Decision
-from simswarm.model.objects import Task, TaskState
-from simswarm.node.node import Node
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.manager.scheduler.explain import Decision
+from simswarm.swarm.model.objects import Task, TaskState
+from simswarm.swarm.node.node import Node
 
 
 @dataclass(frozen=True)

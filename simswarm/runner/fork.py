@@ -11,8 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from simswarm.base.errors import ScenarioError
-from simswarm.base.time import Duration, format_duration
 from simswarm.runner.faults import expand
 from simswarm.runner.runner import require_swarm
 from simswarm.scenario.loading.load import load_changed
@@ -20,8 +18,10 @@ from simswarm.scenario.loading.variables import used_variables, without_variable
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.event import TRIGGERS
-from simswarm.scenario.text.positions import Document
 from simswarm.scenario.text.settings import FlagValue
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.time import Duration, format_duration
+from simswarm.yamltext import Document
 
 FORK_ID = "fork"
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.base.errors import Unsupported
-from simswarm.base.time import MILLISECOND, SECOND, Duration
-from simswarm.base.values import Value
-from simswarm.check.formal.tla import Event
-from simswarm.check.formal.watching import FormalTrace
+from simswarm.check.raft.formal.tla import Event
+from simswarm.check.raft.formal.watching import FormalTrace
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.errors import Unsupported
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
+from simswarm.swarm.base.values import Value
 
 LIMIT: Duration = 1 * SECOND
 """The latest time after t = 0 at which a trace may begin."""

@@ -20,10 +20,10 @@ from typing import Any, TypeAlias
 from simswarm.runner.bootstrap import PPB_PER_PPM
 from simswarm.scenario.grammar.quantities import WHOLE
 from simswarm.scenario.model import Machine, actions
-from simswarm.sim.distributions import Fixed
-from simswarm.sim.machine.disk import DiskFault
-from simswarm.sim.network.faults import either_probability
-from simswarm.sim.world import World
+from simswarm.worlds.sim.distributions import Fixed
+from simswarm.worlds.sim.machine.disk import DiskFault
+from simswarm.worlds.sim.network.faults import either_probability
+from simswarm.worlds.sim.world import World
 
 MachineFault: TypeAlias = actions.DiskFault | actions.ClockFault | actions.Slow
 

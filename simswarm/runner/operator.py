@@ -2,7 +2,7 @@
 
     scale: {web: 12}   ──>   "service scale web=12"  +  its requests to a manager
 
-Not here: the requests (`dockercli/`), sending them (`client.py`).
+Not here: the requests (`docker/client/`), sending them (`client.py`).
 """
 
 from __future__ import annotations
@@ -12,19 +12,19 @@ from enum import IntEnum
 from functools import partial
 from typing import Any, TypeVar
 
-from simswarm.dockercli import Conversation, ListChange, NodeChange, ServiceChange, operations
-from simswarm.dockercli.deploy import deploy
-from simswarm.dockercli.spec_changes import without_none
-from simswarm.model.specs import (
+from simswarm.docker.client import Conversation, ListChange, NodeChange, ServiceChange, operations
+from simswarm.docker.client.deploy import deploy
+from simswarm.docker.client.spec_changes import without_none
+from simswarm.runner.client import ClientRequest
+from simswarm.runner.state.events import stack_deployment
+from simswarm.scenario.model import actions, service_actions
+from simswarm.swarm.model.specs import (
     Availability,
     FailureAction,
     NodeRole,
     RestartCondition,
     UpdateOrder,
 )
-from simswarm.runner.client import ClientRequest
-from simswarm.runner.state.events import stack_deployment
-from simswarm.scenario.model import actions, service_actions
 
 MemberT = TypeVar("MemberT", bound=IntEnum)
 

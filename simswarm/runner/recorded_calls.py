@@ -7,15 +7,15 @@ from __future__ import annotations
 
 from functools import partial
 
-from simswarm.base.time import Instant
-from simswarm.pki.tokens import without_secrets
 from simswarm.runner.client import FOREVER, RESPONSE_TIMEOUT
 from simswarm.scenario.model import actions
-from simswarm.sim.calls import OnReply
-from simswarm.sim.world import World
-from simswarm.wire.control import CallFailed, Result
-from simswarm.wire.logs import SubscribeLogs
-from simswarm.wire.watch import FollowEvents
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.pki.tokens import without_secrets
+from simswarm.swarm.wire.control import CallFailed, Result
+from simswarm.swarm.wire.logs import SubscribeLogs
+from simswarm.swarm.wire.watch import FollowEvents
+from simswarm.worlds.sim.calls import OnReply
+from simswarm.worlds.sim.world import World
 
 
 class RecordedCalls:

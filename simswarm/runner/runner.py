@@ -19,13 +19,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from simswarm import __version__
-from simswarm.base.entropy import Entropy
-from simswarm.base.errors import ScenarioError
-from simswarm.base.time import SECOND, Duration, Instant
 from simswarm.check.invariant import Invariant
-from simswarm.dockercli import Done
-from simswarm.dockercli.deploy import deploy
-from simswarm.pki.certificates import Authority
+from simswarm.docker.client import Done
+from simswarm.docker.client.deploy import deploy
 from simswarm.report.left_data import left_data
 from simswarm.runner.bootstrap import SwarmBootstrap, build_world
 from simswarm.runner.client import ClientRequest
@@ -50,10 +46,14 @@ from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
 from simswarm.scenario.model import Scenario
-from simswarm.sim.external_cas import SimulatedCA
-from simswarm.sim.machine.plugins import SecretDriver, VolumePlugin
-from simswarm.sim.recorder import trace_digest
-from simswarm.sim.world import World
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.pki.certificates import Authority
+from simswarm.worlds.sim.external_cas import SimulatedCA
+from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
+from simswarm.worlds.sim.recorder import trace_digest
+from simswarm.worlds.sim.world import World
 
 GRACE: Duration = 60 * SECOND
 """The longest time that a run without a given end goes on after its last event."""

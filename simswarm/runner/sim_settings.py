@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from simswarm.base.time import Duration
-from simswarm.base.values import replace
 from simswarm.scenario.grammar.durations import Distribution, Fixed, Quantiles, Uniform
 from simswarm.scenario.model import Cluster, Link
 from simswarm.scenario.model import ImageBehaviour as FileImage
 from simswarm.scenario.model.actions import LinkFault as FileLinkFault
-from simswarm.sim.machine.images import (
+from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.values import replace
+from simswarm.worlds.sim.machine.images import (
     CannotCreate,
     CannotStart,
     Exit,
@@ -21,8 +21,8 @@ from simswarm.sim.machine.images import (
     Missing,
     NeverHealthy,
 )
-from simswarm.sim.network.faults import LinkFault
-from simswarm.sim.network.profiles import PROFILES, LinkProfile, Profile
+from simswarm.worlds.sim.network.faults import LinkFault
+from simswarm.worlds.sim.network.profiles import PROFILES, LinkProfile, Profile
 
 BITS_PER_BYTE = 8
 

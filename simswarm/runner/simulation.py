@@ -18,9 +18,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.base.entropy import Entropy
-from simswarm.base.time import SECOND, Duration, Instant
-from simswarm.base.trace import TraceRecord
 from simswarm.check.gossip import GossipMonitor
 from simswarm.check.invariant import Invariant, Violation
 from simswarm.check.monitor import Monitor
@@ -36,8 +33,11 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.runner.timeline import Timeline
 from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.model import Event, Scenario
-from simswarm.sim.world import World
-from simswarm.store import Change, Deleted
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.store import Change, Deleted
+from simswarm.worlds.sim.world import World
 
 CONDITION_PERIOD: Duration = SECOND
 """The period in which conditions that name `time` are evaluated, even if nothing changed."""

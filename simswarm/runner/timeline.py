@@ -25,15 +25,15 @@ from dataclasses import dataclass, field
 from heapq import heappop, heappush
 from typing import Any
 
-from simswarm.base.entropy import Entropy
-from simswarm.base.time import Instant
 from simswarm.runner.event_executor import EventExecutor, Undo
 from simswarm.runner.state.events import EventTimes
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.durations import Distribution, TimeRange
 from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent, At
 from simswarm.scenario.model.event import Event, Every
-from simswarm.sim.distributions import Draws, sampler
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import Instant
+from simswarm.worlds.sim.distributions import Draws, sampler
 
 UNDO, FIRE = 0, 1
 NEMESIS_NUMBER = 2**63

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simswarm.scenario.grammar.targets import Group, Named, Target
-from simswarm.sim.network.topology import PhysicalNetwork
+from simswarm.worlds.sim.network.topology import PhysicalNetwork
 
 Links = tuple[tuple[str, ...], tuple[str, ...]]
 """The physical links from some racks, switches or nodes to others."""

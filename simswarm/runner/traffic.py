@@ -13,17 +13,17 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from simswarm.base.entropy import Entropy
-from simswarm.base.time import SECOND, Duration, Instant
-from simswarm.model.networks import DEFAULT_MTU
-from simswarm.model.objects import Service
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import write_target
 from simswarm.scenario.model.traffic import OUTSIDE, Flow
-from simswarm.sim.traffic.client import SimulatedClient, tables_of
-from simswarm.sim.traffic.requests import BY_PORT, Break, Client, Outcome, Request
-from simswarm.sim.world import World
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.model.networks import DEFAULT_MTU
+from simswarm.swarm.model.objects import Service
+from simswarm.worlds.sim.traffic.client import SimulatedClient, tables_of
+from simswarm.worlds.sim.traffic.requests import BY_PORT, Break, Client, Outcome, Request
+from simswarm.worlds.sim.world import World
 
 RECOVERED: Duration = SECOND
 RECOVERED_REQUESTS = 20

@@ -1,5 +1,6 @@
 """The format of scenario files: from text to a `Scenario`, or to a list of all errors.
 
-`text` reads YAML with positions, `grammar` the values in it, `compose` stack files. `loading` puts
-them together, checks references and reports doubtful content. `model` is the result.
+`model` has every key, event and expectation that a file can have, and `grammar` their values.
+`loading` reads a file with its stacks, checks references and reports doubtful content; `text` helps
+with files, settings and messages. Not here: what an event or expectation does (`runner`).
 """

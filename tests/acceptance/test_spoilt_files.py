@@ -14,10 +14,10 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 import simswarm
-from simswarm.base.errors import ScenarioError
 from simswarm.cli.app import run
 from simswarm.cli.exits import BUG
-from simswarm.fidelity.recorded import read_recording
+from simswarm.experiments.compare.recorded import read_recording
+from simswarm.swarm.base.errors import ScenarioError
 
 SCENARIO = """\
 simswarm: 1

@@ -12,16 +12,16 @@ from collections import deque
 import pytest
 
 import simswarm
-from simswarm.base.values import Value, replace
-from simswarm.manager import replica
-from simswarm.manager.allocator.allocator import TaskAddresses
-from simswarm.manager.dispatcher.sessions import Dependencies
-from simswarm.manager.scheduler.filters import ConstraintFilter, ResourceFilter
-from simswarm.model.objects import Config, Task, TaskState, TaskStatus
-from simswarm.raft import quorum
-from simswarm.raft.log import Log
-from simswarm.raft.raft import Raft
 from simswarm.runner.cluster import Cluster, CommandFailed
+from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.manager import replica
+from simswarm.swarm.manager.allocator.allocator import TaskAddresses
+from simswarm.swarm.manager.dispatcher.sessions import Dependencies
+from simswarm.swarm.manager.scheduler.filters import ConstraintFilter, ResourceFilter
+from simswarm.swarm.model.objects import Config, Task, TaskState, TaskStatus
+from simswarm.swarm.raft import quorum
+from simswarm.swarm.raft.log import Log
+from simswarm.swarm.raft.raft import Raft
 
 WEB = "service create --name web --replicas 3 nginx"
 
@@ -195,7 +195,7 @@ def test_a_control_loop_that_writes_nonsense(write, name):
 
 
 def test_a_checker_that_fails_leaves_the_run_undecided_and_says_so(monkeypatch):
-    from simswarm.check.tasks import OneLiveTaskPerSlot
+    from simswarm.check.swarm.tasks import OneLiveTaskPerSlot
 
     def fail(*_) -> None:
         raise RuntimeError("out of order")

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from simswarm.check.committed_history import CommittedHistory, HistoryInvariant
-from simswarm.check.deadlines import LeaderStalls
-from simswarm.store import Change
+from simswarm.check.swarm.committed_history import CommittedHistory, HistoryInvariant
+from simswarm.check.swarm.deadlines import LeaderStalls
+from simswarm.swarm.store import Change
 
 
 class Watch:

@@ -17,7 +17,7 @@ import pytest
 
 from simswarm.cli.app import global_flags_first, run
 from simswarm.cli.state import state
-from simswarm.hunt import determinism
+from simswarm.experiments.hunt import determinism
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner
@@ -404,7 +404,7 @@ def test_help_and_version_need_no_heavy_imports(flag, expected):
     assert done.returncode == 0, done.stderr
     assert expected in done.stdout
     loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
-    assert "simswarm.base" in loaded
+    assert "simswarm.swarm.base" in loaded
     assert sorted(loaded.intersection(heavy)) == []
 
 
@@ -521,7 +521,7 @@ def test_a_sweep_names_failed_seeds_with_a_command_that_repeats_them(here, capsy
 def test_run_prints_its_first_line_before_it_imports_the_simulator(here):
     command = [sys.executable, "-X", "importtime", "-m", "simswarm", "run", "tiny.yaml"]
     printed = subprocess.run(command, capture_output=True, text=True, check=True).stderr
-    for package in ("pydantic", "simswarm.manager", "cryptography"):
+    for package in ("pydantic", "simswarm.swarm.manager", "cryptography"):
         assert printed.index("reading tiny.yaml") < printed.index(package)
 
 

@@ -10,10 +10,10 @@ import sys
 import pytest
 
 import simswarm
-from benchmarks.detection import probe
 from simswarm.cli.app import run
-from simswarm.hunt.shrinker import Shrinker
-from simswarm.hunt.target import Managers
+from simswarm.experiments.hunt.shrinker import Shrinker
+from simswarm.experiments.hunt.target import Managers
+from tools.benchmarks.detection import probe
 
 SCENARIO = """\
 simswarm: 1

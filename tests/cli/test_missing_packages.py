@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.base.extras import EXTRAS
+from simswarm.swarm.base.extras import EXTRAS
 
 SCENARIO = """\
 simswarm: 1

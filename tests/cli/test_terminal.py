@@ -12,7 +12,7 @@ import pytest
 import simswarm
 from simswarm.check.history.__main__ import main as check_history
 from simswarm.cli.app import run
-from simswarm.scenario.text.errors import ScenarioErrors
+from simswarm.problems import ScenarioErrors
 
 CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
 EVIL = "\x1b]0;owned\x07\x1b[2J\r\x7f\x9b2J\u202ehi"

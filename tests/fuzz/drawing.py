@@ -1,4 +1,4 @@
-"""Values of any type, drawn from the bytes of a fuzzer (`tests/wire/values.py` for atheris).
+"""Values of any type, drawn from the bytes of a fuzzer (`tests/swarm/wire/values.py` for atheris).
 
 Texts and numbers are often those that are known already: so that requests name what there is.
 """

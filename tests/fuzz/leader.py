@@ -2,26 +2,26 @@
 
 from __future__ import annotations
 
-from simswarm.base.effects import Identity
-from simswarm.base.values import replace
-from simswarm.conformance.bench import Bench, cluster
-from simswarm.manager.allocator.allocator import Allocator
-from simswarm.manager.ca.bootstrap import create_default_networks
-from simswarm.manager.controlapi.api import ControlApi
-from simswarm.manager.dispatcher.logbroker import LogBroker
-from simswarm.manager.dispatcher.sessions import Sessions
-from simswarm.manager.orchestrator.enforcers import ConstraintEnforcer
-from simswarm.manager.orchestrator.global_services import GlobalOrchestrator
-from simswarm.manager.orchestrator.jobs import JobsOrchestrator
-from simswarm.manager.orchestrator.reaper import TaskReaper
-from simswarm.manager.orchestrator.replicated import ReplicatedOrchestrator
-from simswarm.manager.routing import CallerRef
-from simswarm.manager.scheduler.scheduler import Scheduler
-from simswarm.model.objects import Node, NodeDescription, NodeState, NodeStatus, Service
-from simswarm.model.specs import NodeRole, NodeSpec, Replicated, ReplicatedJob
-from simswarm.wire import codec
-from simswarm.wire.control import CallFailed, GetInfo, Info, LocalRequest, Request, Result
-from simswarm.wire.logs import SubscribeLogs
+from simswarm.swarm.base.effects import Identity
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.manager.allocator.allocator import Allocator
+from simswarm.swarm.manager.ca.bootstrap import create_default_networks
+from simswarm.swarm.manager.controlapi.api import ControlApi
+from simswarm.swarm.manager.dispatcher.logbroker import LogBroker
+from simswarm.swarm.manager.dispatcher.sessions import Sessions
+from simswarm.swarm.manager.orchestrator.enforcers import ConstraintEnforcer
+from simswarm.swarm.manager.orchestrator.global_services import GlobalOrchestrator
+from simswarm.swarm.manager.orchestrator.jobs import JobsOrchestrator
+from simswarm.swarm.manager.orchestrator.reaper import TaskReaper
+from simswarm.swarm.manager.orchestrator.replicated import ReplicatedOrchestrator
+from simswarm.swarm.manager.routing import CallerRef
+from simswarm.swarm.manager.scheduler.scheduler import Scheduler
+from simswarm.swarm.model.objects import Node, NodeDescription, NodeState, NodeStatus, Service
+from simswarm.swarm.model.specs import NodeRole, NodeSpec, Replicated, ReplicatedJob
+from simswarm.swarm.wire import codec
+from simswarm.swarm.wire.control import CallFailed, GetInfo, Info, LocalRequest, Request, Result
+from simswarm.swarm.wire.logs import SubscribeLogs
+from tools.doors.bench import Bench, cluster
 
 MOST_TASKS = 50
 """Of one service; where more are asked for, the loops are not run: they would take for ever."""

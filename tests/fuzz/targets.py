@@ -10,19 +10,19 @@ import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from simswarm.base.errors import SimswarmError
-from simswarm.base.values import replace
-from simswarm.dockercli import Conversation, Done, parse
-from simswarm.model.compose import Config, ServiceConfig
-from simswarm.model.objects import Service
-from simswarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
-from simswarm.wire.control import CreateService, Request, UpdateService
-from tests.dockercli.context import FixedContext
+from simswarm.docker.client import Conversation, Done, parse
+from simswarm.docker.compose.model import Config, ServiceConfig
+from simswarm.swarm.base.errors import SimswarmError
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.objects import Service
+from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
+from simswarm.swarm.wire.control import CreateService, Request, UpdateService
+from tests.docker.client.context import FixedContext
 from tests.fuzz.drawing import Bytes, Drawing
 from tests.fuzz.leader import Leader
-from tests.scenario_format.places import ROOT
-from tests.scenario_format.test_any_input import judge
-from tests.wire.values import members
+from tests.scenario.places import ROOT
+from tests.scenario.test_any_input import judge
+from tests.swarm.wire.values import members
 
 DATA = ROOT / "tests/data"
 WORDS = (

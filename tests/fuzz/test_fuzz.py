@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from tests.fuzz.targets import TARGETS
-from tests.scenario_format.places import ROOT
+from tests.scenario.places import ROOT
 
 PLANTED = """
 import sys

@@ -26,31 +26,31 @@ TAKE_A_MODE = ("open", "FileIO", "GzipFile")
 OTHER_WRITERS = {
     "cli/__init__.py": ({"open"}, "os.devnull"),
     "cli/exits.py": ({"os.open"}, "os.devnull"),
-    "runner/live_keeper.py": ({"os.open"}, "os.devnull"),
+    "runner/live/keeper.py": ({"os.open"}, "os.devnull"),
     "runner/results/bundle.py": ({"open"}, "a part of a zip file"),
-    "lab/grading/sandbox.py": (
+    "experiments/lab/grading/sandbox.py": (
         {"mkdir", "chmod", "shutil.copytree", "shutil.copyfile"},
         "fills a new temporary folder",
     ),
-    "lab/grading/launcher.py": (
+    "experiments/lab/grading/launcher.py": (
         {"open", "mkdir", "os.makedirs"},
         "builds the sandbox's root, and imports nothing of simswarm",
     ),
-    "live/tls.py": ({"unlink"}, "a file from mkstemp"),
-    "live/disk.py": (
+    "worlds/live/tls.py": ({"unlink"}, "a file from mkstemp"),
+    "worlds/live/disk.py": (
         {"unlink", "rename", "replace"},
         "entries of a folder from make_subfolder; none of these calls follows a link",
     ),
-    "live/memoryfiles.py": (
+    "worlds/live/memoryfiles.py": (
         {"os.open", "open", "mkdir", "chmod", "unlink", "rmdir", "shutil.rmtree"},
         "a folder in /dev/shm whose owner it checks",
     ),
-    "live/supervisor/host.py": ({"symlink_to"}, "a short path to a socket, in a new folder"),
-    "live/supervisor/state.py": (
+    "worlds/live/supervisor/host.py": ({"symlink_to"}, "a short path to a socket, in a new folder"),
+    "worlds/live/supervisor/state.py": (
         {"mkdir", "rmdir", "shutil.rmtree"},
         "creates a swarm's folder, which must be new, and deletes it",
     ),
-    "live/supervisor/world.py": ({"shutil.rmtree"}, "a node's disk in the swarm's folder"),
+    "worlds/live/supervisor/world.py": ({"shutil.rmtree"}, "a node's disk in the swarm's folder"),
 }
 """Module → the calls that it may make, and the reason."""
 
@@ -58,10 +58,10 @@ READING = {"open", "read_text", "read_bytes", "open_file", "read_file", "file_te
 OTHER_READERS = {
     "scenario/loading/load.py": {"read_text"},  # the scenario itself
     "runner/results/bundle.py": {"open_file", "open"},  # bundles
-    "runner/stack_plan.py": {"open_file"},  # checks that arguments are files
-    "runner/live_keeper.py": {"open"},  # os.devnull
-    "engineapi/from_swarm.py": {"read_bytes"},  # docker's contexts
-    "engineapi/server.py": {"read_bytes"},  # --tls-cert
+    "experiments/plan/stack_plan.py": {"open_file"},  # checks that arguments are files
+    "runner/live/keeper.py": {"open"},  # os.devnull
+    "runner/serve/from_swarm.py": {"read_bytes"},  # docker's contexts
+    "runner/serve/server.py": {"read_bytes"},  # --tls-cert
 }
 
 
@@ -146,7 +146,7 @@ def test_files_are_written_by_userfiles_alone():
 def test_the_files_of_a_scenario_are_read_by_named_files_alone():
     found = {}
     for module, source in modules().items():
-        is_watched = module.startswith(("scenario/", "dockercli/", "runner/", "engineapi/"))
+        is_watched = module.startswith(("scenario/", "docker/client/", "runner/", "runner/serve/"))
         if is_watched and module != "scenario/text/files.py":
             used = {name.rpartition(".")[2] for name, _ in calls(source)} & READING
             if unknown := used - OTHER_READERS.get(module, set()):

@@ -35,13 +35,21 @@ def test_all_contracts_are_kept():
 @pytest.mark.parametrize(
     ("file", "line", "named"),
     [
-        ("raft/log.py", "import random", "simswarm.raft.log"),
-        ("manager/replica.py", "import time", "simswarm.manager.replica"),
-        ("manager/manager.py", "import simswarm.agent.agent", "simswarm.manager.manager"),
-        ("wire/codec.py", "import simswarm.manager.replica", "simswarm.wire.codec"),
-        ("sim/network/network.py", "import simpy", "simswarm.sim.network.network"),
-        ("live/driver.py", "import cryptography", "simswarm.live.driver"),
-        ("pki/encryption.py", "import secrets", "simswarm.pki.encryption"),
+        ("swarm/raft/log.py", "import random", "simswarm.swarm.raft.log"),
+        ("swarm/manager/replica.py", "import time", "simswarm.swarm.manager.replica"),
+        (
+            "swarm/manager/manager.py",
+            "import simswarm.swarm.agent.agent",
+            "simswarm.swarm.manager.manager",
+        ),
+        (
+            "swarm/wire/codec.py",
+            "import simswarm.swarm.manager.replica",
+            "simswarm.swarm.wire.codec",
+        ),
+        ("worlds/sim/network/network.py", "import simpy", "simswarm.worlds.sim.network.network"),
+        ("worlds/live/driver.py", "import cryptography", "simswarm.worlds.live.driver"),
+        ("swarm/pki/encryption.py", "import secrets", "simswarm.swarm.pki.encryption"),
         ("newcomer/__init__.py", "", "simswarm.newcomer"),
     ],
 )
@@ -63,11 +71,11 @@ IO = [
 
 @pytest.mark.slow
 def test_every_module_that_does_io_is_reported_with_file_and_line(copy):
-    path = copy / "simswarm/manager/routing.py"
+    path = copy / "simswarm/swarm/manager/routing.py"
     text = path.read_text()
     path.write_text(text + "".join(f"import {module}\n" for module in IO))
     first = text.count("\n") + 1
     result = lint(copy)
     assert result.returncode == 1
     for line, module in enumerate(IO, first):
-        assert f"simswarm.manager.routing -> {module} (l.{line})" in result.stdout
+        assert f"simswarm.swarm.manager.routing -> {module} (l.{line})" in result.stdout

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import re
-import tomllib
 from pathlib import Path
 
 import pytest
 
-from tests.meta.tidy import BELOW_THE_LINE, problems
+from tests.meta.tidy import DETERMINISTIC, problems
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "simswarm"
@@ -48,11 +47,11 @@ PLANTED = [
 ]
 
 
-@pytest.mark.parametrize("package", BELOW_THE_LINE)
+@pytest.mark.parametrize("folder", DETERMINISTIC)
 @pytest.mark.parametrize(("source", "line", "expected"), PLANTED)
-def test_a_planted_breach_is_named_with_its_place(source, line, expected, package):
-    (found,) = problems(f'"""Doc."""\n{source}', f"{package}/planted.py")
-    assert str(found).startswith(f"{package}/planted.py:{line}: ")
+def test_a_planted_breach_is_named_with_its_place(source, line, expected, folder):
+    (found,) = problems(f'"""Doc."""\n{source}', f"{folder}planted.py")
+    assert str(found).startswith(f"{folder}planted.py:{line}: ")
     assert expected in found.message
 
 
@@ -67,13 +66,11 @@ def test_a_planted_breach_is_named_with_its_place(source, line, expected, packag
     ],
 )
 def test_sets_may_be_asked_measured_and_sorted(source):
-    assert problems(f'"""Doc."""\n{source}', "raft/fine.py") == []
+    assert problems(f'"""Doc."""\n{source}', "swarm/raft/fine.py") == []
 
 
-def test_the_rules_cover_every_package_below_the_line():
-    linter = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]
-    (line,) = (one for one in linter["contracts"] if one["name"].startswith("the line"))
-    assert {f"simswarm.{package}" for package in BELOW_THE_LINE} == set(line["source_modules"])
+def test_the_folders_with_rules_for_determinism_exist():
+    assert all((PACKAGE / folder).is_dir() for folder in DETERMINISTIC)
 
 
 def test_a_function_that_fills_more_than_a_screen_is_named():
@@ -87,9 +84,7 @@ QUESTION = re.compile(r'^ *"""(How|What|When|Where|Whether|Which|Who|Whose|Why)\
 
 def test_no_docstring_opens_with_a_question_word():
     paths = [
-        path
-        for folder in ("simswarm", "tests", "benchmarks", "tools")
-        for path in (ROOT / folder).rglob("*.py")
+        path for folder in ("simswarm", "tests", "tools") for path in (ROOT / folder).rglob("*.py")
     ]
     assert len(paths) > 500
     found = {path: [match[0] for match in QUESTION.finditer(path.read_text())] for path in paths}

@@ -1,7 +1,7 @@
 """House rules that no linter has, as an AST pass: `problems(source, path)` lists what breaks them.
 
 Everywhere: sizes of modules and functions, no `utils`, no `pickle`, `eval`, `exec`.
-Where a run must be deterministic (below the line, in the simulator and the checkers): no ambient
+Where a run must be deterministic (in `swarm/`, the simulator and the checkers): no ambient
 clock or chance, no `open()`, no `hash()`, no `id()`, no order taken from a set, no closures in
 queues, timers and watches.
 
@@ -14,11 +14,7 @@ import ast
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-BELOW_THE_LINE = (
-    "base", "raft", "gossip", "model", "pki", "store", "wire", "raftmember", "manager", "agent",
-    "node",
-)  # fmt: skip
-DETERMINISTIC = (*BELOW_THE_LINE, "sim", "check")
+DETERMINISTIC = ("swarm/", "worlds/sim/", "check/")
 MODULE_LINES, FUNCTION_LINES = 600, 70
 
 BANNED_MODULES = {
@@ -41,7 +37,7 @@ BANNED_CALLS = {
 }
 QUEUES = {"call_at", "call_in", "set_timer", "watch", "update", "append"}
 ORDERED_BY = {"sorted", "len", "sum", "min", "max", "any", "all", "set", "frozenset", "bool"}
-MAY_IMPORT = {("base/entropy.py", "random"), ("pki/certificates.py", "datetime")}
+MAY_IMPORT = {("swarm/base/entropy.py", "random"), ("swarm/pki/certificates.py", "datetime")}
 
 
 @dataclass
@@ -60,8 +56,7 @@ def problems(source: str, path: str) -> list[Problem]:
     """Return the broken rules in one module; `path` is relative to the package folder."""
     tree = ast.parse(source)
     found = list(_sizes(tree, source, path))
-    package = path.split("/")[0]
-    if package in DETERMINISTIC:
+    if path.startswith(DETERMINISTIC):
         found += _ambient(tree, path)
         found += _SetOrder(path).check(tree)
         found += _closures(tree, path)

@@ -3,10 +3,10 @@
 import pytest
 
 import simswarm
-from simswarm.base.errors import InvalidSpec
 from simswarm.cli.app import run
 from simswarm.report.figure import read_csv
 from simswarm.report.gossip_plots import spread, stale_entries, views
+from simswarm.swarm.base.errors import InvalidSpec
 
 TASK = {"kind": "overlay.record", "network": "n", "task": "x", "name": "web.1.x", "service": "web"}
 RECORDS = [

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.base.trace import record_of
-from simswarm.model.specs import Mount
-from simswarm.model.volumes import NodeData, node_data
 from simswarm.report.left_data import LeftDataFinder
+from simswarm.swarm.base.trace import record_of
+from simswarm.swarm.model.specs import Mount
+from simswarm.swarm.model.volumes import NodeData, node_data
 
 DRAINED_TWICE = """
 simswarm: 1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from simswarm.testing.strategies import Drawn
+from simswarm.experiments.testing.strategies import Drawn
 from tools.convergence import Outcome, outcome, page
 
 PARTS = {

@@ -15,8 +15,8 @@ import shlex
 import sys
 from pathlib import Path
 
-from simswarm.base.errors import SimswarmError
-from simswarm.campaign.journal import locked_folder
+from simswarm.experiments.journal import locked_folder
+from simswarm.swarm.base.errors import SimswarmError
 from tools.papers import demers, elections, lifeguard, networkdb, swim
 from tools.papers.experiment import Runs
 

@@ -8,7 +8,7 @@ from itertools import product
 from math import sqrt
 from statistics import fmean, stdev
 
-from simswarm.base.entropy import Entropy
+from simswarm.swarm.base.entropy import Entropy
 from tools.papers.experiment import Runs, at_least, beside, table
 
 SITES = 1000

@@ -15,14 +15,20 @@ from random import Random
 from statistics import fmean
 from typing import NamedTuple
 
-from simswarm.base.entropy import Entropy
-from simswarm.base.errors import InvalidSpec
-from simswarm.base.time import MILLISECOND
-from simswarm.base.values import replace
-from simswarm.raft import RaftConfig, RawNode
-from simswarm.raft.messages import Entry, HardState, RaftMessage, RequestVote, RequestVoteReply
-from simswarm.raft.ready import Role
-from simswarm.sim.kernel import SimEnvironment
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.raft import RaftConfig, RawNode
+from simswarm.swarm.raft.messages import (
+    Entry,
+    HardState,
+    RaftMessage,
+    RequestVote,
+    RequestVoteReply,
+)
+from simswarm.swarm.raft.ready import Role
+from simswarm.worlds.sim.kernel import SimEnvironment
 from tools.papers.experiment import Runs, at_least, beside, quantile, table
 
 Range = tuple[int, int]

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from itertools import product
 from typing import NamedTuple
 
-from simswarm.base.errors import InvalidSpec
-from simswarm.base.time import MILLISECOND, SECOND, Duration
-from simswarm.base.values import replace
-from simswarm.gossip.agent import GossipMessage
-from simswarm.gossip.memberlist import MemberState
-from simswarm.gossip.timing import MAX_HEALTH_SCORE, WITHOUT_LIFEGUARD, Tuning
-from simswarm.sim.gossip_group import Delivery, GossipGroup, MemberNews
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.gossip.agent import GossipMessage
+from simswarm.swarm.gossip.memberlist import MemberState
+from simswarm.swarm.gossip.timing import MAX_HEALTH_SCORE, WITHOUT_LIFEGUARD, Tuning
+from simswarm.worlds.sim.gossip_group import Delivery, GossipGroup, MemberNews
 from tools.papers.experiment import Runs, at_least, beside, quantile, table
 
 MEMBERS, ALPHA, BETA = 128, 5, 6

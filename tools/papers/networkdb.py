@@ -9,10 +9,10 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from random import Random
 
-from simswarm.base.entropy import Entropy
-from simswarm.base.time import MILLISECOND, SECOND
-from simswarm.gossip.memberlist import MemberState
-from simswarm.sim.gossip_group import GossipGroup
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.swarm.gossip.memberlist import MemberState
+from simswarm.worlds.sim.gossip_group import GossipGroup
 from tools.papers.experiment import Runs, at_least, quantile, table
 
 RECORDED = Path(__file__).resolve().parents[2] / "tests/data/vectors/gossip-figures.json"

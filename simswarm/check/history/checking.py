@@ -13,11 +13,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Literal, TypeAlias
 
-from simswarm.base.values import Value
 from simswarm.check.history.model import Json, Operation, Register
 from simswarm.check.history.partition import Timeline, timelines
 from simswarm.check.history.search import Search, SearchResult
 from simswarm.check.history.window import FailingWindow, shortest_window
+from simswarm.swarm.base.values import Value
 
 STEPS = 5_000_000
 """Default limit of search steps: about ten seconds on one core."""

@@ -26,8 +26,8 @@ import math
 from collections.abc import Hashable, Sequence
 from typing import Any, NamedTuple, TypeAlias
 
-from simswarm.base.errors import InvalidSpec
-from simswarm.base.values import Value
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.values import Value
 
 Json: TypeAlias = Any
 Frozen: TypeAlias = Hashable

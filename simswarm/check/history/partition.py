@@ -19,8 +19,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import accumulate
 
-from simswarm.base.errors import InvalidSpec
-from simswarm.base.values import Value
 from simswarm.check.history.model import (
     DEPTH,
     OTHER,
@@ -39,6 +37,8 @@ from simswarm.check.history.model import (
     mistake,
     too_deep,
 )
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.values import Value
 
 NEVER = 1 << 62
 """A position after all others."""

@@ -17,9 +17,9 @@ import re
 from collections.abc import Iterable
 from typing import Any, NoReturn
 
-from simswarm.base.errors import InvalidSpec
-from simswarm.base.values import Value
 from simswarm.check.history.model import Mistake, Operation, mistake
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.values import Value
 
 REQUIRED = ("client", "op", "key", "start", "end")
 FIELDS = ("client", "op", "key", "input", "output", "start", "end")

@@ -32,10 +32,10 @@ from collections.abc import Callable, Sequence
 from operator import attrgetter
 from typing import NamedTuple
 
-from simswarm.base.values import Value
 from simswarm.check.history.model import FailedSwap, Frozen, Read, Swap, Tail, changes
 from simswarm.check.history.partition import Placed, Timeline, end_of
 from simswarm.check.history.search import Search, SearchResult
+from simswarm.swarm.base.values import Value
 
 
 class FailingWindow(Value, frozen=True):

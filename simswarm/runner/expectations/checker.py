@@ -20,13 +20,13 @@ from __future__ import annotations
 
 from typing import Any, Literal, TypeAlias
 
-from simswarm.base.time import Duration, Instant
-from simswarm.base.values import Value, replace
-from simswarm.base.words import plural
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import Moment, Window
 from simswarm.scenario.model.expect import Expectation
+from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.base.words import plural
 
 Verdict: TypeAlias = Literal["pass", "fail", "undecided"]
 Measured: TypeAlias = float | int | str | bool | None

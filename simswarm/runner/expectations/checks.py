@@ -15,11 +15,6 @@ from functools import cached_property
 from types import MappingProxyType
 from typing import Any
 
-from simswarm.base.time import Duration, Instant
-from simswarm.base.values import label
-from simswarm.base.words import plural
-from simswarm.model.image_names import tagged
-from simswarm.model.specs import Availability
 from simswarm.runner.expectations.checker import (
     AlwaysChecker,
     EventuallyChecker,
@@ -35,7 +30,12 @@ from simswarm.runner.state.variables import snapshot, update_word
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import Finally, Window
 from simswarm.scenario.model import expect as model
-from simswarm.sim.distributions import MILLION
+from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.values import label
+from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.image_names import tagged
+from simswarm.swarm.model.specs import Availability
+from simswarm.worlds.sim.distributions import MILLION
 
 
 def build_checkers(

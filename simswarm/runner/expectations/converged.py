@@ -13,14 +13,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from simswarm.base.time import Duration, Instant
-from simswarm.model.defaults import UPDATE_MONITOR
-from simswarm.model.objects import UpdateState
 from simswarm.runner.expectations.checker import EventuallyChecker
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.expect import Expectation
+from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.model.defaults import UPDATE_MONITOR
+from simswarm.swarm.model.objects import UpdateState
 
 
 def monitoring_period(service: ServiceFacts) -> Duration:

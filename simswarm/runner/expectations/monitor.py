@@ -14,12 +14,12 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass
 
-from simswarm.base.time import Instant
 from simswarm.runner.expectations.checker import ExpectationChecker, ExpectationResult, Verdict
 from simswarm.runner.state.events import ActionResults, Deployment
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import AfterEvent, Between, Moment, Throughout, Window
 from simswarm.scenario.model import expect as model
+from simswarm.swarm.base.time import Instant
 
 Announce = Callable[[ExpectationResult], None]
 

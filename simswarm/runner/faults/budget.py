@@ -25,13 +25,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from simswarm.base.time import SECOND, Duration, Instant
 from simswarm.scenario.grammar.durations import LONGEST
 from simswarm.scenario.grammar.moments import AfterEvent, At
 from simswarm.scenario.grammar.quantities import WHOLE
 from simswarm.scenario.grammar.targets import Group, Labelled, Named, Random, Target
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.event import Every
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 
 FOREVER: Instant = LONGEST
 CATCH_UP_TIME: Duration = SECOND

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypeVar
 
-from simswarm.base.entropy import Entropy
-from simswarm.base.time import MILLISECOND, Duration, format_duration
 from simswarm.scenario.grammar.durations import Distribution
-from simswarm.sim.distributions import Draws, sampler
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import MILLISECOND, Duration, format_duration
+from simswarm.worlds.sim.distributions import Draws, sampler
 
 T = TypeVar("T")
 

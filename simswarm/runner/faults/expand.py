@@ -22,12 +22,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import count
 
-from simswarm.base.entropy import Entropy
-from simswarm.base.time import MILLISECOND, Duration
 from simswarm.runner.faults.budget import Budget
 from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import FORMS, Scope, TimeSlot
 from simswarm.scenario.model import Event, Nemesis, Scenario
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import MILLISECOND, Duration
 
 MIN_DURATION: Duration = 10 * MILLISECOND
 """The shortest fault."""

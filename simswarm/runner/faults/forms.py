@@ -15,10 +15,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeAlias
 
-from simswarm.base.time import HOUR, MILLISECOND, SECOND, Duration, Instant, format_duration
-from simswarm.model.specs import Replicated
 from simswarm.runner.faults.dice import Dice
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.time import HOUR, MILLISECOND, SECOND, Duration, Instant, format_duration
+from simswarm.swarm.model.specs import Replicated
 
 EventData: TypeAlias = dict[str, Any]
 """An event as a file has it, without an id."""

@@ -30,11 +30,11 @@ from typing import Any
 
 import msgspec
 
-from simswarm.base.errors import ScenarioError
-from simswarm.base.trace import TraceRecord, record_of
 from simswarm.runner.results.result import Json
-from simswarm.sim.trace_store import TraceStore
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.trace import TraceRecord, record_of
 from simswarm.userfiles import open_file, replacing, unpacked_lines
+from simswarm.worlds.sim.trace_store import TraceStore
 
 SUFFIX = ".swrun"
 DEFAULT_FOLDER = Path(".simswarm/runs")

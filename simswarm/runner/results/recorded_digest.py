@@ -3,7 +3,7 @@
 A run that misses the digest is not the recorded one, so it can't pass. A run that options have
 changed isn't expected to reach it.
 
-Not here: writing recordings (`engineapi/session.py`), comparing with a bundle (`cli/replay.py`).
+Not here: writing recordings (`runner/serve/session.py`), comparing with a bundle (`cli/replay.py`).
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ from __future__ import annotations
 import re
 from typing import Literal, NamedTuple
 
-from simswarm.base.edition import ENGINE
 from simswarm.scenario.loading.write import scalar
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.edition import ENGINE
 
 
 class RecordedDigest(NamedTuple):

@@ -13,11 +13,7 @@ from typing import Any, TypeAlias
 
 import msgspec
 
-from simswarm.base.edition import ENGINE as ENGINE
-from simswarm.base.time import Instant
 from simswarm.check.invariant import Invariant
-from simswarm.model.objects import STATE_NAMES
-from simswarm.model.specs import mode_word
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.ground_truth import GroundTruth
@@ -25,6 +21,10 @@ from simswarm.runner.state.variables import update_word
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.edition import ENGINE as ENGINE
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.model.objects import STATE_NAMES
+from simswarm.swarm.model.specs import mode_word
 
 Json: TypeAlias = dict[str, Any]
 

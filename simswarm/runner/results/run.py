@@ -19,10 +19,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from simswarm import __version__
-from simswarm.base.errors import InvalidSpec, PrivateFileWarning
-from simswarm.base.time import Duration, Span, duration_argument
-from simswarm.base.trace import TraceRecord
-from simswarm.base.words import plural
 from simswarm.check.invariant import Invariant
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.results.bundle import bundle_name, write_bundle
@@ -31,12 +27,16 @@ from simswarm.runner.results.result import ENGINE, Json
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Cluster, Event, Scenario
-from simswarm.sim.digest import Checkpoint
+from simswarm.swarm.base.errors import InvalidSpec, PrivateFileWarning
+from simswarm.swarm.base.time import Duration, Span, duration_argument
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.words import plural
+from simswarm.worlds.sim.digest import Checkpoint
 
 if TYPE_CHECKING:
     from simswarm.report.figure import Drawing
     from simswarm.report.story import Line
-    from simswarm.viewer import Page, Recording
+    from simswarm.report.viewer import Page, Recording
 
 Resolved: TypeAlias = Mapping[int, Mapping[str, tuple[str, ...]]]
 """The nodes of random targets: event number → field → nodes."""
@@ -105,7 +105,7 @@ class Run:
         return f"<Run {self.scenario.name}, seed {self.seed}: {', '.join(parts)}>"
 
     def _repr_html_(self) -> str:
-        from simswarm.viewer.tables import swarm_table, verdict_table
+        from simswarm.report.viewer.tables import swarm_table, verdict_table
 
         return verdict_table(self.recording().heading()) + swarm_table("At the end", self.result)
 
@@ -160,7 +160,7 @@ class Run:
         Raises:
             InvalidSpec: the run has no such moment, or no steps of Raft.
         """
-        from simswarm.viewer import raft_page, swarm_page
+        from simswarm.report.viewer import raft_page, swarm_page
 
         for run in (self, *([] if other is None else [other])):
             warn_of_private_files(run.scenario.origin.file_warnings)
@@ -178,7 +178,7 @@ class Run:
 
     def recording(self) -> Recording:
         """Return the data that pages are made from."""
-        from simswarm.viewer import Recording
+        from simswarm.report.viewer import Recording
 
         bundle = self.result.get("bundle")
         name = Path(bundle or bundle_name(self.scenario.name, self.seed, self.digest)).name

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from simswarm.base.trace import TraceRecord
-from simswarm.base.words import plural
-from simswarm.model.objects import STATE_NAMES, Task, TaskState
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.view import ClusterView
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.objects import STATE_NAMES, Task, TaskState
 
 _ENDED = {
     TaskState.COMPLETE: "has ended",

@@ -20,10 +20,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from simswarm.base.time import Instant
-from simswarm.base.values import label, replace
-from simswarm.model.constraints import satisfies
-from simswarm.model.objects import (
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.values import label, replace
+from simswarm.swarm.model.constraints import satisfies
+from simswarm.swarm.model.objects import (
     Cluster,
     Network,
     Node,
@@ -34,8 +34,8 @@ from simswarm.model.objects import (
     UpdateState,
     UpdateStatus,
 )
-from simswarm.model.specs import Availability, Global, GlobalJob, RestartCondition, task_count
-from simswarm.store import Change, Deleted, Updated
+from simswarm.swarm.model.specs import Availability, Global, GlobalJob, RestartCondition, task_count
+from simswarm.swarm.store import Change, Deleted, Updated
 
 ZONE = "zone"
 """The node label that a scenario's `zones` sets."""

@@ -11,11 +11,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from simswarm.base.time import Instant
-from simswarm.base.values import Value, replace
-from simswarm.dockercli.stacks import StackName, declared_secrets_and_configs, scoped
-from simswarm.model.compose import Config
-from simswarm.model.secrets_configs import KINDS
+from simswarm.docker.compose.model import Config
+from simswarm.docker.compose.stacks import StackName, declared_secrets_and_configs, scoped
 from simswarm.scenario.grammar.moments import (
     NEMESIS,
     AfterEvent,
@@ -27,6 +24,9 @@ from simswarm.scenario.grammar.moments import (
     Throughout,
     Window,
 )
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.model.secrets_configs import KINDS
 
 
 class Deployment(Value, frozen=True):

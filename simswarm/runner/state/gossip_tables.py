@@ -18,10 +18,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from simswarm.model.networks import Attachment
-from simswarm.model.objects import Node, NodeState, Task
-from simswarm.node.networks import INGRESS, NodeNetworks
 from simswarm.runner.state.view import ClusterView
+from simswarm.swarm.model.networks import Attachment
+from simswarm.swarm.model.objects import Node, NodeState, Task
+from simswarm.swarm.node.networks import INGRESS, NodeNetworks
 
 NAME = "on {}, {} is {}"
 REVERSE = "on {}, {} has the name {}"

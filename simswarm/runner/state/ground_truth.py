@@ -18,8 +18,8 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from simswarm.base.time import Instant
-from simswarm.base.trace import TraceRecord
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace import TraceRecord
 
 
 class Container:

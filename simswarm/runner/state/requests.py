@@ -7,7 +7,7 @@ from bisect import bisect_left, bisect_right, insort
 from collections import Counter
 from typing import TypeAlias
 
-from simswarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 
 Span: TypeAlias = tuple[Instant | None, Instant | None]
 """First instant, and the first one after the end; None: not known, so everything counts."""

@@ -15,11 +15,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from simswarm.base.entropy import Entropy
-from simswarm.base.values import label
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import Group, Labelled, Named, Random, Running, Target
 from simswarm.scenario.model import Event
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.values import label
 
 
 class Resolver:

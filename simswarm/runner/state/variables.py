@@ -16,11 +16,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any, TypeAlias
 
-from simswarm.model.objects import TaskState, UpdateState, UpdateStatus
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.gossip_tables import false_tombstones, first_difference
 from simswarm.runner.state.requests import WHOLE_RUN
 from simswarm.runner.state.view import ClusterView
+from simswarm.swarm.model.objects import TaskState, UpdateState, UpdateStatus
 
 Compute: TypeAlias = Callable[[ClusterView, Any], Any]
 

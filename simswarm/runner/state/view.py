@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from simswarm.base.time import Instant
 from simswarm.check.monitor import Monitor
-from simswarm.dockercli.local_networks import LocalNetworks
-from simswarm.node.networks import NodeNetworks
-from simswarm.node.node import Node
+from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.requests import RequestLog
-from simswarm.sim.network.topology import PhysicalNetwork
-from simswarm.sim.world import World
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.node.networks import NodeNetworks
+from simswarm.swarm.node.node import Node
+from simswarm.worlds.sim.network.topology import PhysicalNetwork
+from simswarm.worlds.sim.world import World
 
 
 class ClusterView:

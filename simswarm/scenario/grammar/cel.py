@@ -23,9 +23,9 @@ from collections.abc import Callable, Mapping, Sequence
 from types import ModuleType
 from typing import Annotated, Any, TypeAlias
 
-from simswarm.base.values import Value
 from simswarm.scenario.grammar.celcost import MACROS, MAX_STEPS, Token, steps
 from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, shorten
+from simswarm.swarm.base.values import Value
 
 # `cel` imports its own command line, which takes longer to load than the rest of simswarm.
 sys.modules["cel.cli"] = ModuleType("cel.cli")

@@ -16,12 +16,12 @@ import re
 from collections.abc import Mapping
 from typing import Annotated, Any, TypeAlias
 
-from simswarm.base.time import Duration, format_duration, parse_duration
-from simswarm.base.values import Value
 from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, describe, invalid
-from simswarm.sim.distributions import Fixed as Fixed
-from simswarm.sim.distributions import Quantiles as Quantiles
-from simswarm.sim.distributions import Uniform as Uniform
+from simswarm.swarm.base.time import Duration, format_duration, parse_duration
+from simswarm.swarm.base.values import Value
+from simswarm.worlds.sim.distributions import Fixed as Fixed
+from simswarm.worlds.sim.distributions import Quantiles as Quantiles
+from simswarm.worlds.sim.distributions import Uniform as Uniform
 
 LONGEST: Duration = 2**62
 """About 146 years: sums of two spans still fit 64 bits."""

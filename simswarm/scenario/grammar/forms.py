@@ -23,7 +23,7 @@ from pydantic import (
 )
 from pydantic_core import CoreSchema, PydanticCustomError, core_schema
 
-from simswarm.base.values import Value
+from simswarm.swarm.base.values import Value
 
 T = TypeVar("T")
 JsonSchema: TypeAlias = dict[str, Any]

@@ -15,10 +15,10 @@ from __future__ import annotations
 import re
 from typing import Annotated, TypeAlias
 
-from simswarm.base.time import Duration, format_duration
-from simswarm.base.values import Value
 from simswarm.scenario.grammar.durations import duration
 from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid
+from simswarm.swarm.base.time import Duration, format_duration
+from simswarm.swarm.base.values import Value
 
 END = "end"
 NEMESIS = "nemesis"

@@ -19,11 +19,11 @@ from typing import Annotated, TypeAlias
 
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 
-from simswarm.base.numerals import scaled
-from simswarm.base.time import HOUR, MINUTE, SECOND, Duration
-from simswarm.base.values import Value
-from simswarm.dockercli.values import MAX_REPLICAS
+from simswarm.docker.values import MAX_REPLICAS
 from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, text_of
+from simswarm.swarm.base.numerals import scaled
+from simswarm.swarm.base.time import HOUR, MINUTE, SECOND, Duration
+from simswarm.swarm.base.values import Value
 
 Millionths: TypeAlias = int
 WHOLE: Millionths = 1_000_000

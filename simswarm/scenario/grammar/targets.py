@@ -20,8 +20,8 @@ import re
 from enum import Enum
 from typing import Annotated, TypeAlias
 
-from simswarm.base.values import Value
 from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, describe, each, invalid
+from simswarm.swarm.base.values import Value
 
 _NAME = r"[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?"
 _WORD = re.compile(_NAME)

@@ -10,7 +10,7 @@ listed here.
 
 from __future__ import annotations
 
-from simswarm.base.values import Value
+from simswarm.swarm.base.values import Value
 
 
 class Variable(Value, frozen=True):

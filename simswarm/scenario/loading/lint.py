@@ -14,24 +14,33 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from simswarm.base.errors import InvalidSpec, SimswarmError
-from simswarm.base.time import format_duration
-from simswarm.base.values import label, replace
-from simswarm.base.words import plural
-from simswarm.dockercli.commands.network import CreateNetworkCommand
-from simswarm.dockercli.commands.node import NodeUpdateCommand
-from simswarm.dockercli.commands.secrets import STDIN, CreateSecretOrConfigCommand
-from simswarm.dockercli.commands.service import CreateCommand, ScaleCommand, UpdateCommand
-from simswarm.dockercli.commands.stack import DeployCommand
-from simswarm.dockercli.objects import RemoveCommand
-from simswarm.dockercli.stacks import declared_secrets_and_configs, scoped, used_networks
-from simswarm.manager.ca.bootstrap import INGRESS, PREDEFINED
-from simswarm.manager.controlapi.validation import validate_service_spec
-from simswarm.model.constraints import Constraint, Subject, node_matches
-from simswarm.model.constraints import parse as parse_constraints
-from simswarm.model.objects import Node, NodeDescription
-from simswarm.model.secrets_configs import KINDS
-from simswarm.model.specs import (
+from simswarm.docker.client.commands.network import CreateNetworkCommand
+from simswarm.docker.client.commands.node import NodeUpdateCommand
+from simswarm.docker.client.commands.secrets import STDIN, CreateSecretOrConfigCommand
+from simswarm.docker.client.commands.service import CreateCommand, ScaleCommand, UpdateCommand
+from simswarm.docker.client.commands.stack import DeployCommand
+from simswarm.docker.client.objects import RemoveCommand
+from simswarm.docker.compose.stacks import declared_secrets_and_configs, scoped, used_networks
+from simswarm.problems import Problem, did_you_mean
+from simswarm.scenario.grammar import targets
+from simswarm.scenario.loading.networks import network_lints
+from simswarm.scenario.loading.reading import Reading
+from simswarm.scenario.loading.references import names_of
+from simswarm.scenario.loading.stack_files import ReadStack
+from simswarm.scenario.model import Event, Scenario, actions
+from simswarm.scenario.model.stack import Stack
+from simswarm.scenario.model.traffic import OUTSIDE
+from simswarm.swarm.base.errors import InvalidSpec, SimswarmError
+from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.base.values import label, replace
+from simswarm.swarm.base.words import plural
+from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
+from simswarm.swarm.manager.controlapi.validation import validate_service_spec
+from simswarm.swarm.model.constraints import Constraint, Subject, node_matches
+from simswarm.swarm.model.constraints import parse as parse_constraints
+from simswarm.swarm.model.objects import Node, NodeDescription
+from simswarm.swarm.model.secrets_configs import KINDS
+from simswarm.swarm.model.specs import (
     Availability,
     FailureAction,
     NodeRole,
@@ -39,17 +48,8 @@ from simswarm.model.specs import (
     Replicated,
     ServiceSpec,
 )
-from simswarm.model.versions import rules_of
-from simswarm.scenario.compose import ReadStack
-from simswarm.scenario.grammar import targets
-from simswarm.scenario.loading.networks import network_lints
-from simswarm.scenario.loading.reading import Reading
-from simswarm.scenario.loading.references import names_of
-from simswarm.scenario.model import Event, Scenario, actions
-from simswarm.scenario.model.stack import Stack
-from simswarm.scenario.model.traffic import OUTSIDE
-from simswarm.scenario.text.errors import Problem, did_you_mean
-from simswarm.scenario.text.positions import Document, Path
+from simswarm.swarm.model.versions import rules_of
+from simswarm.yamltext import Document, Path
 
 NO_EFFECT = "networks and ports have no effect without `traffic`: nothing travels on them"
 ON_SWITCHES = ("crash", "restart", "partition", "link", "heal")

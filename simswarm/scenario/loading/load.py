@@ -20,15 +20,19 @@ from typing import Any
 from pydantic import ValidationError
 from pydantic_core import PydanticCustomError
 
-from simswarm.scenario.compose import Source, read_stack
-from simswarm.scenario.compose.client import client
-from simswarm.scenario.compose.read import uses_of_variables
-from simswarm.scenario.compose.secrets_configs import Files
-from simswarm.scenario.compose.yaml import StackDocument
+from simswarm.docker.compose.client import client
+from simswarm.docker.compose.yaml import StackDocument
+from simswarm.problems import (
+    Problem,
+    ScenarioErrors,
+    sorted_problems,
+    without_repeated_warnings,
+)
 from simswarm.scenario.grammar.moments import event_id
 from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import reference_problems
+from simswarm.scenario.loading.stack_files import Source, read_stack, uses_of_variables
 from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import unsupported
 from simswarm.scenario.loading.variables import read_variables, used_variables, without_variables
@@ -36,16 +40,11 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.environment import is_secret
 from simswarm.scenario.model.origin import Origin
-from simswarm.scenario.text.errors import (
-    Problem,
-    ScenarioErrors,
-    sorted_problems,
-    without_repeated_warnings,
-)
+from simswarm.scenario.secrets_configs import Files
 from simswarm.scenario.text.files import NamedFiles, Unreadable, read_text
-from simswarm.scenario.text.positions import Document, Path
 from simswarm.scenario.text.settings import BadPath, FlagValue, assign, steps
 from simswarm.scenario.text.translate import Translator
+from simswarm.yamltext import Document, Path
 
 Settings = Mapping[str, Any]
 LOCKED = "scenario.lock.yaml"

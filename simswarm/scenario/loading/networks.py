@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import product
 
-from simswarm.model.specs import ServiceSpec
+from simswarm.problems import Problem, did_you_mean
 from simswarm.scenario.grammar.forms import shorten
 from simswarm.scenario.grammar.targets import is_name, write_target
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Flow, actions
 from simswarm.scenario.model.topology import Topology
 from simswarm.scenario.model.traffic import OUTSIDE
-from simswarm.scenario.text.errors import Problem, did_you_mean
-from simswarm.scenario.text.positions import Path
-from simswarm.sim.network.topology import PhysicalNetwork
+from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.worlds.sim.network.topology import PhysicalNetwork
+from simswarm.yamltext import Path
 
 TOPOLOGY: Path = ("cluster", "topology")
 Mistake = tuple[str, Path, str]

@@ -15,12 +15,11 @@ from typing import Any, NamedTuple
 
 from pydantic_core import PydanticCustomError
 
-from simswarm.base.errors import Unsupported
-from simswarm.dockercli import UsageError, parse
-from simswarm.dockercli.commands.service import CreateCommand, has_start_interval
-from simswarm.dockercli.commands.stack import DeployCommand
-from simswarm.dockercli.stacks import scoped
-from simswarm.model.versions import rules_of
+from simswarm.docker.client import UsageError, parse
+from simswarm.docker.client.commands.service import CreateCommand, has_start_interval
+from simswarm.docker.client.commands.stack import DeployCommand
+from simswarm.docker.compose.stacks import scoped
+from simswarm.problems import Place, Problem, did_you_mean
 from simswarm.scenario.grammar import variables
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.cel import Path as Variable
@@ -39,8 +38,9 @@ from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.expect import KINDS, expectation_names
-from simswarm.scenario.text.errors import Place, Problem, did_you_mean
-from simswarm.scenario.text.positions import Path
+from simswarm.swarm.base.errors import Unsupported
+from simswarm.swarm.model.versions import rules_of
+from simswarm.yamltext import Path
 
 METRICS = ("leader_changes", "term", "tasks")
 """The metrics of a sweep, besides expectations."""

@@ -17,18 +17,25 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from simswarm.base.errors import Unsupported
-from simswarm.dockercli import Followable, UsageError, parse
-from simswarm.dockercli.commands.secrets import STDIN, CreateSecretOrConfigCommand
-from simswarm.dockercli.commands.service import CreateCommand
-from simswarm.dockercli.commands.stack import ConfigCommand, DeployCommand
-from simswarm.dockercli.commands.swarm import UnlockCommand
-from simswarm.model.compose import Config, Purpose
-from simswarm.scenario.compose import ReadStack, Source, read_stack
-from simswarm.scenario.compose.client import client as client_of
-from simswarm.scenario.compose.loader import FileKind
-from simswarm.scenario.compose.read import uses_of_variables
-from simswarm.scenario.compose.secrets_configs import (
+from simswarm.docker.client import Followable, UsageError, parse
+from simswarm.docker.client.commands.secrets import STDIN, CreateSecretOrConfigCommand
+from simswarm.docker.client.commands.service import CreateCommand
+from simswarm.docker.client.commands.stack import ConfigCommand, DeployCommand
+from simswarm.docker.client.commands.swarm import UnlockCommand
+from simswarm.docker.compose.client import client as client_of
+from simswarm.docker.compose.loader import FileKind
+from simswarm.docker.compose.model import Config, Purpose
+from simswarm.docker.compose.variables import VariableUse, WatchedVariables
+from simswarm.docker.compose.yaml import StackDocument
+from simswarm.problems import Problem, ScenarioErrors
+from simswarm.scenario.grammar.forms import describe
+from simswarm.scenario.loading.stack_files import ReadStack, Source, read_stack, uses_of_variables
+from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.actions import Docker
+from simswarm.scenario.model.cluster import client_choice
+from simswarm.scenario.model.environment import is_secret
+from simswarm.scenario.model.stack import Stack
+from simswarm.scenario.secrets_configs import (
     Files,
     NoPayload,
     Payload,
@@ -37,17 +44,9 @@ from simswarm.scenario.compose.secrets_configs import (
     hold,
     read_payload,
 )
-from simswarm.scenario.compose.variables import VariableUse, WatchedVariables
-from simswarm.scenario.compose.yaml import StackDocument
-from simswarm.scenario.grammar.forms import describe
-from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.actions import Docker
-from simswarm.scenario.model.cluster import client_choice
-from simswarm.scenario.model.environment import is_secret
-from simswarm.scenario.model.stack import Stack
-from simswarm.scenario.text.errors import Problem, ScenarioErrors
 from simswarm.scenario.text.files import NamedFiles, Unreadable
-from simswarm.scenario.text.positions import Document, Path
+from simswarm.swarm.base.errors import Unsupported
+from simswarm.yamltext import Document, Path
 
 _LONG_DEPLOY = ("stack", "name", "prune")
 

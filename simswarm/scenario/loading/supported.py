@@ -11,13 +11,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Literal
 
-from simswarm.base.errors import Unsupported
-from simswarm.dockercli import Followable, UsageError, parse
-from simswarm.model.versions import OLDEST, version
+from simswarm.docker.client import Followable, UsageError, parse
+from simswarm.problems import Problem
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
-from simswarm.scenario.text.errors import Problem
-from simswarm.scenario.text.positions import Path
+from simswarm.swarm.base.errors import Unsupported
+from simswarm.swarm.model.versions import OLDEST, version
+from simswarm.yamltext import Path
 
 TRAFFIC_METRICS = ("failed_requests", "broken_connections", "latency")
 

@@ -17,12 +17,13 @@ from typing import Any, NamedTuple
 
 from pydantic_core import PydanticCustomError
 
-from simswarm.base.errors import SimswarmError
-from simswarm.dockercli import parse, values
-from simswarm.dockercli.commands.secrets import CreateSecretOrConfigCommand
-from simswarm.dockercli.commands.service import CreateCommand, UpdateCommand
-from simswarm.dockercli.flags import BadValue
-from simswarm.scenario.compose.variables import VariableUse
+from simswarm.docker import values
+from simswarm.docker.client import parse
+from simswarm.docker.client.commands.secrets import CreateSecretOrConfigCommand
+from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
+from simswarm.docker.compose.variables import VariableUse
+from simswarm.docker.flags import BadValue
+from simswarm.problems import Problem
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.environment import (
     BadLine,
@@ -32,9 +33,9 @@ from simswarm.scenario.model.environment import (
     read_variable,
 )
 from simswarm.scenario.model.stack import Stack
-from simswarm.scenario.text.errors import Problem
 from simswarm.scenario.text.files import NamedFiles, Unreadable
-from simswarm.scenario.text.positions import Path
+from simswarm.swarm.base.errors import SimswarmError
+from simswarm.yamltext import Path
 
 Report = Callable[[str, str, Path], Problem]
 """Creates a problem from an error code, a message, and the path of the wrong value."""

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simswarm.scenario.model import Event, Scenario
-from simswarm.scenario.text.positions import Padded, Real, plain_scalar
+from simswarm.yamltext import Padded, Real, plain_scalar
 
 NARROW = 90
 """Maximum length of a value that stays on one line."""

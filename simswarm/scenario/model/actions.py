@@ -21,9 +21,8 @@ from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
 from pydantic import ConfigDict, Field, GetJsonSchemaHandler, RootModel, model_validator
 from pydantic_core import CoreSchema
 
-from simswarm.base.errors import RemoteProtocolError, Unsupported
-from simswarm.base.values import Value
-from simswarm.dockercli import CommandLine, UsageError, parse
+from simswarm.docker.client import CommandLine, UsageError, parse
+from simswarm.problems import did_you_mean
 from simswarm.scenario.grammar.durations import SignedSpan, Span, Spread
 from simswarm.scenario.grammar.forms import (
     CustomSyntax,
@@ -52,11 +51,12 @@ from simswarm.scenario.model.service_actions import Rollback as Rollback
 from simswarm.scenario.model.service_actions import Scale as Scale
 from simswarm.scenario.model.service_actions import Update as Update
 from simswarm.scenario.model.stack import SecretOrConfigDataField, StackField
-from simswarm.scenario.text.errors import did_you_mean
-from simswarm.sim.network.faults import LinkKind
-from simswarm.sim.network.kinds import KINDS
-from simswarm.wire import codec
-from simswarm.wire.control import LocalRequest, Request
+from simswarm.swarm.base.errors import RemoteProtocolError, Unsupported
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.wire import codec
+from simswarm.swarm.wire.control import LocalRequest, Request
+from simswarm.worlds.sim.network.faults import LinkKind
+from simswarm.worlds.sim.network.kinds import KINDS
 
 EVERYWHERE: tuple[Target, ...] = (Group.ALL,)
 

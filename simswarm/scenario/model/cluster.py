@@ -10,17 +10,7 @@ from typing import Annotated, ClassVar, Literal, Self, TypeAlias
 
 from pydantic import AfterValidator, Field, model_validator
 
-from simswarm.base.engine import VolumeOperation
-from simswarm.base.errors import InvalidSpec
-from simswarm.base.time import MILLISECOND, SECOND
-from simswarm.base.values import Labels, Value, labels
-from simswarm.manager.controlapi.secrets_configs import validate_secret_or_config
-from simswarm.manager.controlapi.validation import validate_name
-from simswarm.model import defaults
-from simswarm.model.secrets_configs import SECRET_PROVIDER, SecretOrConfigSpec
-from simswarm.model.specs import GenericResource, NodeRole
-from simswarm.model.versions import version
-from simswarm.scenario.compose.client import DEFAULT_ENGINE, ClientChoice
+from simswarm.docker.compose.client import DEFAULT_ENGINE, ClientChoice
 from simswarm.scenario.grammar.durations import Fixed, SignedSpan, Span, Spread
 from simswarm.scenario.grammar.forms import (
     CustomSyntax,
@@ -45,7 +35,17 @@ from simswarm.scenario.grammar.quantities import (
     Text,
 )
 from simswarm.scenario.model.topology import Topology
-from simswarm.sim.network.topology import PhysicalNetwork
+from simswarm.swarm.base.engine import VolumeOperation
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.swarm.base.values import Labels, Value, labels
+from simswarm.swarm.manager.controlapi.secrets_configs import validate_secret_or_config
+from simswarm.swarm.manager.controlapi.validation import validate_name
+from simswarm.swarm.model import defaults
+from simswarm.swarm.model.secrets_configs import SECRET_PROVIDER, SecretOrConfigSpec
+from simswarm.swarm.model.specs import GenericResource, NodeRole
+from simswarm.swarm.model.versions import version
+from simswarm.worlds.sim.network.topology import PhysicalNetwork
 
 Profile: TypeAlias = Literal["perfect", "lan", "wan", "flaky"]
 

@@ -14,9 +14,9 @@ import re
 from functools import partial
 from typing import Annotated
 
-from simswarm.base.values import Value
-from simswarm.model.secrets_configs import fingerprint
 from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, text_of
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.secrets_configs import fingerprint
 
 _SECRET = re.compile(
     r"PASSW(OR)?D|PASSPHRASE|SECRET|TOKEN|CREDENTIAL|(PASS|PWD|KEYS?|SALT)[0-9]*($|[^A-Z])"

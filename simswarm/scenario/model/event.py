@@ -9,7 +9,6 @@ from typing import Annotated, ClassVar, Self, TypeAlias
 
 from pydantic import ConfigDict, Field, field_validator, model_validator
 
-from simswarm.base.time import MILLISECOND
 from simswarm.scenario.grammar.cel import Condition, ConditionField
 from simswarm.scenario.grammar.durations import (
     Distribution,
@@ -24,6 +23,7 @@ from simswarm.scenario.grammar.moments import After, AfterEvent, At, EventId
 from simswarm.scenario.grammar.quantities import Positive
 from simswarm.scenario.model import actions
 from simswarm.scenario.model.origin import Located
+from simswarm.swarm.base.time import MILLISECOND
 
 SHORTEST = MILLISECOND
 """The shortest period of an event. Shorter ones would keep a run at its first moment."""

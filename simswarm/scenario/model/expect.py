@@ -15,8 +15,7 @@ from typing import ClassVar, Literal, Self, TypeAlias
 
 from pydantic import ConfigDict, model_validator
 
-from simswarm.base.time import Duration
-from simswarm.base.values import Value
+from simswarm.problems import did_you_mean
 from simswarm.scenario.grammar.cel import Condition, ConditionField
 from simswarm.scenario.grammar.durations import Span
 from simswarm.scenario.grammar.forms import FrozenModel, JsonSchema, Many, ShorthandModel, invalid
@@ -32,7 +31,8 @@ from simswarm.scenario.grammar.moments import (
 from simswarm.scenario.grammar.quantities import Count, Share, Text
 from simswarm.scenario.grammar.targets import Targets
 from simswarm.scenario.model.origin import Located
-from simswarm.scenario.text.errors import did_you_mean
+from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.values import Value
 
 UpdateStateName: TypeAlias = Literal[
     "updating",

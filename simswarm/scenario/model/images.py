@@ -8,10 +8,10 @@ from typing import Annotated, ClassVar, Literal, Self
 
 from pydantic import Field
 
-from simswarm.base.time import MILLISECOND, SECOND
 from simswarm.scenario.grammar.durations import Distribution, Fixed, Spread, SpreadOr
 from simswarm.scenario.grammar.forms import FrozenModel, ShorthandModel
 from simswarm.scenario.grammar.quantities import AnyText, Integer
+from simswarm.swarm.base.time import MILLISECOND, SECOND
 
 Pull = Annotated[Distribution | Literal["missing"], SpreadOr("missing", "there is no such image")]
 Create = Annotated[

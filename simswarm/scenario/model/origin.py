@@ -8,7 +8,7 @@ from pydantic import PrivateAttr
 
 from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.model.environment import Variable
-from simswarm.scenario.text.positions import Document
+from simswarm.yamltext import Document
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,6 @@ from typing import Annotated, Any, Literal
 
 from pydantic import ConfigDict, Field
 
-from simswarm.model.specs import ServiceSpec
 from simswarm.scenario.grammar.durations import Span, TimeRangeField
 from simswarm.scenario.grammar.durations import Spread as DurationDistribution
 from simswarm.scenario.grammar.forms import (
@@ -33,7 +32,8 @@ from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.scenario.model.origin import Located
 from simswarm.scenario.model.stack import StacksField
 from simswarm.scenario.model.traffic import Flow
-from simswarm.scenario.text.positions import Document
+from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.yamltext import Document
 
 Fault = Literal["crash", "pause", "slow", "partition", "link", "disk", "clock", "operate"]
 """Kinds of random faults; `operate` stands for many commands of an operator in a short time."""

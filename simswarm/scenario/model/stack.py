@@ -8,10 +8,10 @@ Not here: reading and converting it (`compose/`), which the loader does before a
 from collections.abc import Mapping
 from typing import Annotated, Any, NamedTuple
 
-from simswarm.model.compose import Config
-from simswarm.model.specs import ServiceSpec
-from simswarm.scenario.compose.secrets_configs import SecretOrConfigData
+from simswarm.docker.compose.model import Config
 from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, invalid
+from simswarm.scenario.secrets_configs import SecretOrConfigData
+from simswarm.swarm.model.specs import ServiceSpec
 
 
 class Stack(NamedTuple):

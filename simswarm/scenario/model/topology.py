@@ -11,7 +11,7 @@ from pydantic import Field
 from simswarm.scenario.grammar.durations import Span
 from simswarm.scenario.grammar.forms import FrozenModel, Many, ManyOrNone
 from simswarm.scenario.grammar.quantities import Bandwidth, Text
-from simswarm.sim.network.topology import Cable, PhysicalNetwork
+from simswarm.worlds.sim.network.topology import Cable, PhysicalNetwork
 
 
 class PhysicalLinks(FrozenModel):

@@ -5,14 +5,14 @@ from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator
 
-from simswarm.base.time import SECOND
-from simswarm.base.values import label
-from simswarm.model.specs import ServiceSpec
 from simswarm.scenario.grammar.durations import Span
 from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid
 from simswarm.scenario.grammar.quantities import Memory, Positive, RateField, Text
 from simswarm.scenario.grammar.targets import Labelled, Named, Targets, label_selector, write_target
-from simswarm.sim.traffic.requests import BY_PORT, Via
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.values import label
+from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.worlds.sim.traffic.requests import BY_PORT, Via
 
 OUTSIDE = "outside"
 """The source of requests that come from outside the swarm."""

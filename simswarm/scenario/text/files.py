@@ -10,8 +10,8 @@ import errno
 from pathlib import Path as FilePath
 from typing import Literal
 
+from simswarm.problems import Problem, ScenarioErrors, did_you_mean
 from simswarm.scenario.shipped import shipped_scenarios
-from simswarm.scenario.text.errors import Problem, ScenarioErrors, did_you_mean
 from simswarm.userfiles import open_file, read_file
 
 TEXT_NAME = "scenario"

@@ -17,10 +17,10 @@ from typing import Any
 
 from ruamel.yaml.error import YAMLError
 
-from simswarm.base.values import Value
+from simswarm.problems import ScenarioErrors, did_you_mean
 from simswarm.scenario.grammar.forms import describe
-from simswarm.scenario.text.errors import ScenarioErrors, did_you_mean
-from simswarm.scenario.text.positions import Document, Path
+from simswarm.swarm.base.values import Value
+from simswarm.yamltext import Document, Path
 
 _STEP = re.compile(r"""\.?(?:\[\s*(?:"([^"]*)"|'([^']*)'|(\d{1,6}))\s*\]|([^.\[\]]+))""")
 

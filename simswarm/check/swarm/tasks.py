@@ -1,0 +1,143 @@
+"""Checks task states, which only move forward, and the number of live tasks per slot.
+
+A task is live if its desired state is at most `running`. A slot has one live task, and a
+replacement takes over in the same entry. A slot gets a second live task only from an update with
+the order `start-first`: one per spec version, and one more if a new leader restarts the update. An
+interrupted update leaves its tasks, and the restart supervisor, which doesn't know about updates,
+replaces each failed one.
+
+A global service can also get a second task on a node whose only task has finished for good. If the
+node changes during an update, before it reaches that node, both the orchestrator and the updater
+create a task.
+
+Invariants:
+    I1. Work is O(changed): each change contains the old object.
+
+Source: swarmkit design/task_model.md; manager/orchestrator/update/updater.go (updateTask puts
+the creation and the shutdowns of a stop-first update into one transaction),
+manager/orchestrator/restart/restart.go (Restart), manager/orchestrator/global/global.go
+(reconcileOneNode).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from simswarm.check.swarm.committed_history import (
+    CommittedHistory,
+    HistoryInvariant,
+    SlotKey,
+    slot_of,
+)
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.model.objects import STATE_NAMES, Service, Task, TaskState, UpdateState
+from simswarm.swarm.model.specs import UpdateOrder
+from simswarm.swarm.store import Change
+
+
+def is_wanted(task: Task) -> bool:
+    """Return True if a task should run and keep running. (For jobs see `jobs.py`.)"""
+    return task.desired_state <= TaskState.RUNNING and task.job_iteration is None
+
+
+def describe(task: Task) -> str:
+    """Return a task's name for messages."""
+    place = f".{task.slot}" if task.slot else ""
+    return f"task {task.service_name}{place} ({task.id[:12]})"
+
+
+class StatesOnlyMoveForward(HistoryInvariant):
+    """The state and the desired state of a task never go back."""
+
+    rule = "task states only move forward"
+    watched_kinds = (Task,)
+
+    def on_committed(self, changes: Sequence[Change], index: int) -> None:
+        for task, old, _ in self._history.task_changes:
+            if old is None:
+                continue
+            self.checked += 1
+            if old.status.state <= task.status.state and old.desired_state <= task.desired_state:
+                continue
+            for what, was, now in (
+                ("state", old.status.state, task.status.state),
+                ("desired state", old.desired_state, task.desired_state),
+            ):
+                if now < was:
+                    path = f"from {STATE_NAMES[was]} to {STATE_NAMES[now]}"
+                    self.fail(f"{what} of {describe(task)} went back {path}")
+
+
+class OneLiveTaskPerSlot(HistoryInvariant):
+    """A slot gets a second live task only from a start-first update, once per spec version, or
+    from an update that finds a task which a change of the node has created meanwhile."""
+
+    rule = "one live task per slot"
+    watched_kinds = (Task,)
+
+    def __init__(self, history: CommittedHistory) -> None:
+        super().__init__(history)
+        self._filled: dict[SlotKey, int | None] = {}
+        """Slot without live task → version of the task that it got from a change of its node during
+        an update."""
+        self._grown: dict[tuple[SlotKey, int | None], tuple[int, Instant | None]] = {}
+        """(Slot, version) → the number of elections won when the slot last got an additional task,
+        and the start of that update."""
+
+    def on_committed(self, changes: Sequence[Change], index: int) -> None:
+        history = self._history
+        new = {task.id: task for task in history.created}
+        grown = {slot_of(task): task for task in new.values() if is_wanted(task)}
+        for slot, task in grown.items():
+            self.checked += 1
+            there = (
+                *history.tasks_in(slot),
+                *(other for other in history.deleted if slot_of(other) == slot),
+            )
+            before = (history.before(other) for other in there if other.id not in new)
+            self._check_slot(slot, task, sum(map(is_wanted, before)))
+
+    def _check_slot(self, key: SlotKey, task: Task, before: int) -> None:
+        wanted = [other for other in self._history.tasks_in(key) if is_wanted(other)]
+        count = len(wanted)
+        service = self._history.services.get(task.service_id)
+        if before == 0:
+            self._filled.pop(key, None)
+            if service is not None and _is_from_node_change(service, task):
+                self._filled[key] = task.spec_version
+        if count <= max(before, 1):
+            return
+        status = None if service is None else service.update_status
+        update = self._history.elections(), None if status is None else status.started_at
+        last = self._grown.get((key, task.spec_version))
+        if all(other.spec_version != task.spec_version for other in wanted if other.id != task.id):
+            # the new task has failed beside the old one, or a rollback has restored the version
+            last = None
+        if service is None or not _may_start_first(service):
+            if not before + 1 == count == 2 or self._filled.pop(key, -1) != task.spec_version:
+                self.fail(f"{describe(task)} is one of {count} live tasks in its slot")
+        elif count > before + 1 or last == update:
+            self.fail(f"{describe(task)} is again an additional live task: its slot has {count}")
+        self._grown[key, task.spec_version] = update
+
+
+def _is_from_node_change(service: Service, task: Task) -> bool:
+    """Return True if the orchestrator has created this task of a global service during an update.
+
+    The updater and the restart supervisor create tasks with the desired state `ready`.
+    """
+    status = service.update_status
+    updating = status is not None and status.state == UpdateState.UPDATING
+    return updating and not task.slot and task.desired_state == TaskState.RUNNING
+
+
+def _may_start_first(service: Service) -> bool:
+    """Return True if any configuration that may apply starts new tasks first.
+
+    A rollback, or an updater that has just been replaced, uses the previous spec.
+    """
+    return any(
+        config is not None and config.order == UpdateOrder.START_FIRST
+        for spec in filter(None, (service.spec, service.previous_spec))
+        for config in (spec.update, spec.rollback)
+    )

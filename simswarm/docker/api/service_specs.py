@@ -1,0 +1,317 @@
+"""Converts a service's spec from JSON to the model: the reverse of `api_service_json.py`.
+
+The functions complete the JSON in place with the defaults that dockerd stores.
+
+Source: moby daemon/cluster/convert/service.go and container.go, as recorded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from copy import deepcopy
+from enum import IntEnum
+from typing import Any, TypeVar
+
+from simswarm.docker.api.bodies import decode
+from simswarm.docker.api.errors import ApiError, api_error, not_simulated
+from simswarm.docker.api.object_json import Json, dashed, omit_empty
+from simswarm.docker.errors import rpc_error
+from simswarm.docker.values import MAX_REPLICAS
+from simswarm.swarm.base.engine import ContainerOptions, CredentialSpec, HealthCheck, Ulimit
+from simswarm.swarm.base.values import labels
+from simswarm.swarm.model import specs
+from simswarm.swarm.model.defaults import RESTART_DELAY, STOP_GRACE, UPDATE_MONITOR
+from simswarm.swarm.model.networks import NetworkReference
+from simswarm.swarm.model.secrets_configs import Reference
+
+Member = TypeVar("Member", bound=IntEnum)
+_PROPAGATIONS = ("rprivate", "private", "rshared", "shared", "rslave", "slave")
+
+
+def service_spec(body: Json) -> specs.ServiceSpec:
+    """Convert a decoded `ServiceSpec` whose networks are given by id.
+
+    Raises:
+        ApiError: dockerd refuses it before it asks the swarm.
+    """
+    return specs.ServiceSpec(
+        name=body.get("Name", ""),
+        task=_task(body["TaskTemplate"], body.get("Networks", ())),
+        labels=labels(body["Labels"]),
+        update=_update_config(body.get("UpdateConfig")),
+        rollback=_update_config(body.get("RollbackConfig")),
+        endpoint=_endpoint(body.get("EndpointSpec")),
+        mode=_mode(body["Mode"]),
+    )
+
+
+def with_defaults(body: Json) -> Json:
+    """Return a spec with the values that `insertDefaults` adds."""
+    body = deepcopy(body)
+    task = body["TaskTemplate"]
+    task["ContainerSpec"] = {"StopGracePeriod": STOP_GRACE, "DNSConfig": {}} | task["ContainerSpec"]
+    task.setdefault("Resources", {})
+    task.setdefault("Placement", {})
+    task.setdefault("RestartPolicy", {"Condition": "any"}).setdefault("Delay", RESTART_DELAY)
+    for key in ("UpdateConfig", "RollbackConfig"):
+        body.setdefault(key, {"Parallelism": 1, "FailureAction": "pause", "Order": "stop-first"})
+        body[key].setdefault("Monitor", UPDATE_MONITOR)
+    return dict(decode(body, "ServiceSpec"))
+
+
+def drop_newer_fields(body: Json, api_version: tuple[int, ...]) -> None:
+    """Remove the fields that a client's version of the API doesn't have."""
+    task = body["TaskTemplate"]
+    container = task.get("ContainerSpec", {})
+    for since, parent, keys in (
+        ((1, 40), container, ("Sysctls",)),
+        ((1, 40), task.get("Placement", {}), ("MaxReplicas",)),
+        ((1, 41), container, ("CapabilityAdd", "CapabilityDrop", "Ulimits")),
+        ((1, 41), task.get("Resources", {}).get("Limits", {}), ("Pids",)),
+        ((1, 41), body["Mode"], ("ReplicatedJob", "GlobalJob")),
+    ):
+        if api_version < since:
+            for key in keys:
+                parent.pop(key, None)
+
+
+def enum_field(
+    body: Json, key: str, default: Member, error: str, *, any_case: bool = False
+) -> Member:
+    """Read a word of an enumeration. `error` is the message for an unknown one, with `{}`."""
+    members: dict[str, Member] = {dashed(item): item for item in (default, *type(default))}
+    if not any_case and key in body and body[key] not in members:
+        raise ApiError(400, error.format(body[key]))
+    return members[_word(body, key, list(members), error)]
+
+
+def _word(body: Json, key: str, known: Sequence[str], error: str = "") -> Any:
+    """Read one of the known words. The first is the default; without `error` also if unknown."""
+    word = body.get(key, known[0]).lower()
+    if word not in known and error:
+        raise ApiError(400, error.format(body[key]))
+    body[key] = word if word in known else known[0]
+    return body[key]
+
+
+def _task(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
+    runtime = task.setdefault("Runtime", "container")
+    if runtime not in ("container", "plugin"):
+        raise ApiError(400, "unsupported runtime")
+    if ("ContainerSpec" in task) != (runtime == "container"):
+        raise ApiError(400, "mismatched Runtime and *Spec fields")
+    if runtime == "plugin":
+        raise not_simulated("services that run plugins")
+    resources, placement = task.get("Resources", {}), task.get("Placement", {})
+    placement["Preferences"] = [item for item in placement.get("Preferences", ()) if item]
+    return specs.TaskSpec(
+        container=_container(task),
+        reservations=_resources(resources.get("Reservations", {})),
+        limits=_resources(resources.get("Limits", {})),
+        restart=_restart_policy(task.get("RestartPolicy")),
+        placement=specs.Placement(
+            tuple(placement.get("Constraints", ())),
+            tuple(item["Spread"]["SpreadDescriptor"] for item in placement["Preferences"]),
+            placement.get("MaxReplicas", 0),
+            tuple(
+                (platform.get("OS", ""), platform.get("Architecture", ""))
+                for platform in placement.get("Platforms", ())
+            ),
+        ),
+        networks=tuple(
+            NetworkReference(
+                item["Target"], tuple(item.get("Aliases", ())), labels(item.get("DriverOpts", {}))
+            )
+            for item in task.get("Networks", deprecated_networks)
+        ),
+        force_update=task["ForceUpdate"],
+        log_driver=task.get("LogDriver", {}).get("Name", ""),
+    )
+
+
+def _container(task: Json) -> specs.ContainerSpec:
+    body = task["ContainerSpec"]
+    dns = body.get("DNSConfig", {})
+    for item in body.get("Configs", ()):
+        if "File" in item and "Runtime" in item:
+            raise ApiError(400, "invalid Config: cannot specify both File and Runtime")
+        if "File" not in item and "Runtime" not in item:
+            raise ApiError(400, "invalid Config: either File or Runtime should be set")
+    configs = [item for item in body.get("Configs", ()) if "Runtime" not in item]
+    options = ContainerOptions(
+        user=body.get("User", ""),
+        directory=body.get("Dir", ""),
+        groups=tuple(body.get("Groups", ())),
+        init=body.get("Init"),
+        tty=body.get("TTY", False),
+        open_stdin=body.get("OpenStdin", False),
+        read_only="ReadOnly" in body,
+        isolation=_isolation(body),
+        credential_spec=_credential_spec(body),
+        pids=task.get("Resources", {}).get("Limits", {}).get("Pids", 0),
+        hosts=tuple(body.get("Hosts", ())),
+        nameservers=tuple(dns.get("Nameservers", ())),
+        dns_search=tuple(dns.get("Search", ())),
+        dns_options=tuple(dns.get("Options", ())),
+        sysctls=labels(body.get("Sysctls", {})),
+        capabilities_add=tuple(body.get("CapabilityAdd", ())),
+        capabilities_drop=tuple(body.get("CapabilityDrop", ())),
+        ulimits=tuple(
+            Ulimit(item["Name"], item["Soft"], item["Hard"]) for item in body.get("Ulimits", ())
+        ),
+        log_options=labels(task.get("LogDriver", {}).get("Options", {})),
+    )
+    return specs.ContainerSpec(
+        image=body.get("Image", ""),
+        command=tuple(body.get("Command", ())),
+        args=tuple(body.get("Args", ())),
+        env=tuple(body.get("Env", ())),
+        hostname=body.get("Hostname", ""),
+        labels=labels(body.get("Labels", {})),
+        health=_health_check(body.get("Healthcheck")),
+        stop_grace=body.get("StopGracePeriod"),
+        stop_signal=body.get("StopSignal", ""),
+        mounts=tuple(map(_mount, body.get("Mounts", ()))),
+        secrets=tuple(_reference("Secret", item) for item in body.get("Secrets", ())),
+        configs=tuple(_reference("Config", item) for item in configs),
+        options=options,
+    )
+
+
+def _isolation(container: Json) -> str:
+    word = _word(container, "Isolation", ("default", "process", "hyperv"))
+    return "" if word == "default" else word
+
+
+def _credential_spec(container: Json) -> CredentialSpec | None:
+    credentials = container.get("Privileges", {}).get("CredentialSpec")
+    if credentials is None:
+        return None
+    source, configs = _credential_source(credentials), container.get("Configs", ())
+    names = {item["ConfigID"]: item["ConfigName"] for item in configs if "Runtime" in item}
+    place = credentials[source]
+    if source == "Config" and place not in names:
+        reason = "but that config isn't in config references with RuntimeTarget"
+        text = f"CredentialSpec references config '{place}', {reason}"
+        raise api_error(rpc_error("invalid argument", text))
+    return CredentialSpec(source.lower(), place, names.get(place, ""))
+
+
+def _credential_source(credentials: Json) -> str:
+    """Return the key of the one source that a credential spec must have."""
+    match [f'"{source.lower()}"' for source in omit_empty(**credentials)]:
+        case [_]:
+            return next(iter(omit_empty(**credentials)))
+        case []:
+            reason = 'must either provide "file", "registry", or "config" for credential spec'
+        case [first, second]:
+            reason = f"cannot specify both {first} and {second} credential specs"
+        case _:
+            reason = 'cannot specify both "config", "file", and "registry" credential specs'
+    raise ApiError(400, f"invalid CredentialSpec: {reason}")
+
+
+def _health_check(body: Json | None) -> HealthCheck | None:
+    if body is None:
+        return None
+    numbers = (body.get(key, 0) for key in ("Interval", "Timeout", "Retries", "StartPeriod"))
+    return HealthCheck(tuple(body.get("Test", ())), *numbers)
+
+
+def _mount(body: Json) -> specs.Mount:
+    kind = _word(body, "Type", ("bind", "volume", "tmpfs", "npipe"), 'invalid MountType: "{}"')
+    if body.get("BindOptions") == {}:
+        del body["BindOptions"]
+    if "BindOptions" in body:
+        _word(body["BindOptions"], "Propagation", _PROPAGATIONS, 'invalid MountPropagation: "{}"')
+    bind, volume, tmpfs = (body.get(f"{key}Options", {}) for key in ("Bind", "Volume", "Tmpfs"))
+    driver = volume.get("DriverConfig", {})
+    settings = {
+        "bind.propagation": bind.get("Propagation"),
+        "bind.nonrecursive": bind.get("NonRecursive"),
+        "volume.nocopy": volume.get("NoCopy"),
+        "tmpfs.size": max(0, tmpfs.get("SizeBytes", 0)),
+        "tmpfs.mode": tmpfs.get("Mode"),
+    }
+    options = {key: str(value).lower() for key, value in settings.items() if value}
+    options |= omit_empty(
+        driver=driver.get("Name")
+    )  # as in stacks, the plugin is taken to be there
+    options |= {f"labels.{key}": value for key, value in volume.get("Labels", {}).items()}
+    options |= {f"driver_opts.{key}": value for key, value in driver.get("Options", {}).items()}
+    source, target = body.get("Source", ""), body.get("Target", "")
+    return specs.Mount(kind, source, target, "ReadOnly" in body, options=labels(options))
+
+
+def _reference(kind: str, body: Json) -> Reference:
+    file = body.get("File")
+    target = (file["Name"], file["UID"], file["GID"], file["Mode"]) if file else ()
+    return Reference(body[f"{kind}ID"], body[f"{kind}Name"], *target)
+
+
+def _resources(body: Json) -> specs.Resources:
+    generic = tuple(
+        specs.GenericResource(resource.get("Kind", ""), value=resource.get("Value", ""))
+        if key == "NamedResourceSpec"
+        else specs.GenericResource(resource.get("Kind", ""), resource.get("Value", 0))
+        for item in body.get("GenericResources", ())
+        for key, resource in item.items()
+    )
+    return specs.Resources(body.get("NanoCPUs", 0), body.get("MemoryBytes", 0), generic)
+
+
+def _restart_policy(body: Json | None) -> specs.RestartPolicy | None:
+    if body is None:
+        return None
+    error = 'invalid RestartCondition: "{}"'
+    condition = enum_field(body, "Condition", specs.RestartCondition.ANY, error)
+    return specs.RestartPolicy(
+        condition, body.get("Delay"), body["MaxAttempts"], body.get("Window")
+    )
+
+
+def _update_config(body: Json | None) -> specs.UpdateConfig | None:
+    if body is None:
+        return None
+    error = "unrecognized update failure action {}"
+    return specs.UpdateConfig(
+        body["Parallelism"],
+        body.get("Delay", 0),
+        enum_field(body, "FailureAction", specs.FailureAction.PAUSE, error),
+        body.get("Monitor"),
+        float(body["MaxFailureRatio"]),
+        enum_field(body, "Order", specs.UpdateOrder.STOP_FIRST, "unrecognized update order {}"),
+    )
+
+
+def _endpoint(body: Json | None) -> specs.EndpointSpec | None:
+    if body is None:
+        return None
+    ports = tuple(
+        specs.Port(
+            port.get("TargetPort", 0),
+            port.get("PublishedPort", 0),
+            _word(port, "Protocol", ("tcp", "udp", "sctp")),
+            _word(port, "PublishMode", ("ingress", "host")),
+            port.get("Name", ""),
+        )
+        for port in body.get("Ports", ())
+    )
+    mode = enum_field(body, "Mode", specs.EndpointMode.VIP, 'invalid resolution mode: "{}"')
+    return specs.EndpointSpec(mode, ports)
+
+
+def _mode(body: Json) -> specs.ServiceMode:
+    if len(body) > 1:
+        raise ApiError(400, "must specify only one service mode")
+    if any(count > MAX_REPLICAS for counts in body.values() for count in counts.values()):
+        raise not_simulated(f"services with more than {MAX_REPLICAS:,} replicas")
+    match body:
+        case {"Global": _}:
+            return specs.Global()
+        case {"GlobalJob": _}:
+            return specs.GlobalJob()
+        case {"ReplicatedJob": job}:
+            concurrent = job.setdefault("MaxConcurrent", 1)
+            return specs.ReplicatedJob(concurrent, job.setdefault("TotalCompletions", concurrent))
+    return specs.Replicated(body.setdefault("Replicated", {}).setdefault("Replicas", 1))

@@ -1,0 +1,87 @@
+"""Formats a list of objects as a table, as JSON, with a Go template, or as ids alone.
+
+Source: docker/cli cli/command/formatter (Context.Write, its tab writer), Go's text/tabwriter.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from simswarm.docker.flags import ListFormat
+from simswarm.swarm.base.gotemplate import Struct, parse_template, render, to_json
+
+MIN_WIDTH = 10
+GAP = 3
+LABELS = "_Labels"
+"""The key of a row's labels as a mapping; templates read one with `{{.Label "a"}}`."""
+
+
+class Columns(NamedTuple):
+    """The columns of a list: names of fields, separated by spaces."""
+
+    shown: str
+    more: str = ""
+    """Fields that only templates show."""
+    headings: Mapping[str, str] = {}
+    """Field → heading, where it isn't the field's name in capitals."""
+    id: str = "ID"
+    """The field that `--quiet` shows. Templates can't see fields that begin with `_`."""
+    type: str = ""
+    """Go's type of a row, for errors about unknown fields."""
+
+    def heading(self, field: str) -> str:
+        """Return the heading of a field."""
+        words = re.sub("(?<=[a-z])(?=[A-Z])", " ", field.removeprefix("_")).upper()
+        return self.headings.get(field, words)
+
+
+def format_list(
+    columns: Columns, rows: Sequence[Mapping[str, Any]], list_format: ListFormat
+) -> str:
+    """Format a list as docker does.
+
+    Raises:
+        BadTemplate: the template is wrong.
+    """
+    form = list_format.format
+    if list_format.quiet and form in ("", "table"):
+        return "\n".join(str(row[columns.id]) for row in rows)
+    if form in ("", "table"):
+        fields = columns.shown.split()
+        cells = [[columns.heading(field) for field in fields]]
+        cells += [[str(row[field]) for field in fields] for row in rows]
+        return align_columns(cells)
+    if form == "json":
+        return "\n".join(map(to_json, map(_visible, rows)))
+    template = form.removeprefix("table ").replace("\\t", "\t").replace("\\n", "\n")
+    parse_template(template)  # report its errors even if there are no rows
+    ordered = [_for_templates(row, columns) for row in rows]
+    lines = [render(template, row) for row in ordered]
+    if form.startswith("table "):
+        fields = f"{columns.shown} {columns.more}".split()
+        lines.insert(0, render(template, {field: columns.heading(field) for field in fields}))
+    return align_columns([line.split("\t") for line in lines])
+
+
+def _visible(row: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: row[key] for key in sorted(row) if not key.startswith("_")}
+
+
+def _for_templates(row: Mapping[str, Any], columns: Columns) -> Struct:
+    """Return a row's fields, and the method `Label` if the row has labels."""
+    methods = {"Label": lambda name: (row[LABELS] or {}).get(name, "")} if LABELS in row else {}
+    return Struct(columns.type, _visible(row), **methods)
+
+
+def align_columns(lines: Sequence[Sequence[str]]) -> str:
+    """Align cells: a column is as wide as its widest cell plus `GAP`, and at least `MIN_WIDTH`."""
+    widths: dict[int, int] = {}
+    for line in lines:
+        for number, cell in enumerate(line[:-1]):
+            widths[number] = max(widths.get(number, MIN_WIDTH), len(cell) + GAP)
+    return "\n".join(
+        "".join(cell.ljust(widths[number]) for number, cell in enumerate(line[:-1])) + line[-1]
+        for line in lines
+    )

@@ -1,0 +1,102 @@
+"""Parse the YAML syntax of a stack file with libyaml.
+
+Docker's parser, go-yaml, is a port of libyaml, so both accept the same texts (such as a tab after a
+colon) and have the same messages. Like Docker, read only the first document, allow an anchor to be
+defined again, and ignore unknown tags.
+
+Source: go-yaml decode.go. Not here: the meaning of scalars and mappings (`yaml.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import yaml
+from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
+
+from simswarm.docker.compose.client import Client
+from simswarm.problems import InvalidYaml, Place, Problem
+from simswarm.yamltext import DEEPEST, TAG, Document, syntax_hint
+
+_LOADER = getattr(yaml, "CBaseLoader", yaml.BaseLoader)  # PyYAML can be built without libyaml
+
+
+def first_document(text: str, document: Document, client: Client) -> Node | None:
+    """Return the root of the first document; None if there is none.
+
+    `client` is the docker CLI version whose error messages are reproduced.
+
+    Raises:
+        InvalidYaml: docker can't parse the text, or it is nested too deeply.
+    """
+    events = yaml.parse(text.encode(errors="surrogatepass"), _LOADER)
+    try:
+        root = next((event for event in events if isinstance(event, yaml.NodeEvent)), None)
+        return None if root is None else _Tree(events, document).node(root, 0)
+    except yaml.MarkedYAMLError as error:
+        problem = _problem(document, error.problem, error.problem_mark)
+        raise InvalidYaml(problem, _docker_line(error, client)) from None
+    except yaml.reader.ReaderError as error:
+        line = text.encode(errors="replace")[: error.position].count(b"\n") + 1
+        place = Place(document.file, line, 1)
+        raise InvalidYaml(document.problem("E001", error.reason, place)) from None
+
+
+def _problem(document: Document, message: str, mark: Any, code: str = "E001") -> Problem:
+    place = Place(document.file, mark.line + 1, mark.column + 1)
+    return document.problem(code, message, place, syntax_hint(message))
+
+
+def _docker_line(error: Any, client: Client) -> int:
+    """Return the line that docker names; it counts from 0 unless its scanner found the error."""
+    marks = [error.problem_mark, error.context_mark]
+    if not client.before_28:
+        marks.reverse()
+    line = next((mark.line for mark in marks if mark is not None and mark.line), 0)
+    return line + 1 if line and isinstance(error, yaml.scanner.ScannerError) else line
+
+
+class _Tree:
+    """Builds nodes from the parser's events."""
+
+    def __init__(self, events: Iterator[Any], document: Document) -> None:
+        self._events, self._document = events, document
+        self._anchors: dict[str, Node | None] = {}
+        """None: the node isn't complete yet."""
+
+    def node(self, event: Any, depth: int) -> Node:
+        if isinstance(event, yaml.AliasEvent):
+            return self._alias(event)
+        start, end = event.start_mark, event.end_mark
+        if depth > DEEPEST:
+            raise InvalidYaml(_problem(self._document, "nested too deeply", start, "E005"))
+        self._anchors[event.anchor] = None
+        node: Node
+        if isinstance(event, yaml.ScalarEvent):
+            tag = event.tag or f"{TAG}plain"
+            tag = tag if tag.startswith(TAG) else f"{TAG}str"
+            node = ScalarNode(tag, event.value, start, end, event.style)
+        elif isinstance(event, yaml.SequenceStartEvent):
+            node = SequenceNode(f"{TAG}seq", self._items(depth), start, end, event.flow_style)
+        else:
+            items = self._items(depth)
+            pairs = list(zip(items[::2], items[1::2], strict=True))
+            node = MappingNode(f"{TAG}map", pairs, start, end, event.flow_style)
+        self._anchors[event.anchor] = node
+        return node
+
+    def _items(self, depth: int) -> list[Node]:
+        items = []
+        while not isinstance(event := next(self._events), yaml.CollectionEndEvent):
+            items.append(self.node(event, depth + 1))
+        return items
+
+    def _alias(self, event: Any) -> Node:
+        node = self._anchors.get(event.anchor)
+        if node is not None:
+            return node
+        message = f"unknown anchor '{event.anchor}' referenced"
+        if event.anchor in self._anchors:
+            message = f"anchor '{event.anchor}' value contains itself"
+        raise InvalidYaml(_problem(self._document, message, event.start_mark))

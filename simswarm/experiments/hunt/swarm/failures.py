@@ -1,0 +1,127 @@
+"""Runs a scenario, and compares its failures with those of other runs.
+
+    invariants broken, expectations not held, simswarm itself failing ──> Failure(kind, name)
+
+Two runs fail alike if they have a failure of the same kind and name. Of several, the most serious
+counts: an exception in simswarm, then an invariant, then the expectation that failed first.
+
+Not here: playing (`runner/runner.py`), verdicts of expectations (`runner/expectations/`).
+"""
+
+from __future__ import annotations
+
+import traceback
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+from simswarm.experiments.hunt.mutants import planted
+from simswarm.experiments.hunt.raft.run import HELD, UNKNOWN, VIOLATED, Outcome
+from simswarm.runner.bootstrap import FormationFailed
+from simswarm.runner.results.run import Run
+from simswarm.runner.runner import play
+from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.errors import ScenarioError, Unsupported
+
+FailureKind = Literal["bug", "invariant", "expectation"]
+
+
+class Failure(NamedTuple):
+    """An exception in simswarm, a violated invariant, or a failed expectation."""
+
+    kind: FailureKind
+    name: str
+    message: str = ""
+    at: int | None = None
+    """Nanoseconds since the swarm was up; None if unknown."""
+
+    def is_like(self, other: Failure) -> bool:
+        """True if it is the same failure; its time and message may differ."""
+        return (self.kind, self.name) == (other.kind, other.name)
+
+
+@dataclass(frozen=True)
+class RunOutcome:
+    """The result of one run."""
+
+    verdict: str
+    failures: tuple[Failure, ...]
+    """The most serious first."""
+    digest: str = ""
+    at: int = 0
+    """The time at which the run ended, in nanoseconds."""
+    events: int = 0
+    run: Run | None = None
+    """None if an exception in simswarm ended the run."""
+
+    @property
+    def failure(self) -> Failure | None:
+        """The most serious failure."""
+        return self.failures[0] if self.failures else None
+
+    def like(self, failure: Failure) -> Failure:
+        """Return this run's version of a failure, or the failure itself if this run lacks it."""
+        return next((own for own in self.failures if own.is_like(failure)), failure)
+
+    def fails_like(self, failure: Failure) -> bool:
+        """True if this run has the same failure."""
+        return any(own.is_like(failure) for own in self.failures)
+
+    def to_hunt_outcome(self) -> Outcome:
+        """Convert to the type that hunts of managers alone use, too."""
+        failure = self.failure
+        verdict = {"pass": HELD, "fail": VIOLATED}.get(self.verdict, UNKNOWN)
+        if failure is None:
+            return Outcome(verdict, at=self.at, digest=self.digest, steps=self.events)
+        return Outcome(VIOLATED, failure.name, failure.message, self.at, self.digest, self.events)
+
+
+def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = True) -> RunOutcome:
+    """Run a scenario. `digest=False` saves the time for the digest.
+
+    Raises:
+        ScenarioError: the scenario can't be run.
+    """
+    try:
+        with planted(scenario.x_mutant or ""):
+            run = play(
+                scenario, seed=seed, digest=digest, planted=scenario.x_mutant, shares_objects=False
+            )
+    except (ScenarioError, Unsupported, FormationFailed):
+        raise
+    except Exception as error:
+        return RunOutcome("fail", (_bug(error),))
+    return outcome_of(run)
+
+
+def outcome_of(run: Run) -> RunOutcome:
+    """Return the result of a run."""
+    result = run.result
+    at = round(result["simulated_seconds"] * 1e9)
+    return RunOutcome(run.verdict, _failures(run), run.digest, at, result["events"], run)
+
+
+def _failures(run: Run) -> tuple[Failure, ...]:
+    broken = [
+        Failure(
+            "invariant", invariant.name, invariant.violations[0].message, invariant.violations[0].at
+        )
+        for invariant in run.invariants
+        if invariant.violations
+    ]
+    missed = [
+        Failure("expectation", expectation.name, expectation.message, expectation.at)
+        for expectation in run.expectations
+        if expectation.verdict == "fail"
+    ]
+    return (*sorted(broken, key=_moment), *sorted(missed, key=_moment))
+
+
+def _moment(failure: Failure) -> tuple[bool, int]:
+    return failure.at is None, failure.at or 0
+
+
+def _bug(error: Exception) -> Failure:
+    last = traceback.extract_tb(error.__traceback__)[-1]
+    place = f"{Path(last.filename).name}, {last.name}"
+    return Failure("bug", f"simswarm does not break ({type(error).__name__})", f"{error} ({place})")

@@ -1,0 +1,331 @@
+"""Generates an operator's commands on random services, and the scenario that contains both.
+
+    draw_scenario(seed) ──> cluster, images, stack, events with exact times, `converged`
+
+Every change of a node is undone before the event `calm`, so that services can converge afterwards.
+`DrawnService` records the changes to a service, and whether it can still converge.
+
+Not here: the services (`services.py`), faults (`target.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from operator import itemgetter
+
+from simswarm.experiments.hunt.swarm.sequences import LONGEST, Events, draw_sequence
+from simswarm.experiments.hunt.swarm.services import (
+    CONSTRAINTS,
+    IMAGES,
+    SECRETS,
+    VOLUMES,
+    Data,
+    DrawnService,
+    services,
+    stack,
+)
+from simswarm.runner.faults.dice import Dice
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant, format_duration
+
+WINDOW = (2 * SECOND, 20 * SECOND)
+"""The period in which commands and faults are drawn."""
+CALM = 26 * SECOND
+REST = 12 * SECOND
+"""The time for invariants after the last event, if there are no expectations."""
+CONVERGENCE_LIMIT = "60s"
+"""The time in which services must converge after `calm`."""
+MAX_SECONDS = 5
+"""Maximum time in seconds for which a node is down or drained."""
+MESH = "mesh"
+"""A network that no stack declares."""
+STEP = 100 * MILLISECOND
+
+
+class Draft:
+    """The services, nodes and events drawn so far."""
+
+    def __init__(self, dice: Dice) -> None:
+        self.dice = dice
+        self.managers = dice.weighted(((3, 3), (1, 1)))
+        self.workers = dice.number(2, 4)
+        self.services = services(dice.fork("services"))
+        self.has_volumes = dice.one_in(3)
+        """True if there are cluster volumes, which came with Docker Engine 23."""
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        """Names of all nodes."""
+        managers = [f"m{number}" for number in range(1, self.managers + 1)]
+        return (*managers, *(f"w{number}" for number in range(1, self.workers + 1)))
+
+    @property
+    def cluster(self) -> Data:
+        """The machines: every other worker has a fast disk, the first one has two GPUs."""
+        nodes: dict[str, Data] = {name: {"cpus": 3, "memory": "4G"} for name in self.nodes}
+        for name in self.nodes[self.managers :: 2]:
+            nodes[name]["labels"] = {"disk": "ssd"}
+        nodes["w1"]["generic"] = {"gpu": 2}
+        plugin = {"engine": "23", "volume_plugins": {"csi": {}}} if self.has_volumes else {}
+        return {
+            **plugin,
+            "managers": self.managers,
+            "workers": self.workers,
+            "zones": ["a", "b"],
+            "nodes": nodes,
+            "raft": {"tick": "200ms", "election_tick": 5},
+            "dispatcher_heartbeat": "2s",
+            "task_history": self.dice.number(0, 3),
+        }
+
+
+OperatorCommand = Callable[[Draft, DrawnService], Events]
+"""Draws events, each with its delay in seconds; none if the command doesn't apply."""
+
+
+# ── services ─────────────────────────────────────────────────────────────────────────────────
+
+
+def _image(dice: Dice, service: DrawnService) -> str:
+    service.content["image"] = image = dice.choice(("good:1", "good:2", *IMAGES))
+    return f"--image {image}"
+
+
+def _variable(dice: Dice, service: DrawnService) -> str:
+    return f"--env-add STEP={dice.number(1, 99)}"
+
+
+def _force(dice: Dice, service: DrawnService) -> str:
+    return "--force"
+
+
+def _label(dice: Dice, service: DrawnService) -> str:
+    return f"--label-add step={dice.number(1, 99)}"
+
+
+def _constraint(dice: Dice, service: DrawnService) -> str:
+    present = service.placement.get("constraints", [])
+    if present and dice.one_in(2):
+        return f"--constraint-rm {dice.choice(present)}"
+    added = dice.choice(CONSTRAINTS)
+    service.placement["constraints"] = [*present, *([] if added in present else [added])]
+    return f"--constraint-add {added}"
+
+
+def _reservation(dice: Dice, service: DrawnService) -> str:
+    service.deploy["resources"] = {}
+    return dice.choice(("--reserve-cpu 1", "--reserve-memory 1G", "--reserve-cpu 0"))
+
+
+def _port(dice: Dice, service: DrawnService) -> str:
+    number = 8100 + service.number
+    service.content["ports"] = [{"mode": "host"}]
+    mode = dice.choice(("host", "ingress"))
+    return f"--publish-add published={number},target=81,mode={mode}"
+
+
+def _mount(dice: Dice, service: DrawnService) -> str:
+    return f"--mount-add type=volume,source={dice.choice(VOLUMES)},target=/more"
+
+
+def _secret(dice: Dice, service: DrawnService) -> str:
+    present = service.content.get("secrets", [])
+    name = dice.choice(SECRETS)
+    service.content["secrets"] = [text for text in SECRETS if (text in present) != (text == name)]
+    return f"--secret-{'rm' if name in present else 'add'} {name}"
+
+
+def _network(dice: Dice, service: DrawnService) -> str:
+    service.is_in_mesh = not service.is_in_mesh
+    return f"--network-{'add' if service.is_in_mesh else 'rm'} {MESH}"
+
+
+def _restart(dice: Dice, service: DrawnService) -> str:
+    service.deploy["restart_policy"] = {"max_attempts": 1}
+    return dice.choice(
+        ("--restart-delay 1s", "--restart-max-attempts 2", "--restart-condition on-failure")
+    )
+
+
+def _update_settings(dice: Dice, service: DrawnService) -> str:
+    return dice.choice(
+        ("--update-parallelism 2", "--update-delay 1s", "--update-order start-first",
+         "--update-monitor 3s", "--update-max-failure-ratio 0.4")
+    )  # fmt: skip
+
+
+def _max_replicas(dice: Dice, service: DrawnService) -> str:
+    service.placement["max_replicas_per_node"] = 1
+    return f"--replicas-max-per-node {dice.number(0, 2)}"
+
+
+CHANGES = (
+    *(_image, _image, _variable, _force, _label, _constraint, _reservation, _port, _mount),
+    *(_secret, _network, _restart, _update_settings, _max_replicas),
+)
+"""Flags of `docker service update`; each also records its effect on the service."""
+
+
+def _update(draft: Draft, service: DrawnService) -> Events:
+    chosen = draft.dice.sample(CHANGES, draft.dice.weighted(((1, 3), (2, 2), (3, 1))))
+    service.is_updated = True
+    flags = dict.fromkeys(change(draft.dice, service) for change in chosen)
+    return [(0, {"docker": f"service update {' '.join(flags)} {service.name}"})]
+
+
+def _scale(draft: Draft, service: DrawnService) -> Events:
+    if service.mode != "replicated":
+        return []
+    service.is_scaled = True
+    return [(0, {"scale": {service.name: draft.dice.number(0, 7)}})]
+
+
+def _roll_back(draft: Draft, service: DrawnService) -> Events:
+    service.converges = False  # there may be any earlier spec
+    return [(0, {"rollback": service.name})]
+
+
+def _exit(draft: Draft, service: DrawnService) -> Events:
+    place = (
+        draft.dice.choice(draft.nodes)
+        if service.mode.startswith("global")
+        else draft.dice.number(1, 3)
+    )
+    target = f"{service.name}.{place}"
+    return [(0, {"container": {"target": target, "exit": draft.dice.number(0, 1)}})]
+
+
+def _remove(draft: Draft, service: DrawnService) -> Events:
+    draft.services.remove(service)
+    return [(0, {"docker": f"service rm {service.name}"})]
+
+
+def _create(draft: Draft, service: DrawnService) -> Events:
+    """Return a command that creates a job, which a stack file can't describe."""
+    dice = draft.dice
+    image = dice.choice(("brief:1", "flaky:1"))
+    attempts = dice.choice(("", "--restart-max-attempts 2 ", "--restart-delay 1s "))
+    total, at_once = dice.number(1, 7), dice.number(1, 3)
+    counts = f"--replicas {total} --max-concurrent {at_once}"
+    name = f"job{dice.number(1, 99)}"
+    line = f"service create --name {name} --mode replicated-job {counts} {attempts}{image}"
+    return [(0, {"docker": line})]
+
+
+def _cluster_volume(draft: Draft, _: DrawnService) -> Events:
+    """Return a service with a cluster volume, which may be shared, drained and left."""
+    dice, name = draft.dice, f"disk{draft.dice.number(1, 99)}"
+    scope = dice.choice(("single", "multi"))
+    sharing = dice.choice(("none", "onewriter", "all"))
+    access = f"--driver csi --type mount --scope {scope} --sharing {sharing}"
+    mount = f"type=cluster,source={name},target=/disk{dice.choice(('', ',readonly'))}"
+    service = f"store{dice.number(1, 99)}"
+    create = f"service create --name {service} --replicas {dice.number(1, 3)} --mount {mount}"
+    later = dice.choice(
+        (f"service rm {service}", f"volume update --availability drain {name}", "volume ls")
+    )
+    return [
+        (0, {"docker": f"volume create {access} {name}"}),
+        (1, {"docker": f"{create} good:1"}),
+        (dice.number(3, MAX_SECONDS), {"docker": later}),
+    ]
+
+
+# ── nodes ────────────────────────────────────────────────────────────────────────────────────
+
+
+def _drain(draft: Draft, service: DrawnService) -> Events:
+    verb = draft.dice.choice(("drain", "drain", "pause_node"))
+    return [
+        (0, {verb: draft.dice.choice(draft.nodes), "for": f"{draft.dice.number(1, MAX_SECONDS)}s"})
+    ]
+
+
+def _relabel(draft: Draft, service: DrawnService) -> Events:
+    node = draft.dice.choice(draft.nodes[draft.managers :: 2])
+    lose = {"label": {"target": node, "remove": "disk"}}
+    regain = {"command": f"node update --label-add disk=ssd {node}", "retry": "1s"}
+    return [(0, lose), (draft.dice.number(1, MAX_SECONDS), {"docker": regain})]
+
+
+def _new_role(draft: Draft, service: DrawnService) -> Events:
+    node = draft.dice.choice(draft.nodes[draft.managers :])
+    return [(0, {"promote": node}), (draft.dice.number(2, MAX_SECONDS), {"demote": node})]
+
+
+def _join_node(draft: Draft, service: DrawnService) -> Events:
+    leave = (draft.dice.number(2, MAX_SECONDS), {"leave": "newcomer"})
+    remove = (MAX_SECONDS + 1, {"docker": "node rm --force newcomer"})
+    return [(0, {"join": "newcomer"}), *draft.dice.choice(((leave, remove), (remove,), ()))]
+
+
+COMMANDS: tuple[tuple[OperatorCommand, int], ...] = (
+    *((_update, 8), (_scale, 5), (_exit, 3), (_drain, 4), (_relabel, 2), (_create, 2)),
+    *((_roll_back, 1), (_remove, 3), (_new_role, 1), (_join_node, 1)),
+)
+"""The operator's commands, with their relative frequency."""
+WITH_VOLUMES = (*COMMANDS, (_cluster_volume, 12))
+
+
+def _events(draft: Draft) -> Iterator[tuple[Instant, Data]]:
+    """Draw the operator's commands, each with its time."""
+    dice, once = draft.dice, [_new_role, _join_node]
+    converging = [service for service in draft.services if service.converges][: dice.number(0, 1)]
+    first, last = (moment // STEP for moment in WINDOW)
+    for at in sorted(dice.number(first, last) for _ in range(dice.number(4, 14))):
+        command = dice.weighted(WITH_VOLUMES if draft.has_volumes else COMMANDS)
+        if not draft.services or (command in (_new_role, _join_node) and command not in once):
+            continue
+        once = [other for other in once if other is not command]
+        # a service that must converge is mostly left alone
+        others = [service for service in draft.services if service not in converging]
+        service = dice.choice(others or draft.services)
+        for delay, event in command(draft, service):
+            yield at * STEP + delay * SECOND, event
+        service.update_converges()
+
+
+def draw_scenario(seed: int) -> Data:
+    """Generate a scenario with unusual services, as plain data."""
+    draft = Draft(Dice(Entropy(seed, "/hunt/services")))
+    dice = Dice(Entropy(seed, "/hunt/sequence"))
+    extra, sequence = draw_sequence(dice, draft.nodes)
+    start = CALM - LONGEST * SECOND - dice.number(10, 60) * STEP
+    data = {
+        "simswarm": 1,
+        "name": f"unusual-{seed}",
+        "seed": seed,
+        "cluster": draft.cluster,
+        "images": IMAGES,
+        "stack": stack([*draft.services, extra]),
+    }
+    events = [*_events(draft), *((start + delay * SECOND, event) for delay, event in sequence)]
+    events.sort(key=itemgetter(0))
+    draft.services.append(extra)  # only now, so that random commands leave it alone
+    data["events"] = [
+        {"at": "1s", "docker": f"network create --driver overlay {MESH}"},
+        *({"at": format_duration(at), **event} for at, event in events),
+        {"id": "calm", "at": format_duration(CALM), "note": "nothing more happens"},
+    ]
+    # as in Swarm, a manager that leads for the second time never comes to an end with jobs, and
+    # global jobs and updates of global services wait for ever for a task on a removed node
+    endless = {"replicated-job", "global-job"} if draft.managers > 1 else set()
+    if any(str(event.get("docker")).startswith("node rm") for _, event in events):
+        endless.add("global-job")
+        for service in draft.services:
+            service.converges &= not (service.mode == "global" and service.is_updated)
+    if any("promote" in event for _, event in events):
+        # Swarm may refuse the demotion, and a global job waits for ever for its task on that node
+        for service in draft.services:
+            needs_worker = "node.role==worker" in service.placement.get("constraints", ())
+            service.converges &= not (service.mode == "global-job" and needs_worker)
+    if converging := [
+        service.name
+        for service in draft.services
+        if service.converges and service.mode not in endless
+    ]:
+        wanted = {"service": converging, "after": "calm", "within": CONVERGENCE_LIMIT}
+        data["expect"] = [{"name": "converged", "converged": wanted}]
+    else:
+        data["until"] = format_duration(CALM + REST)
+    return data

@@ -1,0 +1,242 @@
+"""Hunts bugs in a whole swarm: adds random faults to a scenario's own events.
+
+Invariant: a seed determines a run's latencies and faults; a counterexample's file has both.
+
+Not here: what all targets have in common (`hunt/target.py`).
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from functools import lru_cache
+from hashlib import sha256
+from typing import Any, ClassVar
+
+from simswarm.experiments.hunt.raft.run import Outcome
+from simswarm.experiments.hunt.swarm.failures import Failure, RunOutcome, run_scenario
+from simswarm.experiments.hunt.swarm.operating import CALM, REST, WINDOW, draw_scenario
+from simswarm.experiments.hunt.swarm.simplifications import scenario_shrinker
+from simswarm.experiments.hunt.target import Counterexample, NotReproducible, OnText
+from simswarm.problems import did_you_mean
+from simswarm.runner.faults import expand
+from simswarm.runner.faults.dice import Dice
+from simswarm.runner.faults.expand import draw_faults, with_events
+from simswarm.scenario.grammar.durations import Quantiles, TimeRange, Uniform
+from simswarm.scenario.grammar.targets import Named
+from simswarm.scenario.loading.load import load_data, load_locked
+from simswarm.scenario.loading.write import in_words, written
+from simswarm.scenario.model import Event, Nemesis, Scenario, actions
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.time import Duration, Instant
+
+PROFILES: dict[str, tuple[str, ...]] = {
+    "swarm": ("crash", "pause", "slow", "partition", "link", "disk", "clock"),
+    "process": ("crash", "pause", "slow"),
+    "network": ("partition", "link"),
+    "disk": ("disk", "crash"),
+    "clock": ("clock", "pause", "partition"),
+    "churn": ("crash", "pause", "partition"),
+    "calm": (),
+}
+"""Name → the kinds of fault that a hunt draws from."""
+COUNTS = (4, 8, 16)
+"""Average numbers of faults; each hunt draws one of them."""
+QUIET_TIMEOUTS = 3
+"""Number of longest election timeouts between the end of the last fault and the scenario's end."""
+LEAST_TIMEOUTS = 6
+"""The length of the window, in longest election time-outs, unless events make it longer."""
+
+
+def longest_timeout(scenario: Scenario) -> Duration:
+    """Return the longest election timeout of a scenario's managers."""
+    return 2 * scenario.cluster.raft.election_tick * scenario.cluster.raft.tick
+
+
+def window_of(scenario: Scenario) -> tuple[Instant, Instant]:
+    """Return the period for faults: from 0 to some time after the last event."""
+    timeout = longest_timeout(scenario)
+    last = max([event.at for event in scenario.events if event.at is not None], default=0)
+    end = max(last + 2 * timeout, LEAST_TIMEOUTS * timeout)
+    if scenario.until is not None:
+        end = min(end, max(scenario.until - QUIET_TIMEOUTS * timeout, scenario.until // 2))
+    return 0, end
+
+
+def faults(
+    scenario: Scenario,
+    seed: int,
+    profile: str,
+    *,
+    window: tuple[Instant, Instant] | None = None,
+    keep_quorum: bool = True,
+) -> list[Event]:
+    """Draw the faults of a seed, in order of time.
+
+    Raises:
+        InvalidSpec: there is no such profile.
+    """
+    if profile not in PROFILES:
+        hint = did_you_mean(profile, PROFILES) or f"there are {', '.join(PROFILES)}"
+        raise InvalidSpec(f"no profile '{profile}': {hint}")
+    if not PROFILES[profile]:
+        return []
+    entropy = Entropy(seed, f"/hunt/file/{profile}")
+    timeout = longest_timeout(scenario)
+    start, end = window or window_of(scenario)
+    nemesis = Nemesis.model_validate(
+        {
+            "between": TimeRange(start, end),
+            "every": Uniform(0, 2 * (end - start) // entropy.fork("count").choice(COUNTS)),
+            "for": Quantiles(timeout // 3, 3 * timeout),
+            "pick": PROFILES[profile],
+            "keep_quorum": keep_quorum,
+        }
+    )
+    return draw_faults(scenario, nemesis, entropy, leader=True)
+
+
+OWN = 8
+"""One of this number of hunts uses the file's own services, if services are to be generated."""
+MOST_FAULTS = 5
+"""The maximum number of faults in a scenario with generated services."""
+
+
+@dataclass(frozen=True)
+class Swarm:
+    """A scenario of a whole swarm, to which random faults are added."""
+
+    text: str
+    """The scenario, locked: it needs no other file."""
+    profile: str = "swarm"
+    keep_quorum: bool = True
+    window: tuple[int, int] | None = None
+    """The period in which faults are drawn, in nanoseconds."""
+    chunk: ClassVar[int] = 3
+    """Takes about a second."""
+
+    @property
+    def label(self) -> str:
+        """The scenario's name."""
+        return _scenario(self.text).name
+
+    @property
+    def about(self) -> dict[str, Any]:
+        """All fields, the text as its digest."""
+        return {
+            "scenario": sha256(self.text.encode()).hexdigest(),
+            "profile": self.profile,
+            "keep_quorum": self.keep_quorum,
+            "window": list(self.window) if self.window else None,
+        }
+
+    def outcomes(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
+        """Run the scenario with each seed's faults."""
+        for seed in seeds:
+            yield seed, run_scenario(self.scenario(seed), digest=False).to_hunt_outcome()
+
+    def scenario(self, seed: int) -> Scenario:
+        """Return the scenario of a seed, with its random commands and faults."""
+        scenario = _scenario(self.text)
+        if scenario.x_services and seed % OWN:
+            return self._with_drawn_services(seed, scenario.x_mutant)
+        named = expand(scenario.model_copy(update={"seed": seed, "sweep": None}), seed)
+        return with_events(named, self._faults(named, self.window), "fault")
+
+    def _faults(self, scenario: Scenario, window: tuple[int, int] | None) -> list[Event]:
+        keep = self.keep_quorum
+        return faults(scenario, scenario.seed, self.profile, window=window, keep_quorum=keep)
+
+    def _with_drawn_services(self, seed: int, mutant: str | None) -> Scenario:
+        """Generated services, with few faults, because a swarm that works tests more code."""
+        data = draw_scenario(seed) | ({"x-mutant": mutant} if mutant else {})
+        scenario = load_data(data)
+        dice = Dice(Entropy(seed, "/hunt/services/faults"))
+        # a machine that has lost its disk comes back as another node, without its labels
+        drawn = [event for event in self._faults(scenario, WINDOW) if not _loses_disk(event)]
+        few = dice.sample(drawn, dice.number(0, MOST_FAULTS))
+        scenario = with_events(scenario, few, "fault")
+        if _may_forget_demotion(scenario):
+            return scenario.model_copy(update={"expect": (), "until": CALM + REST})
+        return scenario
+
+    def counterexample(self, seed: int) -> Counterexample:
+        """Return the failing scenario of a seed, without shrinking it."""
+        scenario, outcome = self._failed(seed)
+        return caught(seed, scenario, outcome, len(scenario.events))
+
+    def shrink(self, seed: int, on_text: OnText | None = None) -> Counterexample:
+        """Leave out and simplify until nothing more can go."""
+        return smallest(*self._failed(seed), on_text)
+
+    def _failed(self, seed: int) -> tuple[Scenario, RunOutcome]:
+        scenario = self.scenario(seed)
+        outcome = run_scenario(scenario)
+        if outcome.failure is None:
+            raise NotReproducible(seed)
+        return scenario, outcome
+
+
+def _loses_disk(event: Event) -> bool:
+    return isinstance(event.action, actions.Crash) and event.action.lose == "disk"
+
+
+def _may_forget_demotion(scenario: Scenario) -> bool:
+    """True if the first manager may crash after the only other one was demoted.
+
+    The remaining manager stores the commit index of the removal only with its next entry. If it
+    crashes before that, it waits for ever for the other one's vote, as in Swarm.
+    """
+    demotions = [e.at or 0 for e in scenario.events if isinstance(e.action, actions.Demote)]
+    crashes = [
+        e.at or 0
+        for e in scenario.events
+        if isinstance(e.action, actions.Crash)
+        and any(not isinstance(one, Named) or one.name == "m1" for one in e.action.target)
+    ]
+    return scenario.cluster.managers == 1 and any(a <= b for a in demotions for b in crashes)
+
+
+@lru_cache(maxsize=4)
+def _scenario(text: str) -> Scenario:
+    """Read a locked scenario. Cached, because that takes longer than a run's first second."""
+    return load_locked(text)
+
+
+def smallest(
+    scenario: Scenario, outcome: RunOutcome, on_text: OnText | None = None
+) -> Counterexample:
+    """Return the smallest scenario that fails in the same way as this one."""
+
+    def on_best(best: Scenario, _: RunOutcome, runs: int) -> None:
+        if on_text is not None:
+            on_text(written(best), runs)
+
+    assert outcome.failure is not None, "only a failing run can be shrunk"
+    shrinker = scenario_shrinker(scenario, outcome, on_best=on_best)
+    small = shrinker.shrink()
+    necessary = shrinker.necessary()
+    failure = shrinker.result.like(outcome.failure)
+    made = caught(small.seed, small, shrinker.result, len(scenario.events), failure)
+    return dataclasses.replace(made, necessary=necessary, runs=shrinker.runs)
+
+
+def caught(
+    seed: int, scenario: Scenario, outcome: RunOutcome, drawn: int, failure: Failure | None = None
+) -> Counterexample:
+    """Convert a failed run of a whole swarm to a counterexample file."""
+    failure = failure or outcome.failure
+    assert failure is not None, "only what fails is caught"
+    events = tuple(in_words(event) for event in scenario.events)
+    return Counterexample(
+        seed,
+        written(scenario),
+        failure.name,
+        failure.message,
+        outcome.at if failure.at is None else failure.at,
+        outcome.digest,
+        drawn,
+        events,
+    )

@@ -1,0 +1,7 @@
+"""Tests a user's Raft in the simulator. `simswarm.lab` has the public names.
+
+Reading order: `vocabulary` (the inputs and effects of a node), `adapter` (their translation for the
+simulator), `watching` and `sharing` (the checks), `clients`, `recovery`, `run` (one run),
+`planning`, `search`, `recorder`, `report`. `programs` runs members as processes, and `grading`
+grades hand-ins. `students` holds three Rafts with one mistake each, and an adapter for them.
+"""

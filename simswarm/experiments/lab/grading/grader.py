@@ -1,0 +1,89 @@
+"""Runs the stages of an assignment on one hand-in, and returns results in Gradescope's format.
+
+Invariants:
+    I1. The results depend on the hand-in, the stages and the salt, not on the machine's speed.
+    I2. They name neither the salt nor a seed, from which the stage's other seeds would follow.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from simswarm.experiments.lab.grading.stages import Stage
+from simswarm.experiments.lab.report import Report
+from simswarm.experiments.lab.search import hunt
+from simswarm.experiments.lab.vocabulary import MakeNode
+from simswarm.userfiles import remove_file
+
+SHRINK_BUDGET = 20
+"""Runs for shrinking a failing plan. Students can shrink it further with `lab.shrink`."""
+SHRINK_STEPS = 8_000
+"""Steps of those runs together. A run without progress has ten times the steps of a usual one."""
+MAX_OUTPUT = 50_000
+"""Characters of one stage's report."""
+
+
+@dataclass(frozen=True)
+class Grade:
+    """The result of one stage."""
+
+    stage: Stage
+    report: Report
+
+    @property
+    def failure(self) -> str:
+        """The reason why the stage gives no points; empty if it is passed."""
+        report, stage = self.report, self.stage
+        if report.counterexample is not None:
+            return f"violated: {report.invariant}"
+        if not report.held:
+            return f"undecided: {report.why_undecided}"
+        # only a view shows that the leader is stable
+        needs_view = stage.needs_view or stage.stable_leader
+        if needs_view and report.counters["runs that served without a view"]:
+            return "this stage needs a view that shows leaders and committed entries"
+        return ""
+
+    def as_json(self, page: Path) -> dict[str, Any]:
+        """Return an element of Gradescope's `tests`, and save the counterexample to `page`."""
+        output, extra = str(self.report)[:MAX_OUTPUT], {}
+        remove_file(page)
+        if self.report.counterexample is not None:
+            extra = {"invariant": self.report.invariant, "page": self.report.save_page(page).name}
+        elif self.failure:
+            output = f"{self.failure}\n{output}"
+        return {
+            "name": self.stage.name,
+            "score": 0 if self.failure else self.stage.points,
+            "max_score": self.stage.points,
+            "status": "failed" if self.failure else "passed",
+            "output": output,
+            "extra_data": {"runs": self.report.runs, **extra},
+        }
+
+
+def grade_stage(node: MakeNode, stage: Stage, salt: str, progress: Callable[[str], None]) -> Grade:
+    """Run one stage; `progress` is called with a line before each run."""
+
+    def seeds() -> Iterator[int]:
+        for number, seed in enumerate(stage.salted_seeds(salt), 1):
+            progress(f"{stage.name}: run {number} of {stage.seeds}")
+            yield seed
+
+    report = hunt(
+        node,
+        members=stage.members,
+        seeds=seeds(),
+        profile=stage.profile,
+        max_election_timeout=stage.max_election_timeout,
+        stable_leader=stage.stable_leader,
+        promises=stage.promises,
+        budget=SHRINK_BUDGET,
+        step_budget=SHRINK_STEPS,
+    )
+    if report.counterexample is not None:
+        report.counterexample.seed = -1
+    return Grade(stage, report)

@@ -1,0 +1,152 @@
+"""Copies a hand-in, and makes a `Program` of it that sees only the copy and the system's software.
+
+Not here: the system calls that isolate it (`launcher.py`).
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import site
+import subprocess
+import sys
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Self
+
+from simswarm.experiments.lab.process import MAX_MEMORY
+from simswarm.experiments.lab.programs import Program
+from simswarm.swarm.base.errors import FailedPrecondition
+
+MAX_BYTES = 64 << 20
+MAX_THREADS = 64
+"""Threads and processes of a program. A Python class gets none beside its own."""
+HOST = "simswarm.experiments.lab.grading.host"
+_PACKAGE = Path(__file__).resolve().parents[3]
+_LAUNCHER = Path(__file__).with_name("launcher.py")
+_SOFTWARE = ("bin", "lib", "lib64", "libexec", "share", "pyvenv.cfg")
+"""The parts of an installation that a hand-in sees; not `/usr/src`, where images keep their app."""
+
+
+@dataclass(frozen=True)
+class HandIn:
+    """A student's file or folder."""
+
+    path: Path
+    file: str
+    """The file to run, relative to the copy."""
+    node_class: str = ""
+    """Empty for a program."""
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """Read `FILE:CLASS`, `FOLDER:MODULE.CLASS`, or the path of a program.
+
+        Raises:
+            FailedPrecondition: it is none of these, or is a link, or too large.
+        """
+        location, name = text.rsplit(":", 1) if ":" in text else (text, "")
+        path, (module, _, node_class) = Path(location), name.rpartition(".")
+        if path.is_symlink():
+            raise FailedPrecondition(f"{path} is a link, which might lead to somebody else's work")
+        if not (path.is_file() or path.is_dir()):
+            raise FailedPrecondition(f"there is no file {path}")
+        if sum(part.lstat().st_size for part in (path, *path.rglob("*"))) > MAX_BYTES:
+            raise FailedPrecondition(f"{path} is larger than {MAX_BYTES >> 20} MiB")
+        if path.is_dir():
+            if not module:
+                raise FailedPrecondition(f"name the module and the class: {path}:raft.MyRaft")
+            return cls(path, f"{module}.py", node_class)
+        if not name and not os.access(path, os.X_OK):
+            raise FailedPrecondition(f"{path} isn't executable; for a class write {path}:MyRaft")
+        return cls(path, path.name, name)
+
+
+class Sandbox:
+    """The surroundings of one hand-in, built in an empty `folder`."""
+
+    def __init__(self, handin: HandIn, folder: Path) -> None:
+        self._handin = handin
+        self._root, self._copy = folder / "root", folder / "handin"
+        self._visible = _visible_paths()
+        self._root.mkdir()
+        self._copy.mkdir()
+        if handin.path.is_dir():
+            shutil.copytree(handin.path, self._copy, symlinks=True, dirs_exist_ok=True)
+        else:
+            shutil.copyfile(handin.path, self._copy / handin.file)
+        for path in (self._copy, *self._copy.rglob("*")):
+            if not path.is_symlink():
+                path.chmod(0o755)
+
+    def why_not_isolated(self, secrets: Iterable[Path]) -> str:
+        """Return the reason why the hand-in can't be kept from the machine and from these files;
+        empty if it can."""
+        if sys.platform != "linux":
+            return "isolation needs Linux"
+        for secret in (*secrets, self._handin.path.resolve().parent):
+            for shown in (*self._visible, self._handin.path):
+                if secret.resolve().is_relative_to(shown.resolve()):
+                    return f"it could read {secret}, which is inside {shown}"
+        # none of the hand-in's code runs here, so a failure is never the student's
+        command = self._launch([sys.executable, "-Pc", f"import {HOST}"], isolated=True)
+        probe = subprocess.run(
+            command, env=_environment(), capture_output=True, text=True, check=False
+        )
+        if probe.returncode:
+            return probe.stderr.strip().rpartition("\n")[2] or f"exit code {probe.returncode}"
+        return ""
+
+    def program(self, *, isolated: bool) -> Program:
+        """Return the hand-in as a stand-in for a node's class."""
+        file, node_class = f"./{self._handin.file}", self._handin.node_class
+        command = [sys.executable, "-Pm", HOST, file, node_class] if node_class else [file]
+        name = node_class or f"lab.program({file!r})"
+        return Program(self._launch(command, isolated=isolated), name, _environment())
+
+    def _launch(self, command: list[str], *, isolated: bool) -> list[str]:
+        is_python = bool(self._handin.node_class)
+        settings = {
+            "command": command,
+            "isolated": isolated,
+            "root": str(self._root),
+            "handin": str(self._copy),
+            "visible": [str(path) for path in self._visible],
+            "processes": 1 if is_python else MAX_THREADS,
+            # other runtimes reserve far more addresses than they use
+            "memory_limit": "RLIMIT_AS" if is_python else "RLIMIT_DATA",
+            "memory": MAX_MEMORY if is_python else 2 * MAX_MEMORY,
+        }
+        return [sys.executable, "-I", "-S", str(_LAUNCHER), json.dumps(settings)]
+
+
+def _user_packages() -> list[str]:
+    return [site.getusersitepackages()] if site.ENABLE_USER_SITE else []
+
+
+def _visible_paths() -> list[Path]:
+    prefixes = (
+        "/",
+        "/usr",
+        "/usr/local",
+        sys.prefix,
+        sys.base_prefix,
+        Path(sys.executable).resolve().parents[1],
+    )
+    wanted = {Path(prefix, part) for prefix in prefixes for part in _SOFTWARE} - {Path("/share")}
+    wanted |= {_PACKAGE, *map(Path, ("/etc/ld.so.cache", "/etc/alternatives", *_user_packages()))}
+    return sorted(path for path in wanted if path.exists() and wanted.isdisjoint(path.parents))
+
+
+def _environment() -> dict[str, str]:
+    return {
+        "PATH": "/usr/local/bin:/usr/bin:/bin",
+        "PYTHONPATH": os.pathsep.join([str(_PACKAGE.parent), *_user_packages()]),
+        "PYTHONHASHSEED": "0",
+        "PYTHONUTF8": "1",
+        # otherwise runtimes start a thread per core, and the limit would depend on the machine
+        "OMP_NUM_THREADS": "1",
+        "GOMAXPROCS": "1",
+    }

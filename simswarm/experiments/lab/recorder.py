@@ -1,0 +1,312 @@
+"""Runs a plan once more and records every step of the user's nodes, for reports and pages.
+
+Invariants:
+    I1. Recording doesn't change the run: the digest is that of `play`.
+
+Not here: the text and the page that show the steps (`simswarm.report.viewer`).
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import reprlib
+from collections.abc import Mapping
+from contextlib import suppress
+from enum import Enum
+from random import Random
+from typing import Any, NamedTuple
+
+from simswarm.check.history import Operation
+from simswarm.experiments.hunt.raft.kv_state_machine import CAS, READ, Command
+from simswarm.experiments.hunt.raft.plan import Plan
+from simswarm.experiments.hunt.raft.run import Outcome
+from simswarm.experiments.lab.registers import Registers
+from simswarm.experiments.lab.run import LabTrial, Promises
+from simswarm.experiments.lab.vocabulary import (
+    Answer,
+    Effect,
+    Input,
+    MakeNode,
+    Message,
+    NotLeader,
+    Request,
+    Save,
+    Saved,
+    Send,
+    Setup,
+    Start,
+    Stop,
+    Timeout,
+    Timer,
+    View,
+)
+from simswarm.report.viewer import DOWN, NodeState, Sent, Step
+from simswarm.report.viewer.narrative import Transcript
+from simswarm.report.viewer.raft_trace import describe_fault
+from simswarm.swarm.base import effects
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.values import replace
+from simswarm.worlds.sim.driver import Host
+
+MAX_STEPS = 20_000
+"""Number of steps that are kept up to the violation."""
+MAX_TEXT = 160
+"""Characters of a message's description."""
+MAX_ITEMS = 9
+"""Size up to which a dict or set counts as a variable worth showing."""
+_short_repr = reprlib.Repr()
+_short_repr.maxdict = _short_repr.maxset = MAX_ITEMS
+_short_repr.maxstring = 16
+
+
+def record(node: MakeNode, plan: Plan, promises: Promises = "all") -> tuple[Outcome, Transcript]:
+    """Run a plan, and return its outcome with the steps of its nodes."""
+    trial = _RecordedTrial(node, plan, promises)
+    outcome = trial.outcome(keep_trace=True)
+    final = {name: member.summary() for name, member in trial.members.items()}
+    wrong = trial.mark_answer(outcome.wrong_answer) if outcome.wrong_answer else None
+    first = max(0, (len(trial.steps) if wrong is None else wrong + 1) - MAX_STEPS)
+    stopped = [step for member in trial.members.values() for step in member.expiries.values()]
+    highlights = [step - first for step in stopped if step >= first][:MAX_ITEMS]
+    violation = None if wrong is None else wrong - first
+    return outcome, Transcript(trial.steps[first:], final, highlights, violation)
+
+
+class _RecordedAnswer(NamedTuple):
+    step: int
+    command: Command
+    output: object
+    text: str
+
+
+class _RecordedTrial(LabTrial):
+    """A run whose nodes report their steps. It observes its world for the faults between them."""
+
+    def __init__(self, node: MakeNode, plan: Plan, promises: Promises) -> None:
+        super().__init__(lambda setup: _RecordedNode(node, setup, self), plan, promises)
+        self.steps: list[Step] = []
+        self.answers: list[_RecordedAnswer] = []
+        self.members: dict[str, _RecordedNode] = {}
+        self.messages: dict[int, tuple[int, bytes]] = {}
+        """Number and data of each message, by the identity of its data: equal heartbeats are
+        different messages, and a duplicate is the same one."""
+        self._is_healing = False
+        self.world.observers.append(self)
+
+    def add(self, node: str, text: str, **fields: Any) -> None:
+        self.steps.append(Step(self.world.now, node, text, **fields))
+
+    def amend(self, **fields: Any) -> None:
+        self.steps[-1] = dataclasses.replace(self.steps[-1], **fields)
+
+    def mark_answer(self, operation: Operation) -> int | None:
+        """Mark the answer to a read or compare-and-set, and return the position of its step."""
+        wanted = operation.client, operation.op, operation.key, operation.output
+        for number, command, output, text in reversed(self.answers):
+            step = self.steps[number]
+            in_time = operation.start <= step.t <= (operation.end or 0)
+            if in_time and (command.client, command.op, command.key, output) == wanted:
+                marked = step.text.replace(text, f"{text} <== this answer shows the violation", 1)
+                self.steps[number] = dataclasses.replace(step, text=marked)
+                return number
+        return None
+
+    def heal(self, core: tuple[str, ...]) -> None:
+        self.add("", f"recovery begins: no more faults among {', '.join(core)}", fault=True)
+        self._is_healing = True
+        super().heal(core)
+        self._is_healing = False
+
+    def on_record(self, record: TraceRecord) -> None:
+        text = describe_fault(record)
+        if record.kind == "process.crash":
+            member = self.members.pop(record.node)
+            if member.durable < member.saves:
+                text += f"; its disk had confirmed {member.durable} of {member.saves} saves"
+            self.add(record.node, text, state=NodeState(DOWN), fault=True)
+        elif text and not (self._is_healing and record.kind == "network.heal"):
+            self.add(record.node, text, fault=True)
+
+    def on_boot(
+        self, host: Host, contents: Mapping[str, bytes], effects: list[effects.Effect]
+    ) -> None:
+        pass
+
+    def on_step(self, host: Host, given: effects.Input, effects: list[effects.Effect]) -> None:
+        pass
+
+    def on_crash(self, host: Host) -> None:
+        pass
+
+
+class _RecordedNode:
+    """One boot of a user's node."""
+
+    def __init__(self, make: MakeNode, setup: Setup, trial: _RecordedTrial) -> None:
+        self._name, self._trial = setup.name, trial
+        self.saves = self.durable = 0
+        self.expiries: dict[str, int] = {}
+        """For each timer that isn't running, the step in which it expired."""
+        self._timers: dict[str, str] = {}
+        self._requests: dict[int, tuple[Command, str]] = {}
+        self._variables: dict[str, str] = {}
+        self._state: NodeState | None = None
+        records = sum(map(len, setup.files.values()))
+        trial.add(self._name, f"boots, records on its disk: {records}", notable=True)
+        self._node = make(setup)
+        self.view = getattr(self._node, "view", None)
+        trial.members[self._name] = self
+
+    def step(self, given: Input, now: int) -> list[Effect]:
+        # the input is recorded first, so that a step that raises an exception is the last one
+        self._record_input(given)
+        requested = list(self._node.step(given, now) or ())
+        details = self._record_effects(requested)
+        before, self._variables = self._variables, _variables(self._node)
+        view = self.view() if self.view else None
+        # in a new term, a vote that is kept matters as much as one that changes
+        is_new_term = view and self._state and view.term != self._state.term
+        shown = {
+            name: value
+            for name, value in self._variables.items()
+            if before.get(name) != value or (is_new_term and "vot" in name.lower())
+        }
+        if shown:
+            details.append(f"now {_assignments(shown)}")
+        if isinstance(given, Timeout) and not requested:
+            text = f"{self._trial.steps[-1].text}, without any effect"
+            self._trial.amend(text=text, notable=True)
+        if view is not None and (state := self._state_of(view)) != self._state:
+            self._state = state
+            self._trial.amend(state=state)
+        self._trial.amend(details=tuple(details))
+        return requested
+
+    def summary(self) -> list[str]:
+        lines = [f"timer {name!r} {state}" for name, state in self._timers.items()][:MAX_ITEMS]
+        return [*lines, _assignments(self._variables)] if self._variables else lines
+
+    def _record_input(self, given: Input) -> None:
+        trial, member = self._trial, self._name
+        time = f"{trial.world.now / 1e9:.3f}s"
+        match given:
+            case Message(_, data):
+                number, _ = trial.messages.get(id(data), (None, b""))
+                trial.add(member, self._describe(data), received=number)
+            case Timeout(name):
+                self.expiries[name] = len(trial.steps)
+                role = f", as {self._state.role}," if self._state else ""
+                self._timers[name] = f"expired at {time}{role} and wasn't set again"
+                trial.add(member, f"timer {name!r} expires")
+            case Saved(count):
+                self.durable = count
+                trial.add(member, f"the disk confirms save {count}")
+            case Request():
+                text = _describe_command(given.command)
+                self._requests[given.id] = given.command, f"{text}, asked at {time}"
+                trial.add(member, f"request: {text}")
+            case Stop():
+                trial.add(member, "is asked to stop")
+            case Start():
+                pass  # part of the boot
+
+    def _record_effects(self, requested: list[Effect]) -> list[str]:
+        """Add messages and answers to the step, and describe the other effects."""
+        trial, details, sent, answers = self._trial, [], [], []
+        for position, effect in enumerate(requested):
+            match effect:
+                case Send(to, bytes(data), durable):
+                    number, copy = len(trial.messages), bytes(bytearray(data))
+                    if copy:  # all empty bytes are one object
+                        trial.messages[id(copy)] = number, copy
+                        requested[position] = replace(effect, data=copy)
+                    text = self._describe(data) + self._durability_note(durable)
+                    sent.append(Sent(number if copy else -1, to, text))
+                case Answer(request, output, durable):
+                    command, asked = self._requests.get(request, (None, "an unknown request"))
+                    text = (
+                        f"answers {output!r:.{MAX_TEXT}} to {asked}{self._durability_note(durable)}"
+                    )
+                    answers.append(text)
+                    if command is not None:
+                        number = len(trial.steps) - 1
+                        trial.answers.append(_RecordedAnswer(number, command, output, text))
+                case Save():
+                    self.saves += 1
+                    details.append(f"begins save {self.saves}")
+                case Timer(name, after):
+                    self._timers[name] = "is running"
+                    self.expiries.pop(name, None)
+                    details.append(f"sets timer {name!r} to {after} ms")
+                case NotLeader():
+                    details.append("refuses: not the leader")
+        step = trial.steps[-1]
+        text = "; ".join([step.text, *answers])
+        trial.amend(text=text, sent=tuple(sent), notable=step.notable or bool(answers))
+        return details
+
+    def _durability_note(self, durable: bool) -> str:
+        if self.durable == self.saves:
+            return ""
+        return f" ({'waits' if durable else 'does not wait'} for save {self.saves})"
+
+    def _state_of(self, view: View) -> NodeState:
+        # a view doesn't tell candidates from followers, but most nodes have a variable for it
+        words = (value.lower() for value in self._variables.values())
+        is_candidate = any("candidate" in value for value in words)
+        role = "leader" if view.leads else "candidate" if is_candidate else "follower"
+        log = tuple(term for term, _ in view.log)
+        return NodeState(role, view.term, log, view.committed, view.first - 1)
+
+    def _describe(self, data: bytes) -> str:
+        try:
+            text = str(getattr(self._node, "describe", describe_message)(data))
+        except Exception as error:  # a mistake in `describe` must not change the verdict
+            text = f"(describe raised {error!r}) {describe_message(data)}"
+        return text if len(text) <= MAX_TEXT else text[: MAX_TEXT - 1] + "…"
+
+
+def describe_message(data: bytes) -> str:
+    """Describe a message by its fields if it is a JSON object, else by its bytes."""
+    with suppress(ValueError, RecursionError):
+        fields = json.loads(data)
+        if isinstance(fields, dict):
+            kind = fields.pop("kind", None) or fields.pop("type", "")
+            values = {name: _describe_field(value) for name, value in fields.items()}
+            return f"{kind} {_assignments(values)}".strip()
+    return repr(data[:MAX_TEXT])
+
+
+def _describe_field(value: object) -> str:
+    if isinstance(value, list) and len(value) > 1:
+        return f"[{_short_repr.repr(value[0])} and {len(value) - 1} more]"
+    return _short_repr.repr(value)
+
+
+def _describe_command(command: Command) -> str:
+    value = "" if command.op == READ else f" {command.input!r}"
+    expected = f" if {command.expected!r}" if command.op == CAS else ""
+    return f"client {command.client}'s {command.op} {command.key}{value}{expected}"
+
+
+def _variables(node: object, depth: int = 1) -> dict[str, str]:
+    """Return the small public attributes of a node, and of the user's objects that it holds."""
+    found: dict[str, str] = {}
+    for name, value in getattr(node, "__dict__", {}).items():
+        if name.startswith("_"):
+            continue
+        if isinstance(value, Enum):
+            found[name] = value.name
+        elif isinstance(value, int | str | None):
+            found[name] = reprlib.repr(value)
+        elif isinstance(value, set | dict) and len(value) <= MAX_ITEMS:
+            found[name] = _short_repr.repr(value)
+        elif depth and not isinstance(value, Random | Registers):
+            inner = _variables(value, depth - 1)
+            found |= {f"{name}.{part}": text for part, text in inner.items()}
+    return found
+
+
+def _assignments(values: Mapping[str, str]) -> str:
+    return " ".join(f"{name}={value}" for name, value in values.items())

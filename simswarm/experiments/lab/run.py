@@ -1,0 +1,267 @@
+"""Runs one plan on a user's nodes, and returns its outcome.
+
+    phase A   clients work on registers, the plan's faults happen     `watching.py` looks
+    phase B   a connected core is healed, the rest stays bad          `recovery.py`
+    at last   the history is judged
+
+Verdicts are those of our own hunts (`held`, `violated`, `not recoverable`, `unknown`), and
+`unchecked`: only safety was promised, and no answered read followed an acknowledged write.
+
+Invariants:
+    I1. Equal plans give equal outcomes, digests included, if equal inputs lead to equal effects.
+    I2. A run is `held` only if a write was acknowledged and its register was read afterwards.
+
+Not here: many runs (`search.py`), hunts of our own Raft (`experiments/hunt/raft/run.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import Literal, get_args
+
+from simswarm.check.history import Operation
+from simswarm.experiments.hunt.raft.clients import check_linearizable
+from simswarm.experiments.hunt.raft.found import InvariantViolated
+from simswarm.experiments.hunt.raft.kv_state_machine import APPEND, CAS, READ, WRITE
+from simswarm.experiments.hunt.raft.nemesis import Nemesis
+from simswarm.experiments.hunt.raft.plan import Plan
+from simswarm.experiments.hunt.raft.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY, check_stable
+from simswarm.experiments.hunt.raft.run import HELD, LOSSY, NOT_RECOVERABLE, UNKNOWN, Outcome, Trial
+from simswarm.experiments.lab.adapter import NodeBooter
+from simswarm.experiments.lab.clients import LabClients
+from simswarm.experiments.lab.hangs import watch_steps
+from simswarm.experiments.lab.recovery import LIVENESS, LabRecovery
+from simswarm.experiments.lab.sharing import SharingChecker
+from simswarm.experiments.lab.vocabulary import MakeNode
+from simswarm.experiments.lab.watching import LabInspector, ViewChecker
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.model.config import Member, NodeConfig
+from simswarm.swarm.model.specs import NodeRole
+
+Promises = Literal["all", "safety"]
+"""With `safety`, a group may stop answering after a fault, but must never answer wrongly."""
+UNCHECKED = "unchecked"
+CLIENTS_TOLD_APART = 9
+"""Pieces end in `CLIENT.NUMBER `: with one digit for the client none is part of another."""
+
+
+def judge(history: Sequence[Operation], clients: int) -> bool:
+    """True if a history is known to be right; False: the search took too long.
+
+    Raises:
+        InvariantViolated: it is wrong.
+    """
+    for key in dict.fromkeys(operation.key for operation in history):
+        of_key = [one for one in history if one.key == key]
+        _fitting(of_key)
+        if clients <= CLIENTS_TOLD_APART:
+            _once(of_key)
+            _kept(of_key)
+    return check_linearizable(history)
+
+
+def _fitting(history: Sequence[Operation]) -> None:
+    for one in history:
+        if one.end is None:
+            continue
+        if one.op == CAS and not isinstance(one.output, bool):
+            raise InvariantViolated(
+                "answers",
+                f"a cas is answered by true or false, not {one.output!r} "
+                f"(client {one.client}, new value {one.input[1]!r})",
+                one,
+            )
+        if one.op == READ and not isinstance(one.output, str | None):
+            raise InvariantViolated(
+                "answers",
+                f"a read is answered by a text or None, not {one.output!r} "
+                f"(client {one.client} read {one.key})",
+                one,
+            )
+
+
+def _once(history: Sequence[Operation]) -> None:
+    pieces = [one for one in history if one.op == APPEND]
+    for read in _reads(history):
+        for piece in pieces:
+            if (read.output or "").count(piece.input) > 1:
+                message = f"client {read.client} read {read.output!r}: the append of "
+                message += f"{piece.input!r} took effect twice"
+                raise InvariantViolated("exactly once", message, read)
+
+
+def _kept(history: Sequence[Operation]) -> None:
+    reads = _reads(history)
+    for done in history:
+        if done.op not in (APPEND, WRITE) or done.end is None:
+            continue
+        for read in reads:
+            if read.start <= done.end or done.input in (read.output or ""):
+                continue
+            if not any(_may_hide(other, done, read) for other in history):
+                message = f"the {done.op} of {done.input!r} was acknowledged to client "
+                message += f"{done.client}, and is not in what was read later: {read.output!r}"
+                raise InvariantViolated("nothing acknowledged is lost", message, read)
+
+
+def _may_hide(other: Operation, done: Operation, read: Operation) -> bool:
+    """True if another operation may have overwritten one before a read."""
+    refused = other.op == CAS and other.end is not None and other.output is False
+    if other is done or other.op not in (WRITE, CAS) or refused:
+        return False
+    assert read.end is not None
+    return other.start <= read.end and (other.end is None or other.end >= done.start)
+
+
+def _reads(history: Sequence[Operation]) -> list[Operation]:
+    return [one for one in history if one.op == READ and one.end is not None]
+
+
+def _writes(history: Sequence[Operation]) -> list[Operation]:
+    return [one for one in history if one.op in (WRITE, APPEND) and one.end is not None]
+
+
+def _has_read_after_write(history: Sequence[Operation]) -> bool:
+    return any(
+        read.key == write.key and write.end is not None and read.start >= write.end
+        for write in _writes(history)
+        for read in _reads(history)
+    )
+
+
+STEPS_PER_MILLISECOND, STEPS_PER_TIMEOUT = 3, 1_200
+"""A member's allowance over a long run, whichever is more: a slow node may still tick often, and a
+fast one has to. A usual node takes a hundredth of it."""
+STABLE_TIMEOUTS = 8
+"""Maximum election timeouts for which a leader must last."""
+
+
+def play(
+    node: MakeNode, plan: Plan, *, keep_trace: bool = False, promises: Promises = "all"
+) -> Outcome:
+    """Run a plan on a user's nodes.
+
+    Args:
+        node: Makes a member from a `Setup`: usually your class.
+        plan: Who takes part and what happens; `hunt` draws many.
+        keep_trace: Keep the records of faults, for a story.
+        promises: `safety` doesn't require that the group recovers from a fault.
+
+    Raises:
+        InvalidSpec: the plan can't be played, or your node asks for what there is not.
+    """
+    plan.validate()
+    if promises not in get_args(Promises):
+        raise InvalidSpec(f"lab: promises is 'all' or 'safety', not {promises!r}")
+    return LabTrial(node, plan, promises).outcome(keep_trace=keep_trace)
+
+
+def _step_limit(plan: Plan) -> int:
+    """Return the number of steps after which a run counts as endless."""
+    long_run = (
+        plan.fault_phase + plan.longest_delay + 3 * RECOVERY_TIMEOUTS * plan.max_election_timeout
+    )
+    by_time = STEPS_PER_MILLISECOND * (long_run + STREAM_RECOVERY // MILLISECOND)
+    by_timeouts = STEPS_PER_TIMEOUT * long_run // plan.max_election_timeout
+    return plan.max_steps or max(by_time, by_timeouts) * plan.members
+
+
+def _has_faults(plan: Plan) -> bool:
+    return bool(plan.faults) or plan.network == LOSSY or 0 < plan.core < plan.members
+
+
+class LabTrial(Trial):
+    """One run."""
+
+    clients: LabClients
+
+    def __init__(self, node: MakeNode, plan: Plan, promises: Promises) -> None:
+        super().__init__(plan, NodeBooter(node, plan).boot)
+        self._promises = promises
+        self._is_stalled = False
+        """True if the group didn't recover, and hadn't promised to."""
+        self._writes_before_recovery = 0
+        world = self.world
+        self.watch = ViewChecker(world, _step_limit(plan))
+        self.inspector = LabInspector()
+        self.nemesis = Nemesis(world, plan, self.inspector)
+        world.observers.extend((self.watch, SharingChecker(), self.nemesis))
+        members = tuple(Member(n, name, name) for n, name in enumerate(plan.names, 1))
+        for name in plan.names:
+            world.add(NodeConfig(name, name, NodeRole.MANAGER, (), members))
+        self.clients = LabClients(world, plan, Entropy(plan.seed, "/clients"))
+
+    def play(self) -> str:
+        """Run the phase with faults, then the recovery of a majority; return the verdict."""
+        with watch_steps(lambda: self.world.steps):
+            verdict = self._run()
+        if not self._judge():
+            return UNKNOWN
+        if verdict == HELD and not _has_read_after_write(self.clients.history):
+            return UNCHECKED
+        return verdict
+
+    def _run(self) -> str:
+        plan = self.plan
+        self.run_fault_phase()
+        self._writes_before_recovery = len(_writes(self.clients.history))
+        core = self.core()
+        self.heal(core)
+        if not self.can_recover(core):
+            return NOT_RECOVERABLE
+        self.clients.reachable = core  # or a member that is cut off could serve in its place
+        recovery = LabRecovery(self.clients, self.watch, core)
+        with self._unless_safety_only():
+            recovery.serve_clients()
+            if self.watch.counters["views"]:
+                recovery.catch_up()
+        if plan.stable and self._promises == "all":
+            self.nemesis.drop_delayed_messages()
+            # without views nobody knows the leader
+            leads = self._leads if self.watch.counters["views"] else lambda: ("", 0)
+            check_stable(
+                self.world, leads, STABLE_TIMEOUTS * plan.max_election_timeout * MILLISECOND
+            )
+        return HELD
+
+    def heal(self, core: tuple[str, ...]) -> None:
+        """End the faults of the members that have to recover."""
+        self.nemesis.heal_core(core)
+
+    @contextmanager
+    def _unless_safety_only(self) -> Iterator[None]:
+        """Ignore a lack of progress after a fault, if only safety is promised."""
+        try:
+            yield
+        except InvariantViolated as violation:
+            may_stall = self._promises == "safety" and _has_faults(self.plan)
+            if not may_stall or violation.invariant not in LIVENESS:
+                raise
+            self._is_stalled = True
+
+    def counters(self) -> dict[str, int]:
+        """Counts for `Outcome.counters`."""
+        history, seen = self.clients.history, self.watch.counters
+        shows_raft = seen["elections"] and seen["commits"]
+        return {
+            **seen,
+            **self.nemesis.fired,
+            "faults": sum(self.nemesis.fired.values()),
+            "leader changes": max(0, seen["elections"] - 1),
+            "operations": len(history),
+            "answers": sum(operation.end is not None for operation in history),
+            "writes before the recovery": self._writes_before_recovery,
+            "stalled runs": int(self._is_stalled),
+            "runs that served without a view": int(bool(_writes(history)) and not shows_raft),
+        }
+
+    def _judge(self) -> bool:
+        self.clients.give_up()
+        return judge(self.clients.history, self.plan.clients)
+
+    def _leads(self) -> tuple[str, int]:
+        name = self.inspector.leader(self.world)
+        return name, self.watch.term_of(name)

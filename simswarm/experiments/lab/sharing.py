@@ -1,0 +1,74 @@
+"""Finds members that share memory or files, such as an attribute of their class.
+
+A member can learn a value only from a client, from another member's message, or from its own disk.
+The check doesn't read messages or records: it supposes that each holds all that its author knew.
+
+Invariants:
+    I1. A node whose members share nothing never violates this check.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+
+from simswarm.experiments.hunt.raft.found import InvariantViolated
+from simswarm.experiments.hunt.raft.kv_state_machine import (
+    Done,
+    decode_answer,
+    decode_command,
+    entry_data,
+)
+from simswarm.swarm.base.effects import Call, Deliver, Effect, Input, Reply, Write
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.worlds.sim.driver import Host
+
+
+class SharingChecker:
+    """Follows the values that each member may know, and compares them with its answers."""
+
+    def __init__(self) -> None:
+        self._bits: dict[str, int] = {}
+        """One bit for each value that a client has sent; a sum of bits is a set of values."""
+        self._in_memory: defaultdict[str, int] = defaultdict(int)
+        self._on_disk: defaultdict[str, int] = defaultdict(int)
+        self._ever: defaultdict[str, int] = defaultdict(int)
+        """The values of all boots of a member: its messages may arrive after it has crashed."""
+
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
+        """Forget the values that a member hasn't saved."""
+        self._in_memory[host.name] = self._on_disk[host.name]
+
+    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
+        """Add the values of a step's input, and check its answers.
+
+        Raises:
+            InvariantViolated: an answer has a value that the member can't know.
+        """
+        name = host.name
+        if isinstance(given, Deliver):
+            self._in_memory[name] |= self._ever[given.source]
+        elif isinstance(given, Call) and (value := decode_command(entry_data(given.frame)).input):
+            self._in_memory[name] |= self._bits.setdefault(value, 1 << len(self._bits))
+        self._ever[name] |= self._in_memory[name]
+        for effect in effects:
+            if isinstance(effect, Write):
+                self._on_disk[name] = self._in_memory[name]
+            elif isinstance(effect, Reply):
+                self._check(name, effect.frame)
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Do nothing."""
+
+    def on_crash(self, host: Host) -> None:
+        """Do nothing."""
+
+    def _check(self, name: str, frame: bytes) -> None:
+        match decode_answer(frame):
+            case Done(str(output)):
+                # a register ends with the value of the last command that has changed it
+                last = sum(bit for value, bit in self._bits.items() if output.endswith(value))
+                if last and not last & self._in_memory[name]:
+                    message = f"{name} answers {output!r:.200}, which no request, message or saved "
+                    message += "record can have told it; look for state in a class, module or file"
+                    raise InvariantViolated("members share no state", message)

@@ -1,0 +1,5 @@
+"""Runs one scenario with many seeds and parameters; interrupted work can be resumed.
+
+`job` (a few runs in a worker process, and the figures taken from each), `sweep` (all runs and their
+summary), `sensitivity` (the inputs on which verdicts depend).
+"""

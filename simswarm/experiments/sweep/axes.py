@@ -1,0 +1,63 @@
+"""The unit and the limit of a sweep's measure, for the axis of its distribution."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from simswarm.runner.expectations.checks import is_held
+from simswarm.scenario.model import Scenario, expect
+from simswarm.swarm.base.time import Duration
+
+_COUNTS = {
+    "leader_changes": "changes of leader",
+    "term": "last term",
+    "tasks": "tasks in the store",
+}
+
+
+class Axis(NamedTuple):
+    """The title of an axis, and the limit that the expectation sets, in the same unit."""
+
+    title: str
+    limit: float | None = None
+
+
+def axis_of(scenario: Scenario, measure: str) -> Axis:
+    """Return the axis of a measure: a count, or the name or kind of an expectation."""
+    if measure in _COUNTS:
+        return Axis(_COUNTS[measure])
+    names = expect.expectation_names(scenario.expect)
+    expectations = {expectation.kind: expectation for expectation in reversed(scenario.expect)}
+    expectations |= zip(names, scenario.expect, strict=True)
+    check = expectations[measure].check if measure in expectations else None
+    match check:
+        case expect.Availability():
+            return _availability(check)
+        case expect.Raft(leader_changes=None):
+            return Axis("committed entries lost", check.committed_lost)
+        case expect.Raft():
+            return Axis("changes of leader", check.leader_changes)
+        case expect.Running() | expect.Spread() | expect.Placement() if is_held(check):
+            return Axis(f"tasks in '{measure}' at the worst moment")
+        case expect.Reached() | expect.Eventually():
+            return Axis(f"seconds until '{measure}' holds", _seconds(check.within))
+        case _:
+            return Axis(measure)
+
+
+def _availability(check: expect.Availability) -> Axis:
+    """Return the axis of the last limit that the checker evaluates, which is the one measured."""
+    if check.latency is not None and check.latency.limits:
+        percent, limit = max(check.latency.limits.items())
+        return Axis(f"p{percent} of latencies in seconds", _seconds(limit))
+    if check.failed_requests is not None:
+        return Axis("failed requests", check.failed_requests)
+    if check.broken_connections is not None:
+        return Axis("broken connections", check.broken_connections)
+    if check.min is not None:
+        return Axis("lowest share of running tasks in %", check.min / 1e4)
+    return Axis("longest downtime in seconds", _seconds(check.max_downtime))
+
+
+def _seconds(duration: Duration | None) -> float | None:
+    return None if duration is None else duration / 1e9

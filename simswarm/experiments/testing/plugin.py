@@ -1,0 +1,211 @@
+"""The pytest plugin: fixtures for swarms, `*.swarm.yaml` files as tests, and reports of failures.
+
+    fixture `swarm`            a swarm for this test, configured by the marker
+    fixture `new_swarm`        creates swarms: for tests that need several, and for `@given`
+    fixture `simswarm_seed`    the seed of this test
+    marker `simswarm`          managers=5, workers=2, …; seed=7 or seeds=range(20)
+    --simswarm-seed N          this seed for every swarm
+    --simswarm-runs DIR        the folder for failed runs
+    --simswarm-save            failed, all or none
+
+Invariants:
+    I1. Only pytest is imported until a test needs a swarm or a scenario file is found.
+    I2. A test fails if its swarm violates an invariant, whatever the test asserts.
+
+Not here: what is saved of a failed test (`failures.py`), scenario files (`items.py`).
+"""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from collections.abc import Callable, Generator
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+if TYPE_CHECKING:
+    from simswarm.experiments.testing.items import ScenarioFile
+    from simswarm.experiments.testing.recorded import RecordedCluster
+
+SUFFIX = ".swarm.yaml"
+SECTION = "simswarm"
+FAILURES = "simswarm.experiments.testing.failures"
+MARKER = (
+    "simswarm(managers=3, workers=3, seed=1, seeds=None, **cluster): the swarm of the fixture "
+    "`swarm`: whatever simswarm.Cluster takes; seeds: one test for each"
+)
+_SEED_ARGUMENTS = ("seed", "seeds")
+"""Arguments of the marker that are not settings of the cluster."""
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add the command line options."""
+    group = parser.getgroup("simswarm")
+    group.addoption("--simswarm-seed", type=int, default=None, help="seed of every swarm")
+    group.addoption(
+        "--simswarm-runs",
+        metavar="DIR",
+        default=".simswarm/failures",
+        help="where runs are kept (default: %(default)s)",
+    )
+    group.addoption(
+        "--simswarm-save",
+        choices=("failed", "all", "none"),
+        default="failed",
+        help="which runs of tests are kept",
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Register the marker."""
+    config.addinivalue_line("markers", MARKER)
+
+
+# ── scenario files ───────────────────────────────────────────────────────────────────────────
+
+
+def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> ScenarioFile | None:
+    """Collect scenario files as tests."""
+    if not file_path.name.endswith(SUFFIX):
+        return None
+    from simswarm.experiments.testing.items import ScenarioFile
+
+    return ScenarioFile.from_parent(parent, path=file_path)
+
+
+# ── fixtures ─────────────────────────────────────────────────────────────────────────────────
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Generate one test for each of the marker's seeds."""
+    if "simswarm_seed" not in metafunc.fixturenames:
+        return
+    seeds = _marked(metafunc.definition).get("seeds")
+    forced_seed = metafunc.config.getoption("simswarm_seed")
+    if seeds is not None and forced_seed is None:
+        chosen = range(seeds) if isinstance(seeds, int) else list(seeds)
+        metafunc.parametrize("simswarm_seed", chosen, ids=[f"seed{seed}" for seed in chosen])
+
+
+def _marked(node: pytest.Item) -> dict[str, Any]:
+    """Return the arguments of a test's markers; the nearest marker wins."""
+    arguments: dict[str, Any] = {}
+    for marker in reversed(list(node.iter_markers("simswarm"))):
+        if marker.args:
+            raise pytest.UsageError(f"{node.nodeid}: the marker simswarm takes names: managers=5")
+        arguments.update(marker.kwargs)
+    return arguments
+
+
+@pytest.fixture
+def simswarm_seed(request: pytest.FixtureRequest) -> int:
+    """The seed of this test: from the option, else from the marker, else 1."""
+    forced_seed: int | None = request.config.getoption("simswarm_seed")
+    return int(_marked(request.node).get("seed", 1)) if forced_seed is None else forced_seed
+
+
+@pytest.fixture(scope="session")
+def new_swarm(pytestconfig: pytest.Config) -> Callable[..., RecordedCluster]:
+    """Creates swarms: `new_swarm(managers=5, workers=0, seed=3)`, like `simswarm.Cluster`."""
+    forced_seed: int | None = pytestconfig.getoption("simswarm_seed")
+
+    def make(*args: Any, **settings: Any) -> RecordedCluster:
+        from simswarm.experiments.testing.failures import save_if_test_fails
+        from simswarm.experiments.testing.recorded import RecordedCluster
+
+        if forced_seed is not None:
+            settings["seed"] = forced_seed
+            args = args[:2]
+        made = RecordedCluster(*args, **settings)
+        save_if_test_fails(made)
+        return made
+
+    return make
+
+
+@pytest.fixture
+def swarm(
+    request: pytest.FixtureRequest,
+    simswarm_seed: int,
+    new_swarm: Callable[..., RecordedCluster],
+) -> RecordedCluster:
+    """A running swarm that the test controls, configured by the marker `simswarm`."""
+    settings = {
+        name: value for name, value in _marked(request.node).items() if name not in _SEED_ARGUMENTS
+    }
+    return new_swarm(seed=simswarm_seed, **settings)
+
+
+# ── failures ─────────────────────────────────────────────────────────────────────────────────
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(
+    item: pytest.Item, nextitem: pytest.Item | None
+) -> Generator[None, object, object]:
+    """Forget the runs of the previous test."""
+    if FAILURES in sys.modules:
+        sys.modules[FAILURES].forget()
+    return (yield)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+    """Fail the test if its swarm has violated an invariant."""
+    yield
+    source = _remembered()
+    broken = getattr(source, "violations", ())
+    if broken:
+        text = "\n".join(f"{name}: {violation}" for name, violation in broken)
+        pytest.fail(f"the swarm violated an invariant\n{text}", pytrace=False)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(
+    item: pytest.Item, call: pytest.CallInfo[None]
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Save the run of a failed test and add the commands to its report."""
+    report = yield
+    if call.when != "call" or item.config.getoption("simswarm_save") == "none":
+        return report
+    failed = call.excinfo is not None and not report.skipped
+    if not failed and item.config.getoption("simswarm_save") != "all":
+        return report
+    lines = getattr(item, "report_lines", _report_lines)(item)
+    if lines and failed:
+        report.sections.append((SECTION, "\n".join(lines)))
+    return report
+
+
+def _remembered() -> Any:
+    return sys.modules[FAILURES].remembered() if FAILURES in sys.modules else None
+
+
+def _report_lines(item: pytest.Item) -> list[str]:
+    source = _remembered()
+    if source is None:
+        return []
+    from simswarm.experiments.testing.failures import runs_folder, save_run
+
+    command = f"pytest {shlex.quote(item.nodeid)}"
+    seed = item.config.getoption("simswarm_seed")
+    if seed is not None:
+        command += f" --simswarm-seed={seed}"
+    try:
+        return save_run(source, runs_folder(item.config), item.name, command).lines()
+    except OSError as error:
+        return [f"the run can't be saved: {error}"]
+
+
+def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
+    """Print how many failed runs were saved, and where."""
+    failed = terminalreporter.stats.get("failed", ())
+    texts = [text for report in failed for name, text in report.sections if name == SECTION]
+    kept = sum("simswarm replay" in text for text in texts)
+    if kept:
+        from simswarm.experiments.testing.failures import runs_folder
+
+        runs = f"{kept} failed run{'' if kept == 1 else 's'}"
+        terminalreporter.write_line(f"simswarm: {runs} saved in {runs_folder(config)}")

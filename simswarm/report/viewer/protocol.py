@@ -1,0 +1,115 @@
+"""The protocol page: a column for each node, a row for each step, an arrow for each message."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
+from itertools import groupby
+
+from simswarm.report.viewer.page import Heading, Page, make_page
+from simswarm.report.viewer.steps import NodeState, Step, key_steps, state_changes
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.time import Instant
+
+MAX_STEPS = 20_000
+"""A page has at most this many steps, those around the step at which it opens."""
+MAX_DETAILS = 12
+PLAIN_STEPS = 40
+"""Number of steps that are listed where scripts are off."""
+
+
+def protocol_page(
+    heading: Heading,
+    nodes: Sequence[str],
+    steps: Sequence[Step],
+    *,
+    between: tuple[Instant, Instant] | None = None,
+    at: Instant | None = None,
+    at_step: int | None = None,
+) -> Page:
+    """Return the page of a run's steps.
+
+    Args:
+        heading: The top of the page.
+        nodes: The names of the columns.
+        steps: All steps of the run, in order of time.
+        between: Show only the steps in this window; they keep their numbers.
+        at: Open at the last step up to this time. By default a failed run opens at its last step,
+            any other run at its first.
+        at_step: Open at the step with this position instead.
+
+    Raises:
+        InvalidSpec: there is no step in the window.
+    """
+    steps = steps or [Step(0, "", "no node has taken a step", fault=True)]
+    times = [step.t for step in steps]
+    window = range(len(steps))
+    if between is not None:
+        window = range(bisect_left(times, between[0]), bisect_right(times, between[1]))
+        if not window:
+            start, end, last = (f"{t / 1e9:g} s" for t in (*between, times[-1]))
+            raise InvalidSpec(f"there is no step between {start} and {end}; the last is at {last}")
+    opening = window[-1] if heading.verdict == "fail" else window[0]
+    if at_step is None and at is not None:
+        at_step = bisect_right(times, at) - 1
+    if at_step is not None:
+        opening = min(max(at_step, window[0]), window[-1])
+    first = max(window.start, min(opening - MAX_STEPS // 2, window.stop - MAX_STEPS))
+    shown = range(first, min(window.stop, first + MAX_STEPS))
+    changes, unfolded = state_changes(steps), key_steps(steps)
+    initial = {step.node: step.state for step in steps[:first] if step.state}
+    data = {
+        "page": "protocol",
+        "nodes": list(nodes),
+        "initial": [_state(initial[node]) if node in initial else None for node in nodes],
+        "first": first,
+        "opening": opening,
+        "omitted": len(window) - len(shown),
+        "steps": _rows(steps, shown, changes, set(unfolded)),
+    }
+    plain = [
+        f"{times[number] / 1e9:.4f} s {steps[number].node}: {steps[number].text}. {changes[number]}"
+        for number in unfolded
+        if number in shown
+    ]
+    return make_page([heading], data, plain[-PLAIN_STEPS:])
+
+
+def _rows(
+    steps: Sequence[Step], shown: range, changes: Sequence[str], unfolded: set[int]
+) -> list[dict[str, object]]:
+    """Return the steps for the script, without their empty fields."""
+    senders = {sent.id: number for number, step in enumerate(steps) for sent in step.sent}
+    receivers: dict[int | None, int] = {}
+    for number, step in enumerate(steps):
+        receivers.setdefault(step.received, number)
+    rows = []
+    for number in shown:
+        step, change = steps[number], changes[number]
+        optional: dict[str, object] = {
+            "change": change,
+            "state": step.state and (change or step.fault) and _state(step.state),
+            "fault": step.fault,
+            "details": step.details[:MAX_DETAILS],
+            "key": number in unfolded,
+            "sent": [
+                [sent.target, sent.text, receivers.get(sent.id), sent.dropped] for sent in step.sent
+            ],
+        }
+        if step.received in senders:
+            origin = senders[step.received]
+            optional["origin"] = [origin, steps[origin].node, steps[origin].t / 1e9]
+            optional["duplicate"] = receivers[step.received] != number
+        row: dict[str, object] = {"t": step.t / 1e9, "node": step.node, "text": step.text}
+        rows.append(row | {name: value for name, value in optional.items() if value})
+    return rows
+
+
+def _state(state: NodeState) -> dict[str, object]:
+    return {
+        "role": state.role,
+        "term": state.term,
+        "commit": state.commit,
+        "compacted": state.compacted,
+        "log": [[term, len(list(entries))] for term, entries in groupby(state.log)],
+    }

@@ -1,0 +1,154 @@
+"""Reads the steps of simswarm's own Raft from a full trace.
+
+A step consists of the records of one member at one instant; each delivered message starts a new
+one. Steps that neither touch a Raft message nor change the member leave no record.
+"""
+
+from __future__ import annotations
+
+from bisect import insort
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from simswarm.report.story import SENTENCES, crash_words, one_line
+from simswarm.report.viewer.page import Page
+from simswarm.report.viewer.protocol import protocol_page
+from simswarm.report.viewer.recording import Recording
+from simswarm.report.viewer.steps import DOWN, NodeState, Sent, Step
+from simswarm.report.viewer.tracks import natural_order
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace import TraceRecord
+
+_INPUTS = {
+    "TimerFired": "handles a timer",
+    "Written": "finishes a write to its disk",
+    "Deliver": "reads a message",
+    "Call": "handles a client's request",
+}
+_VOTES = ("RequestVote", "RequestVoteReply", "PreVote", "PreVoteReply")
+"""Messages that are never folded: a refused vote changes nothing, and explains much."""
+
+
+def raft_page(
+    run: Recording, *, between: tuple[Instant, Instant] | None = None, at: Instant | None = None
+) -> Page:
+    """Return the protocol page of a run's managers; it opens at `at` or at the first failure.
+
+    Raises:
+        InvalidSpec: the trace isn't full, or there is no step in the window.
+    """
+    if not run.has_raft_steps:
+        hint = "it needs a manager, and set={'x-trace': 'full'}"
+        raise InvalidSpec(f"the trace of this run has no steps of Raft: {hint}")
+    steps = raft_steps(run.records)
+    nodes = sorted({step.node for step in steps if step.node}, key=natural_order)
+    heading, failure = run.heading(), run.first_failure
+    if failure is not None and all(step.t != failure for step in steps):
+        insort(steps, Step(failure, "", heading.summary, fault=True), key=lambda step: step.t)
+    opening = failure if at is None else at
+    return protocol_page(heading, nodes, steps, between=between or (0, run.end), at=opening)
+
+
+def raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
+    """Return the steps of all Raft members, and the faults between them."""
+    states = {record.node: NodeState(DOWN) for record in records if record.kind == "raft.log"}
+    dropped = {
+        record.get("id"): record.get("why") for record in records if record.kind == "net.dropped"
+    }
+    steps = []
+    for group in _groups(
+        [record for record in records if record.node in states or not record.node]
+    ):
+        first, node = group[0], group[0].node
+        if text := describe_fault(first):
+            state = None
+            if first.kind in ("process.crash", "node.manager", "node.left"):
+                state = states[node] = replace(states[node], role=DOWN)
+            steps.append(Step(first.t, node, text, state, fault=True))
+            continue
+        if first.kind == "client.answer":
+            request = f"client {first.get('client')}: {first.get('request')}"
+            answer = one_line(first.get("output"))
+            steps.append(Step(first.t, node, f"answers {request} → {answer}", notable=True))
+            continue
+        before = states[node]
+        for record in group:
+            states[node] = _apply(states[node], record)
+        after = states[node]
+        sends = [record for record in group if record.kind == "net.sent"]
+        sent = tuple(
+            Sent(send.get("id"), send.get("target"), _text(send), dropped.get(send.get("id"), ""))
+            for send in sends
+        )
+        received = first.get("id") if first.kind == "net.delivered" else None
+        text = _text(first) if first.kind == "net.delivered" else _cause(before, after, group)
+        notable = any(record.get("message") in _VOTES for record in group)
+        state = None if after is before else after
+        steps.append(Step(first.t, node, text, state, received, sent, notable=notable))
+    return steps
+
+
+def _groups(records: Sequence[TraceRecord]) -> Iterator[list[TraceRecord]]:
+    """Yield the records of each step, and each fault and answer alone."""
+    group: list[TraceRecord] = []
+    for record in records:
+        is_message = record.kind in ("net.sent", "net.delivered") and record.get("summary")
+        stands_alone = record.kind == "client.answer" or bool(describe_fault(record))
+        if not (is_message or stands_alone or record.kind == "raft.log"):
+            continue
+        starts_step = stands_alone or record.kind == "net.delivered"
+        if group and (starts_step or (record.t, record.node) != (group[0].t, group[0].node)):
+            yield group
+            group = []
+        if stands_alone:
+            yield [record]
+        else:
+            group.append(record)
+    if group:
+        yield group
+
+
+def describe_fault(record: TraceRecord) -> str:
+    """Describe a fault or the end of a member; empty for other records."""
+    match record.kind:
+        case "process.crash":
+            return crash_words(record)
+        case "node.manager" if record.get("action") == "stop":
+            return f"{record.node} is no manager any more"
+        case "network.reset":
+            return f"connections are reset: {' '.join(record.get('targets', ()))}"
+        case kind if kind.startswith(
+            ("process.", "network.", "switch.", "disk.", "clock.", "node.left")
+        ):
+            return SENTENCES[kind](record) if kind in SENTENCES else ""
+        case _:
+            return ""
+
+
+def _apply(state: NodeState, record: TraceRecord) -> NodeState:
+    if record.kind != "raft.log":
+        return state
+    compacted = record.get("compacted")
+    kept = state.log[compacted - state.compacted :][: record.get("from") - 1 - compacted]
+    log = (*kept, *record.get("terms"))
+    return NodeState(record.get("role"), record.get("term"), log, record.get("commit"), compacted)
+
+
+def _text(message: TraceRecord) -> str:
+    return f"{message.get('message')}: {message.get('summary')}"
+
+
+def _cause(before: NodeState, after: NodeState, group: Sequence[TraceRecord]) -> str:
+    """Name a step in which no Raft message arrived."""
+    inputs = [record.get("input") for record in group if record.kind == "raft.log"]
+    if not inputs:
+        return f"sends {', '.join(dict.fromkeys(record.get('message') for record in group))}"
+    if before.role == DOWN:
+        return "boots"
+    has_new_role = (after.role, after.term) != (before.role, before.term)
+    if inputs[0] == "TimerFired" and has_new_role:
+        return "reaches its election timeout"
+    if not has_new_role and after.role == "leader" and after.last_index > before.last_index:
+        return "takes a proposal"
+    return _INPUTS.get(inputs[0], f"handles {inputs[0]}")

@@ -1,0 +1,96 @@
+"""A run as pages need it, whether it comes from memory or from a bundle."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from math import inf
+from typing import Any
+
+from simswarm.report.viewer.page import Check, Heading
+from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.words import plural
+
+
+@dataclass(frozen=True)
+class Recording:
+    """The scenario, result and trace of a run, and the command that repeats it."""
+
+    scenario: Scenario
+    result: Mapping[str, Any]
+    records: Sequence[TraceRecord]
+    command: str = ""
+
+    @property
+    def end(self) -> Instant:
+        """The end of the run, or its last record if it was aborted."""
+        if "simulated_seconds" in self.result:
+            return round(float(self.result["simulated_seconds"]) * 1e9)
+        return max(self.records[-1].t, 0) if self.records else 0
+
+    @property
+    def has_raft_steps(self) -> bool:
+        """True if the trace has the messages and logs that a protocol page shows."""
+        return any(record.kind == "raft.log" for record in self.records)
+
+    @property
+    def first_failure(self) -> Instant | None:
+        """The time at which the first expectation or invariant failed."""
+        failed = [check.at for check in self._checks() if check.verdict == "fail"]
+        return min((round(at * 1e9) for at in failed if at is not None), default=None)
+
+    def heading(self) -> Heading:
+        """Return the top of the run's page."""
+        result, scenario, checks = self.result, self.scenario, self._checks()
+        model = result.get("model", {})
+        traffic = [
+            f"{flow['failed']:,} of {plural(flow['requests'], 'request')} to {flow['to']} failed"
+            for flow in result.get("traffic", ())
+        ]
+        guesses = [f"Assumed: {guess}" for guess in model.get("guessed_inputs", ())]
+        return Heading(
+            scenario.name,
+            title=scenario.title,
+            verdict=result.get("verdict") or "",
+            summary=self._summary(checks),
+            command=self.command,
+            not_modelled=model.get("not_modelled", ()),
+            question=scenario.question,
+            look_for=scenario.look_for,
+            checks=checks,
+            notes=[*traffic, *result.get("warnings", ()), *guesses],
+        )
+
+    def _checks(self) -> list[Check]:
+        checks = []
+        for invariant in self.result.get("invariants", ()):
+            name = invariant["name"]
+            checks += [
+                Check("fail", f"{name}: {violation['message']}", violation["at"])
+                for violation in invariant["violations"]
+            ]
+            if invariant.get("stopped"):
+                checks.append(Check("undecided", f"{name}: {invariant['stopped']}"))
+        return checks + [
+            Check(outcome["verdict"], f"{outcome['name']}: {outcome['message']}", outcome["at"])
+            for outcome in self.result.get("expectations", ())
+        ]
+
+    def _summary(self, checks: Sequence[Check]) -> str:
+        result = self.result
+        if result.get("verdict") == "pass":
+            expected = f"{plural(len(checks), 'expectation')} and " if checks else ""
+            checked = sum(bool(invariant["checked"]) for invariant in result["invariants"])
+            held = f"{expected}{plural(checked, 'invariant')} held"
+            return f"{held} with seed {result['seed']}: an example, not a probability"
+        by_time = sorted(checks, key=lambda check: inf if check.at is None else check.at)
+        reasons = [check.text for check in by_time if check.verdict == result.get("verdict")]
+        if reasons:
+            return reasons[0] + (f" (and {len(reasons) - 1} more)" if reasons[1:] else "")
+        return str(
+            result.get("error")
+            or result.get("live", {}).get("undecided")
+            or result.get("hunt", {}).get("verdict", "")
+        )

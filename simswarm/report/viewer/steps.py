@@ -1,0 +1,129 @@
+"""The steps of a protocol, independent of its implementation: the input of a protocol page.
+
+The lab fills them from a student's nodes, `raft_trace.py` from the trace of simswarm's own Raft.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from simswarm.swarm.base.time import Instant
+
+DOWN = "down"
+"""The role of a node between its crash and its restart."""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeState:
+    """A node's role, term and log."""
+
+    role: str
+    term: int = 0
+    log: tuple[int, ...] = ()
+    """The term of each entry after `compacted`."""
+    commit: int = 0
+    compacted: int = 0
+    """The last index that a snapshot has replaced."""
+
+    @property
+    def last_index(self) -> int:
+        return self.compacted + len(self.log)
+
+
+@dataclass(frozen=True, slots=True)
+class Sent:
+    """A message. Its `id` is unique within the run."""
+
+    id: int
+    target: str
+    text: str
+    dropped: str = ""
+    """The reason why the network dropped it, if that is known."""
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One node's reaction to one input, or a fault."""
+
+    t: Instant
+    node: str
+    """Empty for a fault of the network."""
+    text: str
+    """The input: the text of a message, `election timeout`, `m1 loses power`."""
+    state: NodeState | None = None
+    """The node's state after the step; None if it is unchanged or unknown."""
+    received: int | None = None
+    """The id of the message that the node received."""
+    sent: tuple[Sent, ...] = ()
+    fault: bool = False
+    notable: bool = False
+    """Show the step even if it changes no state, such as an answer to a client."""
+    details: tuple[str, ...] = ()
+    """The step's saves, timers and changed variables, if they are known."""
+
+
+def state_changes(steps: Sequence[Step]) -> list[str]:
+    """Describe for each step how it changed its node; empty if it didn't."""
+    states: dict[str, NodeState] = {}
+    changes = []
+    for step in steps:
+        before = states.get(step.node, NodeState(DOWN))
+        after = states[step.node] = step.state or before
+        changes.append("" if after.role == DOWN else _describe_change(before, after))
+    return changes
+
+
+def key_steps(steps: Sequence[Step]) -> list[int]:
+    """Return the positions of the steps that aren't folded.
+
+    These are faults, notable steps, changes of state, the last step, and the steps that sent the
+    messages which they received. If no node shows its state, nothing is folded.
+    """
+    if all(step.state is None or step.fault for step in steps):
+        return list(range(len(steps)))
+    senders = {sent.id: number for number, step in enumerate(steps) for sent in step.sent}
+    chosen = set()
+    for number, (step, change) in enumerate(zip(steps, state_changes(steps), strict=True)):
+        if change or step.fault or step.notable or number == len(steps) - 1:
+            chosen.add(number)
+            if step.received in senders:
+                chosen.add(senders[step.received])
+    return sorted(chosen)
+
+
+def _describe_change(before: NodeState, after: NodeState) -> str:
+    if before.role == DOWN:
+        log = f"entries up to {after.last_index}" if after.last_index else "an empty log"
+        return f"starts as {after.role} in term {after.term} with {log}"
+    parts = []
+    if before.role != after.role:
+        parts.append(f"becomes {after.role} in term {after.term}")
+    elif before.term != after.term:
+        parts.append(f"enters term {after.term}")
+    if after.compacted > before.compacted:
+        parts.append(f"has a snapshot up to {after.compacted}")
+    if before.log is not after.log:
+        kept = _last_common_index(before, after)
+        if kept < before.last_index:
+            parts.append(f"deletes {_entries(kept + 1, before.last_index)}")
+        if kept < after.last_index:
+            parts.append(f"appends {_entries(kept + 1, after.last_index)}")
+    if after.commit > before.commit:
+        parts.append(f"commits up to {after.commit}")
+    elif after.commit < before.commit:
+        parts.append(f"lowers its commit index from {before.commit} to {after.commit}")
+    return ", ".join(parts)
+
+
+def _last_common_index(before: NodeState, after: NodeState) -> int:
+    start = max(before.compacted, after.compacted)
+    old, new = before.log[start - before.compacted :], after.log[start - after.compacted :]
+    length = min(len(old), len(new))
+    if old[:length] == new[:length]:
+        return start + length
+    return start + next(offset for offset in range(length) if old[offset] != new[offset])
+
+
+def _entries(first: int, last: int) -> str:
+    return f"entry {first}" if first == last else f"entries {first}–{last}"

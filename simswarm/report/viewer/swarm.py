@@ -1,0 +1,166 @@
+"""The swarm page: the leader, the stored state and the running containers, at any moment."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import accumulate, zip_longest
+from typing import Any
+
+from simswarm.report.story import Line, Story
+from simswarm.report.viewer.page import Page, make_page
+from simswarm.report.viewer.recording import Recording
+from simswarm.report.viewer.tracks import Status, Track, Tracks, milliseconds, natural_order
+from simswarm.scenario.grammar.targets import write_target
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.time import Instant
+from simswarm.worlds.sim.recorder import FULL_ONLY
+
+MAX_POINTS = 1_000
+"""Failed requests are counted in at most this many intervals."""
+
+
+def swarm_page(
+    run: Recording,
+    other: Recording | None = None,
+    *,
+    at: Instant | None = None,
+    predict: bool = False,
+) -> Page:
+    """Return the page of one run, or of two side by side.
+
+    Args:
+        run: The run.
+        other: A run to compare it with.
+        at: The moment at which the page opens. By default that is where two runs diverge, the
+            first failure of one run, or the start.
+        predict: Hide the verdict and everything after the selected moment.
+
+    Raises:
+        InvalidSpec: `at` is after the end.
+    """
+    runs = [run] if other is None else [run, other]
+    end = max(recording.end for recording in runs)
+    if at is not None and at > end:
+        raise InvalidSpec(f"there is no moment {at / 1e9:g} s: the run ends at {end / 1e9:g} s")
+    headings = [recording.heading() for recording in runs]
+    divergence = None if other is None else _first_difference(run, other)
+    if other is not None:
+        headings = [
+            replace(heading, name=f"{letter}: {heading.name}", question="", look_for="")
+            for letter, heading in zip("AB", headings, strict=True)
+        ]
+        if headings[0].not_modelled and headings[0].not_modelled == headings[1].not_modelled:
+            headings[1] = replace(headings[1], not_modelled=["the same as in A"])
+    if at is None and not predict:
+        at = _first_failure(run) if other is None else divergence
+    stories = [_story(recording) for recording in runs]
+    data = {
+        "page": "swarm",
+        "opening": milliseconds(at or 0),
+        "predict": predict,
+        "parting": None if divergence is None else milliseconds(divergence),
+        "runs": list(map(_run_data, runs, stories)),
+    }
+    plain = [f"{line.t / 1e9:.1f} s {line.text}" for story in stories for line in story]
+    return make_page(headings, data, () if predict else plain)
+
+
+def _first_difference(*runs: Recording) -> Instant | None:
+    """Return the time of the first record that differs, whatever the levels of the traces."""
+    traces = [(record for record in run.records if record.kind not in FULL_ONLY) for run in runs]
+    for left, right in zip_longest(*traces):
+        if left != right:
+            return int(min(record.t for record in (left, right) if record is not None))
+    return None
+
+
+def _story(run: Recording) -> list[Line]:
+    return sorted(
+        [*Story(raft_alone=run.scenario.hunt is not None).tell(run.records), *_failures(run)],
+        key=lambda line: line.t,
+    )
+
+
+def _failures(run: Recording) -> list[Line]:
+    """Return a line for each failed expectation, at the time of its failure: its record may be
+    later."""
+    times = {
+        outcome["name"]: round(outcome["at"] * 1e9)
+        for outcome in run.result.get("expectations", ())
+        if outcome["at"] is not None
+    }
+    lines = []
+    for record in run.records:
+        if record.kind == "expect" and record.get("verdict") == "fail":
+            name = record.get("name")
+            text = f"expectation '{name}' fails: {record.get('message')}"
+            lines.append(Line(min(record.t, times.get(name, record.t)), text, "", True))
+    return lines
+
+
+def _first_failure(run: Recording) -> Instant | None:
+    times = [run.first_failure, *(line.t for line in _failures(run))]
+    return min((t for t in times if t is not None), default=None)
+
+
+def _run_data(run: Recording, story: Sequence[Line]) -> dict[str, object]:
+    tracks = Tracks(run.records)
+    states: dict[Any, int] = {None: 0}
+
+    def packed(track: Track[Any]) -> list[tuple[int, int]]:
+        """Replace each state by its position in a table: most states occur many times."""
+        return [(t, states.setdefault(state, len(states))) for t, state in track]
+
+    names = sorted(tracks.task_names.items(), key=lambda item: (item[1].service, item[1].slot or 0))
+    return {
+        "end": milliseconds(run.end),
+        "nodes": [
+            [name, packed(tracks.nodes[name])] for name in sorted(tracks.nodes, key=natural_order)
+        ],
+        "zones": [[node.name, node.zone] for node in run.scenario.cluster.machines if node.zone],
+        "services": [[name, packed(track)] for name, track in tracks.services.items()],
+        "tasks": [[*name, packed(tracks.tasks[task])] for task, name in names],
+        "states": [state and state._asdict() for state in states],
+        "story": [
+            [milliseconds(line.t), line.text, line.alarm, line.without_outcome] for line in story
+        ],
+        "running": _count(tracks, ("running",)),
+        "believed": _count(tracks, ("running", "gone")),
+        "traffic": _traffic(run),
+    }
+
+
+def _count(tracks: Tracks, statuses: tuple[Status, ...]) -> list[tuple[int, int]]:
+    """Return the number of tasks with one of these statuses over time."""
+    changes: Counter[int] = Counter()
+    for track in tracks.tasks.values():
+        counted = False
+        for t, task in track:
+            counts = task is not None and task.status in statuses
+            changes[t] += counts - counted
+            counted = counts
+    times = sorted(t for t, change in changes.items() if change)
+    return list(zip(times, accumulate(changes[t] for t in times), strict=True))
+
+
+def _traffic(run: Recording) -> dict[str, object] | None:
+    """Return the rate of requests, and the failures of each interval by reason."""
+    if not run.scenario.traffic:
+        return None
+    interval = 100 * (milliseconds(run.end) // (100 * MAX_POINTS) + 1)
+    counts: Counter[tuple[int, str]] = Counter()
+    for record in run.records:
+        if record.kind == "request.failed":
+            until = min(-(-milliseconds(record.t) // interval) * interval, milliseconds(run.end))
+            counts[until, f"{record.get('service')}: {record.get('error')}"] += 1
+    rates = [
+        f"{1e9 / flow.rate.interval:.4g}/s to {write_target(flow.to)}"
+        for flow in run.scenario.traffic
+    ]
+    return {
+        "rates": ", ".join(rates),
+        "interval": interval,
+        "failures": [[t, reason, count] for (t, reason), count in counts.items()],
+    }

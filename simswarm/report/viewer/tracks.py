@@ -1,0 +1,264 @@
+"""Turns a trace into tracks: the successive states of each node, task and service.
+
+Each state joins what is true (`process.*`, `engine.*`) with what the managers believe (committed
+changes). A page finds any moment by a binary search in each track, so seeking backwards costs no
+more than seeking forwards.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import Any, Literal, NamedTuple, TypeVar
+
+from simswarm.report.story import describe_disk
+from simswarm.report.viewer.links import FaultyLinks
+from simswarm.swarm.base.time import MILLISECOND, Instant
+from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+
+Status = Literal["waiting", "starting", "running", "stopping", "gone", "abandoned"]
+"""`stopping`: runs, but isn't wanted any more. `gone`: believed to run, but has no container.
+`abandoned`: has no container and isn't wanted, but its node hasn't reported the end."""
+_STARTING = ("assigned", "accepted", "preparing", "ready", "starting")
+_WANTED = ("ready", "running", "complete")
+
+
+class NodeView(NamedTuple):
+    """A node at one moment."""
+
+    outage: str = ""
+    """The reason why its Docker daemon doesn't work, such as `no power`."""
+    role: str = ""
+    """Its role in Raft, as it sees it."""
+    term: int = 0
+    status: str = ""
+    """Ready, down or unknown, as the managers see it; empty if it isn't in the swarm."""
+    availability: str = ""
+    kind: str = ""
+    """Manager or worker."""
+    links: str = ""
+    disk: str = ""
+    remark: str = ""
+
+
+class TaskView(NamedTuple):
+    """A task at one moment."""
+
+    status: Status
+    node: str
+    detail: str
+    """The managers' view of it; for a waiting task, the reason."""
+
+
+class TaskName(NamedTuple):
+    """The parts of a task that never change."""
+
+    service: str
+    slot: int | None
+    image: str
+
+
+class ServiceView(NamedTuple):
+    """A service at one moment. Only replicated services have `replicas`."""
+
+    replicas: int | None
+    update: str
+
+
+State = TypeVar("State")
+Track = list[tuple[int, State | None]]
+"""Times in milliseconds, each with the state from then on; None while the object doesn't exist."""
+
+
+def milliseconds(t: Instant) -> int:
+    """Round a time up, so that a page shows nothing before it has happened."""
+    return max(0, -(-t // MILLISECOND))
+
+
+def natural_order(name: str) -> tuple[str, int]:
+    """Return a key that sorts w2 before w10."""
+    number = re.search(r"[0-9]{1,9}$", name)
+    return (name[: number.start()], int(number[0])) if number else (name, 0)
+
+
+class Tracks:
+    """The tracks of one run."""
+
+    def __init__(self, records: Iterable[TraceRecord]) -> None:
+        self.nodes: dict[str, Track[NodeView]] = defaultdict(list)
+        self.tasks: dict[str, Track[TaskView]] = defaultdict(list)
+        self.services: dict[str, Track[ServiceView]] = defaultdict(list)
+        self.task_names: dict[str, TaskName] = {}
+        self._now = 0
+        self._machines: dict[str, NodeView] = defaultdict(NodeView)
+        self._committed: dict[tuple[str, str], list[TraceRecord]] = defaultdict(list)
+        """The changes of each object, by its type and name."""
+        self._containers: dict[str, TraceRecord] = {}
+        """The start or last health check of each running container, by task."""
+        self._awaited_volumes: dict[str, str] = {}
+        self._links = FaultyLinks()
+        for record in records:
+            self._now = max(self._now, milliseconds(record.t))
+            self._on_belief(record)
+            self._on_task(record)
+            self._on_machine(record)
+
+    def _on_belief(self, record: TraceRecord) -> None:
+        match record.kind:
+            case "task.state" | "task.message" | "task.removed":
+                self._name_task(record)
+                self._committed["task", record.get("task")].append(record)
+                self._update_task(record.get("task"))
+            case "node.state" | "node.availability" | "node.role" | "node.removed":
+                self._committed["node", record.get("subject")].append(record)
+                self._update_node(record.get("subject"))
+            case "service.spec" | "service.update":
+                self._committed["service", record.get("service")].append(record)
+                self._update_service(record.get("service"))
+            case kind if kind == FORCED_NEW_CLUSTER:
+                self._forget_after(record.get("index"))
+
+    def _forget_after(self, index: int) -> None:
+        """Drop the changes that only the lost managers knew."""
+        for changes in self._committed.values():
+            changes[:] = [change for change in changes if change.get("index") <= index]
+        for task in self.tasks:
+            self._update_task(task)
+        for node in self.nodes:
+            self._update_node(node)
+        for service in self.services:
+            self._update_service(service)
+
+    def _on_task(self, record: TraceRecord) -> None:
+        task = record.get("task")
+        match record.kind, record.get("action"):
+            case "engine.container", "start":
+                self._containers[task] = record
+            case "engine.container", "die" | "remove":
+                self._containers.pop(task, None)
+            case "engine.health", _ if task in self._containers:
+                self._containers[task] = record
+            case "task.awaits", _:
+                self._awaited_volumes[task] = record.get("volumes")
+            case _:
+                return
+        self._name_task(record)
+        self._update_task(task)
+
+    def _on_machine(self, record: TraceRecord) -> None:
+        node = record.node
+        match record.kind:
+            case "process.boot" | "process.restart":
+                self._update_node(node, outage="", remark="")
+            case "process.pause":
+                self._update_node(node, outage="frozen")
+            case "process.resume":
+                self._update_node(node, outage="")
+            case "process.crash":
+                self._on_crash(record)
+            case "raft.role":
+                self._update_node(node, role=record.get("role"), term=record.get("term"), remark="")
+            case "node.manager" if record.get("action") == "stop":
+                self._update_node(node, role="")
+            case "node.left":
+                self._update_node(node, role="", remark="has left the swarm")
+            case "node.locked":
+                self._update_node(node, remark="needs the unlock key")
+            case "node.certificate":
+                self._update_node(node, remark=f"certificate {record.get('action')}")
+            case "agent.session" if record.get("to") == "open":
+                self._update_node(node, remark="")
+            case "disk.fault":
+                words = describe_disk(record)
+                self._update_node(node, disk="" if words == "is sound" else f"disk {words}")
+            case "network.partition" | "network.link" | "network.heal" | "network.routes":
+                self._links.on_record(record)
+                for name in self.nodes:
+                    self._update_node(name, links=self._links.describe(name))
+
+    def _on_crash(self, record: TraceRecord) -> None:
+        outages = {"unsynced": "no power", "disk": "no power, disk lost"}
+        outage = outages.get(record.get("lose"), "Docker is down")
+        if record.get("containers") is not None:
+            outage = "dockerd is killed"
+        else:
+            for task, container in list(self._containers.items()):
+                if container.node == record.node:
+                    del self._containers[task]
+                    self._update_task(task)
+        self._update_node(record.node, outage=outage, role="", remark=record.get("reason") or "")
+
+    def _name_task(self, record: TraceRecord) -> None:
+        name = TaskName(record.get("service"), record.get("slot"), record.get("image", ""))
+        self.task_names.setdefault(record.get("task"), name)
+
+    def _last(self, kind: str, name: str) -> TraceRecord | None:
+        """Return an object's last change of this kind, unless the object was removed since."""
+        for change in reversed(self._committed[kind.partition(".")[0], name]):
+            if change.kind.endswith(".removed") or change.get("action") == "remove":
+                break
+            if change.kind == kind:
+                return change
+        return None
+
+    def _believed(self, kind: str, name: str) -> str:
+        change = self._last(kind, name)
+        return "" if change is None else change.get("to") or ""
+
+    def _update_node(self, name: str, **changes: Any) -> None:
+        self._machines[name] = self._machines[name]._replace(
+            status=self._believed("node.state", name),
+            availability=self._believed("node.availability", name),
+            kind=self._believed("node.role", name),
+            **changes,
+        )
+        self._extend(self.nodes[name], self._machines[name])
+        if "outage" in changes:
+            for task, track in self.tasks.items():
+                if track and (view := track[-1][1]) and view.node == name:
+                    self._update_task(task)
+
+    def _update_service(self, name: str) -> None:
+        spec, view = self._last("service.spec", name), None
+        if spec is not None:
+            replicas = spec.get("replicas") if spec.get("mode") == "replicated" else None
+            view = ServiceView(replicas, self._believed("service.update", name))
+        self._extend(self.services[name], view)
+
+    def _update_task(self, task: str) -> None:
+        self._extend(self.tasks[task], self._task_view(task))
+
+    def _task_view(self, task: str) -> TaskView | None:
+        belief, container = self._last("task.state", task), self._containers.get(task)
+        if belief is None:
+            if container is None:
+                return None
+            return TaskView("stopping", container.node, "unknown to the managers")
+        state, desired, node = belief.get("to"), belief.get("desired"), belief.get("assigned") or ""
+        detail, is_wanted = f"state {state}, desired {desired}", desired in _WANTED
+        if container is not None:
+            if not is_wanted:
+                return TaskView("stopping", container.node, detail)
+            if container.get("healthy") is False:
+                status: Status = "stopping" if state == "running" else "starting"
+                return TaskView(status, container.node, f"{detail}, not healthy")
+            return TaskView("running", container.node, detail)
+        if state == "running":
+            return TaskView("gone" if is_wanted else "abandoned", node, detail)
+        if not is_wanted:
+            return None
+        if state in ("new", "pending"):
+            newest = self._committed["task", task][-1]
+            return TaskView("waiting", node, newest.get("error") or newest.get("message"))
+        if state in _STARTING and (outage := self._machines[node].outage):
+            return TaskView("waiting", node, f"assigned to {node}, which can't start it: {outage}")
+        if state == "preparing" and self._awaited_volumes.get(task):
+            return TaskView("waiting", node, f"waits for volume {self._awaited_volumes[task]}")
+        return TaskView("starting", node, detail) if state in _STARTING else None
+
+    def _extend(self, track: Track[State], state: State | None) -> None:
+        if track and track[-1][0] == self._now:
+            track.pop()
+        if state != (track[-1][1] if track else None):
+            track.append((self._now, state))

@@ -1,0 +1,347 @@
+"""A scenario on a live swarm: the same timeline, expectations and invariants, in real time.
+
+    node processes ──trace files──> LiveWorld ──records──────────> Simulation, Monitor
+                                       │ └──applied, Raft────────> CommittedStream, RaftSafety
+                                       <──crash, partition, call── timeline, clients
+
+`LiveRunner` is a `ScenarioRunner` on another world. The steps of a node happen in another process,
+so invariants that need every frame or the memory of a manager aren't watched. All others are.
+
+Invariants:
+    I1. A run passes or fails only if every node was observed until its end, or until the scenario
+        or a user stopped the node. Otherwise it is undecided, and says why; what had failed
+        before that is still listed as failed.
+    I2. An expectation that fails after a fault of this machine, and before the swarm has settled
+        again, is undecided (`expectations/checker.py`). Invariants hold whatever a machine does.
+    I3. A run in which such a fault kept a command of the scenario from being carried out is
+        undecided, because it didn't follow the scenario.
+
+Not here: what a live swarm can't do (`live_support.py`), starting and stopping one (`live/`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import cast
+
+from simswarm.check.invariant import Invariant, stop
+from simswarm.check.raft.safety import WAL, FollowedLog, record_heads
+from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_configs
+from simswarm.runner.live.support import live_differences
+from simswarm.runner.results.result import Json
+from simswarm.runner.runner import Progress, ScenarioRunner
+from simswarm.scenario.loading.lint import NO_EFFECT
+from simswarm.scenario.model import Cluster, Scenario
+from simswarm.swarm.base.effects import Write
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import FailedPrecondition
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.model.specs import NodeRole
+from simswarm.swarm.raft import Role
+from simswarm.worlds.live.supervisor.following import Unobserved
+from simswarm.worlds.live.supervisor.state import StateFolder
+from simswarm.worlds.live.supervisor.takedown import current_engine_id
+from simswarm.worlds.live.supervisor.world import LiveWorld
+from simswarm.worlds.live.transport import LOOPBACK
+from simswarm.worlds.live.watch import RaftBooted, RaftSeen, RaftStepped, RaftWrote
+from simswarm.worlds.sim.world import World
+
+SETTLING_PERIOD: Duration = 100 * MILLISECOND
+"""The period in which a run checks if the swarm has settled after a fault of the host."""
+SETTLED: Duration = SECOND
+"""The swarm must be settled for this time."""
+TAKE_OVER_SECONDS = 30.0
+"""The timeout for taking over a swarm whose keeper is restarting a node."""
+
+
+class LiveRunner(ScenarioRunner):
+    """Runs a scenario on a live swarm."""
+
+    def __init__(
+        self,
+        scenario: Scenario,
+        world: LiveWorld,
+        *,
+        until: Duration | None = None,
+        allow_privileges: bool = False,
+    ) -> None:
+        """`allow_privileges`: containers may have power over the host, such as capabilities."""
+        # `live_support.py` has refused what only a simulated world can do.
+        super().__init__(scenario, until=until, world=cast("World", world))
+        self._live = world
+        self._names: dict[str, str] = {}
+        """The name of each manager in the invariants."""
+        self._logs: dict[str, FollowedLog] = {}
+        self._leader: str = ""
+        """The manager that was elected last, while it leads."""
+        self.undecided_reason = ""
+        """The reason why there is no verdict; empty if there is one."""
+        self._last_host_fault = ""
+        self._disturbed_until: Instant = 0
+        self._failed_commands: dict[str, str] = {}
+        """Commands whose last try failed during a fault of this machine, with the error."""
+        self._closed_ports: dict[str, dict[str, None]] = {}
+        """The published ports that couldn't be opened, by reason."""
+        if scenario.traffic:
+            from simswarm.runner.live.traffic import LiveTraffic  # needs the extra `live`
+
+            view, entropy = self.simulation.view, Entropy(self.seed)
+            self.simulation.traffic = LiveTraffic(world, view, scenario.traffic, entropy)
+        world.observers.append(self)
+        world.on_host_fault = self._on_host_fault
+        world.on_applied = self.simulation.monitor.stream.applied
+        world.on_raft = self._on_raft
+        world.configure_containers(scenario.x_live.images, allow_privileges=allow_privileges)
+        for invariant in self.simulation.monitor.timed:
+            invariant.stopped = "not watched live"
+
+    @property
+    def invariants(self) -> Sequence[Invariant]:
+        """The invariants that can be watched in a live swarm."""
+        monitor = self.simulation.monitor
+        return tuple(
+            invariant for invariant in monitor.invariants if invariant not in monitor.inside
+        )
+
+    def form(self, progress: Progress | None = None) -> None:
+        """Bring the swarm up, or take it over, and begin: t = 0.
+
+        Raises:
+            FormationFailed, Unavailable: it does not come up.
+            FailedPrecondition: it has services already, or somebody stopped a node of it.
+        """
+        with naming_host_faults(self._live):
+            if self._live.record.origin:  # it was up before
+                self._take_over()
+                SwarmBootstrap(
+                    self.world, self.scenario.cluster, self.simulation.view.committed
+                ).run()
+                services = sorted(self.simulation.view.committed.services_by_name)
+                if services:
+                    raise FailedPrecondition(
+                        f"the live swarm '{self._live.state.name}' has services already "
+                        f"({', '.join(services)}): begin with a new one"
+                    )
+            super().form(progress)
+
+    def _take_over(self) -> None:
+        live = self._live
+        for name in live.attach():
+            if live.state.is_stopped(name):
+                raise FailedPrecondition(
+                    f"{name} of the live swarm '{live.state.name}' was stopped: begin with a new "
+                    f"one (simswarm live down --name {live.state.name})"
+                )
+            live.boot(name)
+        live.wait_booted()
+
+    def play(self, progress: Progress | None = None) -> None:
+        """Run to the end, or until something can't be observed any more."""
+        try:
+            super().play(progress)
+        except Unobserved as error:
+            self.end = max(self.end, self._live.t)
+            self.undecided_reason = error.message
+        else:
+            self.undecided_reason = self.undecided_reason or self._unfinished_work()
+        if self.undecided_reason:
+            self.interrupt(self.undecided_reason)
+
+    def _unfinished_work(self) -> str:
+        """Describe what a fault of this machine kept from happening; empty if nothing."""
+        if not self._last_host_fault:
+            return ""
+        missing = self._live.missing()
+        if missing:
+            left = f"{', '.join(missing)} was down when the run ended"
+        elif self._failed_commands:
+            left = "; ".join(
+                f"'{method}' failed: {error}" for method, error in self._failed_commands.items()
+            )
+        elif self.simulation.clients.open:
+            left = "a command was still under way when the run ended"
+        else:
+            return ""
+        return f"{left}, perhaps because {self._last_host_fault}"
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Follow which commands of the scenario failed, and which ports couldn't be opened."""
+        if record.kind == "live.port" and record.get("error"):
+            port, address, reason = map(record.get, ("port", "address", "error"))
+            text = f"port {port} can't be opened on {address}: {reason}"
+            if address == LOOPBACK:
+                self._closed_ports.setdefault(str(reason), {})[str(port)] = None
+            elif self.scenario.traffic:  # Its requests fail, or reach another program.
+                self.undecided_reason = text
+        elif record.kind == "call":
+            method, error = str(record.get("method")), record.get("error")
+            if error is None:
+                self._failed_commands.pop(method, None)
+            elif self.simulation.view.host_fault:
+                self._failed_commands[method] = str(error)
+
+    def _on_host_fault(self, at: Instant, text: str) -> None:
+        """Record a disturbance by this machine, which lasted until `at`."""
+        self._last_host_fault = f"{text} (at {at / SECOND:.1f} s)"
+        self._disturbed_until = max(self._disturbed_until, at)
+        stalls = self.simulation.monitor.stalls
+        stalls.until = max(stalls.until, at)
+        view = self.simulation.view
+        if not view.host_fault:
+            self._live.env.call_in(SETTLING_PERIOD, self._end_disturbance, None)
+        view.host_fault = view.past_host_fault = self._last_host_fault
+
+    def _end_disturbance(self, _: None) -> None:
+        """Let failures count again if the swarm has settled; else check again later."""
+        since = self.simulation.convergence.since
+        is_cluster_ready = since is not None and not self._live.missing()
+        if is_cluster_ready and self._live.t - max(since or 0, self._disturbed_until) >= SETTLED:
+            self.simulation.view.host_fault = ""
+        else:
+            self._live.env.call_in(SETTLING_PERIOD, self._end_disturbance, None)
+
+    def _desynchronise_timers(self) -> None:
+        """Do nothing: real timers never start at the same time."""
+
+    def advance(self, to: Instant) -> None:
+        """Run up to a time, and check the deadlines that have passed."""
+        super().advance(to)
+        host = self._live.hosts.get(self._leader)
+        if host is not None and host.up and not host.paused:
+            self.simulation.monitor.leader_works(self._logs[host.name])
+
+    def _on_raft(self, manager: str, seen: RaftSeen) -> None:
+        monitor = self.simulation.monitor
+        raft = monitor.raft
+        if isinstance(seen, RaftBooted):
+            self._names[manager] = monitor.member_name(manager, seen.raft_id)
+        if not monitor.stream.follows(manager):
+            return
+        name = self._names.get(manager, manager)
+        try:
+            match seen:
+                case RaftBooted(records=records):
+                    self._logs[manager] = raft.booted(name, records)
+                case RaftWrote(mode, records):
+                    heads = record_heads(records)
+                    raft.wrote(name, Write(WAL, mode, records, 0), heads)
+                    monitor.stalls.wrote(heads)
+                case RaftStepped(committed, role, term):
+                    leads = role is Role.LEADER
+                    raft.follow(name, committed, term, leads=leads)
+                    if leads and manager != self._leader:
+                        self._leader = manager
+                        monitor.leader_changed()
+                    elif not leads and manager == self._leader:
+                        self._leader = ""
+        except Exception as error:  # as in `check/monitor.py`: the run goes on and says so
+            stop(raft.invariants, error)
+
+    def _result(self) -> Json:
+        result = super()._result()
+        result["live"] = {"swarm": self._live.record.label, "engine": self._live.record.engine}
+        if self.undecided_reason:
+            result["verdict"] = "undecided"
+            result["live"]["undecided"] = self.undecided_reason
+        return result
+
+    def _warnings(self) -> list[str]:
+        found = super()._warnings()
+        if self._live.record.engine == "docker":  # Real networks and ports do have an effect.
+            found = [text for text in found if text != NO_EFFECT]
+        found += live_differences(self.scenario)
+        found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
+        for reason, (first, *others) in self._closed_ports.items():
+            ports = f"port {first} and {len(others)} more" if others else f"port {first}"
+            found.append(f"{ports} can't be opened on {LOOPBACK}: {reason}")
+        unwatched = [invariant.name for invariant in self.simulation.monitor.inside]
+        return [*found, f"invariants not watched in live runs: {', '.join(unwatched)}"]
+
+
+def start_swarm(
+    state: StateFolder, cluster: Cluster, engine: str, *, level: str = "normal"
+) -> LiveWorld:
+    """Create the folder of a new live swarm; its nodes are added, not booted.
+
+    Raises:
+        FailedPrecondition: a swarm of this name is there.
+    """
+    state.create(engine, current_engine_id() if engine == "docker" else "")
+    world = LiveWorld(state, level=level)
+    world.supervise()
+    for config in node_configs(cluster):
+        world.add(config)
+    return world
+
+
+def take_over(state: StateFolder, cluster: Cluster, engine: str) -> LiveWorld:
+    """Take over a running live swarm, if it matches the scenario.
+
+    Raises:
+        NotFound: there is no such swarm.
+        FailedPrecondition: it doesn't match the scenario.
+    """
+    record = state.load()
+    if record.engine != engine:  # The scenario was checked for `engine`.
+        raise FailedPrecondition(
+            f"the live swarm '{state.name}' has another engine: pass --engine {record.engine}"
+        )
+    if record.engine == "docker":
+        cluster = cluster.model_copy(update={"gossip": True})
+    found = [config.node for config in record.nodes]
+    difference = _difference(found, node_configs(cluster))
+    if difference:
+        raise FailedPrecondition(
+            f"the live swarm '{state.name}' doesn't match the scenario: {difference}"
+        )
+    world = LiveWorld(state)
+    world.supervise(TAKE_OVER_SECONDS)
+    return world
+
+
+_SET_WHEN_JOINING = ("join_token", "managers")
+"""Settings that nodes get only when they join."""
+
+
+def _difference(found: list[NodeConfig], wanted: list[NodeConfig]) -> str:
+    """Describe how a running swarm differs from the scenario's; empty if it doesn't."""
+    for role, word in ((NodeRole.MANAGER, "managers"), (NodeRole.WORKER, "workers")):
+        has = sum(config.role is role for config in found)
+        needs = sum(config.role is role for config in wanted)
+        if has != needs:
+            return f"it has {has} {word}, the scenario needs {needs}"
+    for one, other in zip(found, wanted, strict=True):
+        for field in one.__struct_fields__:
+            if field not in _SET_WHEN_JOINING and getattr(one, field) != getattr(other, field):
+                return f"{one.name} has other settings for '{field}'"
+    return ""
+
+
+def form_swarm(world: LiveWorld, cluster: Cluster) -> float:
+    """Boot a new swarm and wait until it is ready; return the seconds that took.
+
+    Raises:
+        FormationFailed, Unavailable: it does not come up.
+    """
+    begun = time.monotonic()
+    runner = LiveRunner(Scenario(simswarm=1, name="up", cluster=cluster), world)
+    with naming_host_faults(world):
+        SwarmBootstrap(runner.world, cluster, runner.simulation.view.committed).run()
+    world.mark_origin()
+    return time.monotonic() - begun
+
+
+@contextmanager
+def naming_host_faults(world: LiveWorld) -> Iterator[None]:
+    """Add the last fault of this machine to the error of a swarm that fails to form."""
+    try:
+        yield
+    except FormationFailed as error:
+        if not world.last_host_fault:
+            raise
+        message = f"{error.message} (perhaps because {world.last_host_fault})"
+        raise FormationFailed(message) from None

@@ -1,0 +1,324 @@
+"""Serves the Engine API's `/containers` endpoints, except logs and `exec`.
+
+Containers of tasks belong to the simulation: stopping one is a recorded `container` event. Those of
+`docker run` exist only in their `Daemon`; the swarm doesn't know of them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+from collections.abc import AsyncGenerator, Coroutine, Mapping
+
+from starlette.responses import Response
+
+from simswarm.docker.api.errors import ApiError, not_simulated
+from simswarm.docker.api.object_json import Json
+from simswarm.docker.client.filters import Test, has_label, select
+from simswarm.docker.units import moment
+from simswarm.runner.serve.daemons import LocalContainer
+from simswarm.runner.serve.endpoints.container_views import (
+    details_json,
+    find_container,
+    health_of,
+    summary_json,
+    usage_json,
+)
+from simswarm.runner.serve.endpoints.images import image_id, images_json, is_in_registry
+from simswarm.runner.serve.endpoints.network_views import connect, find_network, summary_of
+from simswarm.runner.serve.endpoints.networks import check_attachable
+from simswarm.runner.serve.request import (
+    RETURN_TIME,
+    ApiRequest,
+    Routes,
+    json_response,
+    matches_pattern,
+)
+from simswarm.runner.serve.streams import POLL_SECONDS, Stream, json_line
+from simswarm.scenario.model import Event
+from simswarm.swarm.base.engine import ContainerConfig, ContainerOptions
+from simswarm.swarm.base.values import labels
+from simswarm.swarm.model.image_names import is_image_name
+from simswarm.worlds.sim.machine.containers import CANNOT_START, KILLED, Container
+from simswarm.worlds.sim.machine.shell import Shell, UnknownCommand
+
+ENGINE_FAILED = 128
+"""The exit code of a container that the engine couldn't set up."""
+_EXIT_BY_SIGNAL = {"": KILLED, "9": KILLED, "KILL": KILLED, "15": 0, "TERM": 0}
+_IGNORED_SIGNALS = ("1", "HUP", "10", "USR1", "12", "USR2", "18", "CONT", "28", "WINCH")
+"""A container's first process ignores them, or reloads its settings."""
+_FILTER_WORDS = {
+    "status": (
+        "created restarting running removing paused exited dead",
+        "Invalid filter 'status={}'",
+    ),
+    "health": ("starting healthy unhealthy none", "Unrecognised filter value for health: {}"),
+    "is-task": ("true false 1 0", "Invalid filter 'is-task=[{}]'"),
+}
+"""The values that a filter takes, and the message for any other."""
+_processes: set[asyncio.Task[None]] = set()
+"""Commands that run in the background; the event loop holds only weak references."""
+
+
+def _filters(request: ApiRequest) -> Mapping[str, Test]:
+    def state(item: Mapping[str, str]) -> Container:
+        return request.daemon.containers[item["Id"]].state
+
+    def created(ref: str) -> int:
+        return find_container(request, ref).created
+
+    return {
+        "id": lambda item, value: item["Id"].startswith(value),
+        "name": lambda item, value: (
+            matches_pattern(item["Names"][0], value) or matches_pattern(item["Names"][0][1:], value)
+        ),
+        "isolation": lambda item, value: True,  # only Windows has several isolation modes
+        "label": lambda item, value: has_label(item["Labels"], value),
+        "status": lambda item, value: item["State"] == value,
+        "exited": lambda item, value: str(state(item).exit_code) == value,
+        "health": lambda item, value: health_of(state(item)) == value,
+        "is-task": lambda item, value: bool(state(item).config.task) == (value in ("true", "1")),
+        "ancestor": lambda item, value: item["ImageID"] in (value, image_id(value)),
+        "before": lambda item, value: created(item["Id"]) < created(value),
+        "since": lambda item, value: created(item["Id"]) > created(value),
+        "volume": lambda item, value: any(value in mount.values() for mount in item["Mounts"]),
+        "network": lambda item, value: any(
+            value == name or endpoint["NetworkID"].startswith(value)
+            for name, endpoint in item["NetworkSettings"]["Networks"].items()
+        ),
+    }
+
+
+async def _list(request: ApiRequest) -> object:
+    tests = _filters(request)
+    filters, limit = request.filters((*tests, "publish", "expose")), request.count("limit") or None
+    for key, value in filters:
+        if key not in tests:
+            raise not_simulated(f"the filter '{key}' for containers")
+        if key in _FILTER_WORDS and value not in _FILTER_WORDS[key][0].split():
+            raise ApiError(400, _FILTER_WORDS[key][1].format(value))
+    shows_all = request.flag("all") or limit or "status" in dict(filters)
+    shown = [
+        summary_json(request, container)
+        for container in reversed(request.daemon.containers.values())
+        if shows_all or container.state.running
+    ]
+    return select(shown, filters, tests)[:limit]
+
+
+async def _inspect(request: ApiRequest) -> Json:
+    return details_json(request, find_container(request, request.ref))
+
+
+def find_running(request: ApiRequest, ref: str, prefix: str = "") -> LocalContainer:
+    """Look up a container that must be running; `prefix` begins the message if it isn't."""
+    container = find_container(request, ref)
+    if not container.state.running:
+        raise ApiError(409, f"{prefix}Container {container.state.id} is not running")
+    return container
+
+
+async def _top(request: ApiRequest) -> Json:
+    config = find_running(request, request.ref).state.config
+    command = " ".join(config.command + config.args)
+    process = [config.options.user or "root", "1", "0", "0", "00:00", "?", "00:00:00", command]
+    titles = ["UID", "PID", "PPID", "C", "STIME", "TTY", "TIME", "CMD"]
+    return {"Processes": [process], "Titles": titles}
+
+
+async def _stats(request: ApiRequest) -> Response:
+    """Report the limits of a container. It uses no resources."""
+    container = find_container(request, request.ref)
+    state, usage = container.state, usage_json(request, container)
+
+    async def samples() -> AsyncGenerator[bytes, None]:
+        while True:
+            times = dict.fromkeys(("read", "preread"), moment(time.time_ns()))
+            yield json_line(
+                {"id": state.id, "name": f"/{state.config.name}", **times}
+                | {"pids_stats": {"current": int(state.running)}, **usage}
+            )
+            if not state.running or (request.query("stream") and not request.flag("stream")):
+                return
+            await asyncio.sleep(1)
+
+    return Stream(samples(), "application/json")
+
+
+async def _create(request: ApiRequest) -> Response:
+    body, daemon = request.body("ContainerConfig"), request.daemon
+    id, image, host_config = daemon.new_id(), body["Image"], body["HostConfig"]
+    name = request.query("name").removeprefix("/") or f"container_{id[:8]}"
+    if not re.fullmatch(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+", name):
+        allowed = "only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed"
+        raise ApiError(400, f"Invalid container name ({name}), {allowed}")
+    is_present = any(item["Id"] == image_id(image) for item in images_json(request))
+    if not is_image_name(image) or not (is_present or is_in_registry(request, image)):
+        raise ApiError(404, f"No such image: {image}")
+    mode = host_config.get("NetworkMode", "default")
+    network = await find_network(request, "bridge" if mode == "default" else mode, to_attach=True)
+    if any(other.state.config.name == name for other in daemon.containers.values()):
+        raise ApiError(409, f'Conflict. The container name "/{name}" is already in use.')
+    config = ContainerConfig(
+        name,
+        image,
+        task="",
+        service="",
+        slot=None,
+        command=tuple(body["Entrypoint"]),
+        args=tuple(body["Cmd"]),
+        env=tuple(body["Env"]),
+        hostname=body["Hostname"],
+        labels=labels(body["Labels"]),
+        options=ContainerOptions(tty=body["Tty"]),
+    )
+    world = request.session.world
+    behaviour = world.images.of(image)
+    state = Container(id, behaviour.complete(config), behaviour)
+    container = LocalContainer(state, world.now, {}, mode, host_config["AutoRemove"])
+    container.settings = host_config
+    connect(request, container, network, body["NetworkingConfig"]["EndpointsConfig"].get(mode, {}))
+    daemon.containers[id], daemon.images[image] = container, None
+    daemon.report("create", state, request.wall)
+    return json_response({"Id": id, "Warnings": []}, 201)
+
+
+async def _start(request: ApiRequest) -> Response:
+    container = find_container(request, request.ref)
+    ids = [endpoint["NetworkID"] for endpoint in container.endpoints.values()]
+    networks = [await find_network(request, id, to_attach=True) for id in ids]
+    old = container.state
+    if old.running:
+        return Response(status_code=304)
+    if old.config.task:
+        raise not_simulated("starting the container of a task by hand")
+    container.state = Container(old.id, old.config, old.behaviour)
+    try:
+        for network in networks:
+            check_attachable(network)
+        if old.start_error:
+            raise ApiError(400, old.start_error)
+    except ApiError as error:
+        container.state.fail_to_start(CANNOT_START if error.status == 400 else ENGINE_FAILED)
+        if container.auto_remove:
+            _destroy(request, container)
+        raise
+    container.state.start(request.session.world.now)
+    for network in networks:
+        request.daemon.connect(container, summary_of(network), request.wall)
+    request.daemon.report("start", container.state, request.wall)
+    run_in_background(_run(request, container))
+    return Response(status_code=204)
+
+
+def run_in_background(command: Coroutine[None, None, None]) -> None:
+    """Run a command as an asyncio task that no request waits for."""
+    process = asyncio.create_task(command)
+    _processes.add(process)
+    process.add_done_callback(_processes.discard)
+
+
+async def _run(request: ApiRequest, container: LocalContainer) -> None:
+    state, session = container.state, request.session
+    process = Shell.of(state.id, state.config).run(state.config.command + state.config.args)
+    try:
+        while state.running:
+            await session.sleep(state.resume(process, session.world.now))
+    except StopIteration as end:
+        await _exit(request, container, end.value)
+    except UnknownCommand:
+        pass  # it runs until it is stopped
+
+
+async def _exit(request: ApiRequest, container: LocalContainer, code: int) -> None:
+    state, config = container.state, container.state.config
+    if not state.running:
+        return
+    if config.task:
+        action = {"target": f"{config.service}.{config.task}", "exit": code}
+        request.session.inject(Event.model_validate({"at": "0s", "container": action}))
+        await request.session.spend(RETURN_TIME)
+        return
+    state.end(code, request.session.world.now)
+    request.daemon.report("die", state, request.wall)
+    request.daemon.disconnect(container, list(container.connected), request.wall)
+    if container.auto_remove:
+        _destroy(request, container)
+
+
+def _destroy(request: ApiRequest, container: LocalContainer) -> None:
+    if request.daemon.containers.pop(container.state.id, None) is not None:
+        request.daemon.report("destroy", container.state, request.wall)
+
+
+async def _kill(request: ApiRequest) -> Response:
+    prefix = f"Cannot kill container: {request.ref}: "
+    container = find_running(request, request.ref, prefix)
+    signal = request.query("signal").upper().removeprefix("SIG")
+    if signal in _EXIT_BY_SIGNAL:
+        await _exit(request, container, _EXIT_BY_SIGNAL[signal])
+    elif signal not in _IGNORED_SIGNALS:
+        raise not_simulated(f"the signal '{signal}'")
+    return Response(status_code=204)
+
+
+async def _stop(request: ApiRequest) -> Response:
+    container = find_container(request, request.ref)
+    status = 204 if container.state.running else 304
+    await _exit(request, container, 0)
+    return Response(status_code=status)
+
+
+async def _restart(request: ApiRequest) -> Response:
+    """Restart a container. A task's container is only stopped, and Swarm replaces it."""
+    container = find_container(request, request.ref)
+    auto_remove, container.auto_remove = container.auto_remove, False
+    await _exit(request, container, 0)
+    container.auto_remove = auto_remove
+    return Response(status_code=204) if container.state.config.task else await _start(request)
+
+
+async def _remove(request: ApiRequest) -> Response:
+    container = find_container(request, request.ref)
+    if container.state.running and not request.flag("force"):
+        hint = "Stop the container before attempting removal or force remove"
+        raise ApiError(409, f"You cannot remove a running container {container.state.id}. {hint}")
+    await _exit(request, container, KILLED)
+    _destroy(request, container)
+    return Response(status_code=204)
+
+
+async def _wait(request: ApiRequest) -> Response:
+    container, condition = find_container(request, request.ref), request.query("condition")
+    last_exit = container.state.ended
+
+    def is_over() -> bool:
+        if container.state.id not in request.daemon.containers:
+            return True
+        if condition == "next-exit":
+            return container.state.ended not in (None, last_exit)
+        return condition != "removed" and not container.state.running
+
+    async def result() -> AsyncGenerator[bytes, None]:
+        with request.session.streaming():
+            while not is_over():
+                await asyncio.sleep(POLL_SECONDS)
+        yield json_line({"Error": None, "StatusCode": container.state.exit_code or 0})
+
+    return Stream(result(), "application/json")
+
+
+ROUTES: Routes = {
+    "GET /containers/json": _list,
+    "POST /containers/create": _create,
+    "GET /containers/{ref}/json": _inspect,
+    "GET /containers/{ref}/top": _top,
+    "GET /containers/{ref}/stats": _stats,
+    "POST /containers/{ref}/start": _start,
+    "POST /containers/{ref}/kill": _kill,
+    "POST /containers/{ref}/stop": _stop,
+    "POST /containers/{ref}/restart": _restart,
+    "POST /containers/{ref}/wait": _wait,
+    "DELETE /containers/{ref}": _remove,
+}

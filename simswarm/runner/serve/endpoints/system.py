@@ -1,0 +1,144 @@
+"""`/_ping`, `/version`, `/info`, `/system/df` and `/plugins`."""
+
+from __future__ import annotations
+
+import re
+
+from starlette.responses import PlainTextResponse, Response
+
+from simswarm import __version__
+from simswarm.docker.api.errors import ApiError
+from simswarm.docker.api.object_json import Json, generic_json
+from simswarm.runner.serve.daemons import long_id
+from simswarm.runner.serve.endpoints.container_views import summary_json
+from simswarm.runner.serve.endpoints.images import images_json, volumes_json
+from simswarm.runner.serve.endpoints.swarm import swarm_info
+from simswarm.runner.serve.request import ApiRequest, Routes
+
+API_VERSION, MIN_API_VERSION = "1.41", "1.24"
+ENGINE_VERSION = "20.10.24"
+"""The engine whose API is served, whichever rules `cluster.engine` selects for the swarm."""
+_KERNEL = "simulated"
+_CONSTANT_INFO: Json = {
+    **dict.fromkeys(("MemoryLimit", "SwapLimit", "KernelMemory", "KernelMemoryTCP"), True),
+    **dict.fromkeys(("CpuCfsPeriod", "CpuCfsQuota", "CPUShares", "CPUSet", "PidsLimit"), True),
+    **dict.fromkeys(("IPv4Forwarding", "BridgeNfIptables", "BridgeNfIp6tables"), True),
+    **dict.fromkeys(("Debug", "ExperimentalBuild", "LiveRestoreEnabled"), False),
+    **dict.fromkeys(("ContainersPaused", "NFd", "NGoroutines", "NEventsListener"), 0),
+    **dict.fromkeys(("HttpProxy", "HttpsProxy", "NoProxy", "Isolation"), ""),
+    **{f"{name}Commit": {"ID": "", "Expected": ""} for name in ("Containerd", "Runc", "Init")},
+    "OomKillDisable": True,
+    "Driver": "overlay2",
+    "DriverStatus": [],
+    "LoggingDriver": "json-file",
+    "CgroupDriver": "cgroupfs",
+    "CgroupVersion": "1",
+    "KernelVersion": _KERNEL,
+    "OperatingSystem": f"simswarm {__version__}",
+    "OSVersion": __version__,
+    "IndexServerAddress": "https://index.docker.io/v1/",
+    "RegistryConfig": {
+        "AllowNondistributableArtifactsCIDRs": [],
+        "AllowNondistributableArtifactsHostnames": [],
+        "InsecureRegistryCIDRs": ["127.0.0.0/8"],
+        "IndexConfigs": {
+            "docker.io": {"Name": "docker.io", "Mirrors": [], "Secure": True, "Official": True}
+        },
+        "Mirrors": [],
+    },
+    "DockerRootDir": "/var/lib/docker",
+    "ServerVersion": ENGINE_VERSION,
+    "Runtimes": {
+        name: {"path": "runc"}
+        for name in ("io.containerd.runc.v2", "io.containerd.runtime.v1.linux", "runc")
+    },
+    "DefaultRuntime": "runc",
+    "InitBinary": "docker-init",
+    "SecurityOptions": ["name=seccomp,profile=default"],
+}
+
+
+async def _ping(request: ApiRequest) -> Response:
+    headers = {"Cache-Control": "no-cache, no-store, must-revalidate", "Pragma": "no-cache"}
+    return PlainTextResponse("OK" if request.http.method == "GET" else "", headers=headers)
+
+
+async def _version(request: ApiRequest) -> Json:
+    details = {
+        "ApiVersion": API_VERSION,
+        "MinAPIVersion": MIN_API_VERSION,
+        "GitCommit": "simswarm",
+        "GoVersion": "none",
+        "Os": "linux",
+        "Arch": "amd64",
+        "KernelVersion": _KERNEL,
+        "BuildTime": request.timestamp(request.host.wall(0)),
+    }
+    engine = {"Name": "Engine", "Version": ENGINE_VERSION}
+    return {
+        "Platform": {"Name": f"simswarm {__version__}"},
+        "Components": [engine | {"Details": details | {"Experimental": "false"}}],
+        "Version": ENGINE_VERSION,
+        **details,
+    }
+
+
+async def _info(request: ApiRequest) -> Json:
+    swarm = await swarm_info(request)
+    machine, containers = request.host.config.description, request.daemon.containers.values()
+    running = sum(container.state.running for container in containers)
+    return _CONSTANT_INFO | {
+        "ID": ":".join(re.findall("....", long_id(request.name)[:48].upper())),
+        "Name": request.name,
+        "Containers": len(containers),
+        "ContainersRunning": running,
+        "ContainersStopped": len(containers) - running,
+        "Images": len(images_json(request)),
+        "Plugins": {
+            wanted: [name for kind, name in machine.plugins if kind == wanted] or None
+            for wanted in ("Volume", "Network", "Authorization", "Log")
+        },
+        "SystemTime": request.timestamp(request.wall),
+        "OSType": machine.os,
+        "Architecture": machine.architecture,
+        "NCPU": max(1, machine.resources.nano_cpus // 10**9),
+        "MemTotal": machine.resources.memory_bytes,
+        "GenericResources": [generic_json(item) for item in machine.resources.generic] or None,
+        "Labels": [f"{key}={value}" for key, value in machine.engine_labels],
+        "Swarm": swarm,
+        "Warnings": swarm.get("Warnings"),
+    }
+
+
+async def _disk_usage(request: ApiRequest) -> Json:
+    usage = {"UsageData": {"RefCount": -1, "Size": -1}}
+    return {
+        "LayersSize": 0,
+        "Images": images_json(request),
+        "Containers": [
+            summary_json(request, item) | {"SizeRootFs": 0}
+            for item in request.daemon.containers.values()
+        ],
+        "Volumes": [volume | usage for volume in volumes_json(request)],
+        "BuildCache": None,
+        "BuilderSize": 0,
+    }
+
+
+async def _plugins(request: ApiRequest) -> list[Json]:
+    return []
+
+
+async def _plugin(request: ApiRequest) -> None:
+    raise ApiError(404, f'plugin "{request.ref}" not found')
+
+
+ROUTES: Routes = {
+    "GET /_ping": _ping,
+    "HEAD /_ping": _ping,
+    "GET /version": _version,
+    "GET /info": _info,
+    "GET /system/df": _disk_usage,
+    "GET /plugins": _plugins,
+    "GET /plugins/{ref:path}/json": _plugin,
+}

@@ -1,0 +1,292 @@
+"""Runs a simulation alongside real time, and records everything that clients do to it.
+
+Invariants:
+    I1. Only `inject` changes the simulation, and only by a scenario event. Each event gets an
+        instant of its own at which nothing else is due, so a replay has no ties to break.
+    I2. The simulation runs in the event loop, in turns of about `TURN_SECONDS`. Handlers see it
+        between steps.
+    I3. A simulation that is behind its speed leaves clients as much time as it takes itself.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import tempfile
+import time
+from collections.abc import AsyncGenerator, Iterator
+from contextlib import contextmanager, suppress
+from heapq import heappop, heappush
+from itertools import count
+
+from simswarm.runner.results.recorded_digest import digest_lines
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.state.variables import snapshot
+from simswarm.scenario.loading.load import load_locked
+from simswarm.scenario.loading.variables import used_variables, without_variables
+from simswarm.scenario.loading.write import in_words, written
+from simswarm.scenario.model import Event, Scenario, actions
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, format_duration
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.wire.control import Result
+from simswarm.worlds.sim.trace_store import TraceStore
+
+MAX = math.inf
+"""The speed at which time only passes while a request waits."""
+TURN_SECONDS = 0.02
+STREAM_SPEED = 1000
+"""The limit of `MAX` while only streams are open; an idle swarm would age years in a minute."""
+LAG_LIMIT_SECONDS = 1.0
+"""A simulation that is further behind its speed doesn't try to catch up."""
+CLOCK_TOLERANCE: Duration = 200 * MILLISECOND
+"""The shift of timestamps stays constant within this error, so that answers can be compared."""
+BACKLOG_LIMIT = 10_000
+"""Parts of a stream that wait for a slow client. Further ones are dropped, as dockerd does."""
+
+
+class Session:
+    """A served simulation. `run` must be running for time to pass."""
+
+    def __init__(self, scenario: Scenario, speed: float) -> None:
+        """Form the scenario's swarm. `speed`: simulated seconds per second, or `MAX`."""
+        self.runner = ScenarioRunner(scenario)
+        self.runner.form()
+        self.runner.advance(0)
+        self.world, self.speed = self.runner.world, speed
+        assert isinstance(self.world.trace, TraceStore)
+        self.world.trace.blocks_in_memory = 0  # a session may last for days
+        self._listeners = self.runner.simulation.actions.calls.listeners
+        events = self.runner.scenario.events
+        self.event_ids = [event.id for event in events if event.id is not None]
+        self.waiting: list[tuple[Event, bool]] = []
+        """Injected events with `after` or `when`, each with the last value of its trigger."""
+        self._number = len(events)
+        self._used_variables: set[str] = set()
+        self.joining = {event.join.node for event in events if event.join is not None}
+        """The nodes that events have let join, or will."""
+        self._spool = tempfile.TemporaryFile("w+", encoding="utf-8")  # noqa: SIM115 - see close
+        self._spool.writelines(f"- {in_words(event)}\n" for event in events)
+        self._anchor = (time.monotonic(), 0)
+        """A real and a simulated time that correspond."""
+        self._shift: Duration = 0
+        self._sleepers: list[tuple[Instant, int, asyncio.Future[None]]] = []
+        self._tickets = count()
+        self._calls = self._streams = 0
+        self._rush_until: Instant = 0
+        self._wakeup = asyncio.Event()
+        self.has_new_request = False
+        """Set by the server for each request, and cleared by the next turn that is behind."""
+
+    def close(self) -> None:
+        """Delete the temporary file of the recording."""
+        self._spool.close()
+
+    # ── time ─────────────────────────────────────────────────────────────────────────────────
+
+    @property
+    def now(self) -> Instant:
+        """Nanoseconds since the swarm was up."""
+        return self.runner.end
+
+    def shift(self) -> Duration:
+        """Return the time to add to simulated wall clocks, so that they show the real time."""
+        exact = time.time_ns() - self.world.wall_origin - self.now
+        if abs(exact - self._shift) > CLOCK_TOLERANCE:
+            self._shift = exact
+        return self._shift
+
+    async def run(self) -> None:
+        """Let time pass until cancelled."""
+        self._anchor = (time.monotonic(), self.now)
+        while True:
+            self._wakeup.clear()
+            is_behind = self._take_turn()
+            pause = TURN_SECONDS / 10 if self._calls or self._sleepers else TURN_SECONDS
+            stands_still = self.speed == MAX and not self._streams
+            if is_behind:
+                # A request needs several rounds of the event loop; each would wait for a turn.
+                is_asked, self.has_new_request = self.has_new_request, False
+                await asyncio.sleep(TURN_SECONDS if is_asked else 0)
+                continue
+            with suppress(TimeoutError):
+                async with asyncio.timeout(None if stands_still else pause):
+                    await self._wakeup.wait()
+
+    def _take_turn(self) -> bool:
+        """Advance towards the time that is due; return True if there is more to do."""
+        start = time.monotonic()
+        due = self._due(start)
+        while self.now < max(due, self._rush_until) or (self.speed == MAX and self._calls):
+            limits = [max(self.world.env.next_due() - self.world.origin, self.now + MILLISECOND)]
+            limits += [self._sleepers[0][0]] if self._sleepers else []
+            limits += [at for at in (due, self._rush_until) if at > self.now]
+            self._advance(int(min(limits)))
+            if self.waiting:
+                self._fire_waiting()
+            if time.monotonic() - start > TURN_SECONDS:
+                return True
+        return False
+
+    def _due(self, real: float) -> Instant:
+        if self.speed == MAX:
+            return self.now + (int(TURN_SECONDS * STREAM_SPEED * SECOND) if self._streams else 0)
+        rate = self.speed * SECOND
+        due = self._anchor[1] + int((real - self._anchor[0]) * rate)
+        if not -MILLISECOND <= due - self.now <= LAG_LIMIT_SECONDS * rate:
+            self._anchor, due = (real, self.now), self.now
+        return due
+
+    def _advance(self, to: Instant) -> None:
+        self.runner.advance(to)
+        while self._sleepers and self._sleepers[0][0] <= to:
+            sleeper = heappop(self._sleepers)[2]
+            if not sleeper.done():
+                sleeper.set_result(None)
+
+    async def sleep(self, span: Duration) -> None:
+        """Wait until a span of simulated time has passed, without making it pass."""
+        if span > 0:
+            sleeper = asyncio.get_running_loop().create_future()
+            heappush(self._sleepers, (self.now + span, next(self._tickets), sleeper))
+            await sleeper
+
+    async def advance(self, span: Duration) -> None:
+        """Let a span of time pass as fast as possible, whatever the speed."""
+        end = self.now + span
+        while self.now < end:  # in parts, so that time stops soon after a cancellation
+            part = min(end - self.now, 60 * SECOND)
+            self._rush_until = max(self._rush_until, self.now + part)
+            self._wakeup.set()
+            await self.sleep(part)
+
+    async def spend(self, span: Duration) -> None:
+        """Let a request take a span of simulated time."""
+        await (self.advance if self.speed == MAX else self.sleep)(span)
+
+    @contextmanager
+    def streaming(self) -> Iterator[None]:
+        """Keep time running for a request that waits for an unknown time."""
+        self._streams += 1
+        self._wakeup.set()
+        try:
+            yield
+        finally:
+            self._streams -= 1
+
+    # ── changes ──────────────────────────────────────────────────────────────────────────────
+
+    @property
+    def event_count(self) -> int:
+        """The number of recorded events, which is the number of the next one."""
+        return self._number
+
+    def inject(self, event: Event, at: Instant | None = None) -> None:
+        """Fire an event now, or schedule it for a later time. One with `every` starts now."""
+        while self.world.env.next_due() <= self.world.now:
+            self._advance(self.now + 1)
+        now, number = self.now + 1, self._number
+        timed: dict[str, object]
+        if event.every is not None:
+            start = max(now, event.every.start)
+            timed = {"every": event.every.model_copy(update={"start": start})}
+        else:
+            timed = {"at": max(now, at or 0), "after": None, "when": None}
+        if timed.get("at") != now:
+            self._add(Event.model_validate({"at": f"{now}ns", "note": f"{event.verb} is planned"}))
+        self._add(event.model_copy(update=timed))
+        self._advance(now)
+        if event.call is not None:
+            self.runner.simulation.timeline.forget(number)
+        elif event.id is not None:
+            self.event_ids.append(event.id)
+        self._wakeup.set()
+
+    def await_trigger(self, event: Event) -> None:
+        """Inject an event when its `after` or `when` is due; it is recorded with that time."""
+        self.waiting.append((event, event.when is not None and self._is_triggered(event)))
+        self._fire_waiting()
+
+    def _is_triggered(self, event: Event) -> bool:
+        view = self.runner.simulation.view
+        if event.when is not None:
+            return event.when.evaluate({**snapshot(view), "time": self.now / SECOND})
+        return event.after is not None and event.after.id in view.event_times.fired
+
+    def _fire_waiting(self) -> None:
+        states = [(event, held, self._is_triggered(event)) for event, held in self.waiting]
+        self.waiting = [(event, holds) for event, held, holds in states if held or not holds]
+        fired = self.runner.simulation.view.event_times.fired
+        for event in (due := [event for event, held, holds in states if holds and not held]):
+            after = event.after
+            self.inject(event, None if after is None else fired[after.id] + after.delay)
+        if due:
+            self._fire_waiting()  # others may wait for these
+
+    def _add(self, event: Event) -> None:
+        self._spool.write(f"- {in_words(event)}\n")
+        self._used_variables |= used_variables((), [event])
+        self.runner.simulation.inject(self._number, event)
+        self._number += 1
+
+    async def call(self, node: str, request: Value, text: str) -> Result | None:
+        """Send a request to a node, and return its answer; None if the node doesn't answer."""
+        answers, number = asyncio.Queue[Result | None](), self._number
+
+        def receive(result: Result | None) -> None:
+            self._calls -= 1
+            del self._listeners[number]
+            answers.put_nowait(result)
+
+        self._listeners[number] = receive
+        self._calls += 1
+        self._inject_call(actions.Call(node=node, text=text, request=request))
+        return await answers.get()
+
+    async def follow(
+        self, node: str, request: Value, text: str, *, is_endless: bool
+    ) -> AsyncGenerator[Result | None, None]:
+        """Yield the parts of an answer. The caller recognises the last one, and closes this."""
+        parts, number = asyncio.Queue[Result | None](BACKLOG_LIMIT), self._number
+
+        def receive(part: Result | None) -> None:
+            with suppress(asyncio.QueueFull):
+                parts.put_nowait(part)
+
+        self._listeners[number] = receive
+        id = f"stream-{number}"
+        self._inject_call(actions.Call(node=node, text=text, request=request), id)
+        try:
+            while not is_endless:
+                while parts.empty():
+                    await self.spend(10 * MILLISECOND)
+                yield parts.get_nowait()
+            with self.streaming():
+                while True:
+                    yield await parts.get()
+        finally:
+            del self._listeners[number]
+            if not self._spool.closed:
+                self._inject_call(actions.Call(node=node, text=f"{text} ends", cancel=id))
+
+    def _inject_call(self, call: actions.Call, id: str | None = None) -> None:
+        self.inject(Event.model_construct(id=id, call=call))
+
+    # ── results ──────────────────────────────────────────────────────────────────────────────
+
+    def recorded_scenario(self) -> Scenario:
+        """Return the session so far, with the variables that later events may need."""
+        recorded, variables = load_locked(self.recording()), self.runner.scenario.all_variables
+        unused = variables.keys() - recorded.env.keys()
+        return without_variables(recorded.model_copy(update={"env": variables}), unused)
+
+    def recording(self) -> str:
+        """Return the session so far as a scenario file."""
+        scenario = self.runner.scenario.model_copy(update={"events": (), "until": None})
+        unused = scenario.origin.unused_variables.keys() - self._used_variables
+        scenario = without_variables(scenario, unused)
+        head = written(scenario, "A session of `simswarm serve`. `simswarm run` repeats it.")
+        self._spool.seek(0)
+        events = self._spool.read()
+        return f"{head}until: {format_duration(self.now)}\n{digest_lines(self.world.digest)}" + (
+            f"events:\n{events}" if events else ""
+        )

@@ -1,0 +1,243 @@
+"""The agent: connects session, worker, reporter and log publisher.
+
+    managers ──assignments──▶ Worker ──▶ TaskManager ⇄ engine
+        ▲                       │ status: database, then
+        └──────reports──────────┴──▶ Reporter
+
+If no manager is reachable, tasks keep running; only their replacement has to wait.
+
+Invariants:
+    I1. Every input ends with `finish`: it writes all recorded changes, and sends reports that wait
+        for this write.
+
+Source: swarmkit agent/agent.go. There the agent reads its node's description every 20 s; here the
+node reports changes with `describe`.
+Not here: joining and certificates (`node/enrolment.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from simswarm.swarm.agent.container import VOLUME_OWNER
+from simswarm.swarm.agent.logs import LOGS_OWNER, LogPublisher
+from simswarm.swarm.agent.session import (
+    REPORT_TIMER,
+    SESSION_TIMER,
+    Phase,
+    Remotes,
+    Reporter,
+    Session,
+)
+from simswarm.swarm.agent.taskdb import DATABASE_OWNER, TASKS_FILE, TaskDatabase
+from simswarm.swarm.agent.worker import TASK_OWNER, Worker
+from simswarm.swarm.base.effects import Address, Channel, EngineResult, Outbox, TimerKey, Token
+from simswarm.swarm.base.engine import ContainerPrinted, EngineOccurrence
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.model.objects import (
+    Node,
+    NodeDescription,
+    SecretOrConfig,
+    SecretOrConfigKey,
+    Task,
+)
+from simswarm.swarm.wire.dispatcher import Assignments, SessionMessage, ToAgent
+from simswarm.swarm.wire.logs import Subscription, Unsubscribe
+
+AGENT_OWNERS = ("agent", DATABASE_OWNER, TASK_OWNER, VOLUME_OWNER, LOGS_OWNER)
+"""Owners of the agent's timers, writes and engine commands."""
+
+
+class Agent:
+    """The worker side of one node."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        node_id: str,
+        disk: Mapping[str, bytes],
+        out: Outbox,
+        entropy: Entropy,
+        *,
+        managers: Sequence[Address],
+        local: Address | None = None,
+    ) -> None:
+        """Restore an agent from its disk.
+
+        `managers` are tried first; `local` is this node's address if it is a manager.
+
+        Raises:
+            StorageCorrupt: the task database is damaged in a way that no crash explains.
+        """
+        self.node_id = node_id
+        self.node: Node | None = None
+        """This node's own object, as the managers last sent it."""
+        self._stopped = False
+        self._database = TaskDatabase(out, disk.get(TASKS_FILE, b""))
+        self._reporter = Reporter(out, node_id)
+        description = config.description
+        self._worker = Worker(out, self._database, self._reporter, description)
+        self._remotes = Remotes(entropy.fork("remotes"), managers)
+        self.session = Session(
+            self,
+            out,
+            entropy.fork("session"),
+            self._remotes,
+            node_id,
+            description,
+            local,
+        )
+        self._logs = LogPublisher(out, node_id, self.session)
+
+    @property
+    def unwritten(self) -> bool:
+        """True if a recorded change isn't durable yet."""
+        return self._database.token != 0
+
+    @property
+    def secrets_and_configs(self) -> Mapping[SecretOrConfigKey, SecretOrConfig]:
+        """The secrets and configs on this node."""
+        return self._worker.dependencies.secrets_and_configs
+
+    @property
+    def tasks(self) -> Collection[Task]:
+        """The tasks assigned to this node."""
+        return self._database.tasks.values()
+
+    def task(self, id: str) -> Task | None:
+        """Return a task of this node that hasn't ended."""
+        return self._worker.task(id)
+
+    def running_tasks(self) -> Iterator[tuple[Task, bool]]:
+        """Yield the tasks whose containers run, and whether they take requests."""
+        return self._worker.running_tasks()
+
+    def boot(self) -> None:
+        """List the engine's containers and connect to a manager."""
+        self._worker.start()
+        self.session.start()
+        self.finish()
+
+    def deliver(self, source: Address, message: ToAgent) -> None:
+        if not self._stopped:
+            self.session.receive(source, message)
+            self.finish()
+
+    def timer(self, key: TimerKey) -> None:
+        if self._stopped:
+            return
+        if key == SESSION_TIMER:
+            self.session.on_timer()
+        elif key == REPORT_TIMER:
+            self.session.close("status report timed out")
+        else:
+            self._worker.on_timer(key)
+        self.finish()
+
+    def engine_result(self, result: EngineResult) -> None:
+        if not self._stopped:
+            if result.owner == LOGS_OWNER:
+                self._logs.on_result(result.id)
+            elif result.owner == VOLUME_OWNER:
+                self._worker.volumes.on_result(result.id, result.outcome)
+            else:
+                self._worker.on_result(result.id, result.outcome)
+            self.finish()
+
+    def engine_event(self, occurrence: EngineOccurrence) -> None:
+        if not self._stopped:
+            if isinstance(occurrence, ContainerPrinted):
+                self._logs.on_printed(occurrence)
+            else:
+                self._worker.on_event(occurrence)
+            self.finish()
+
+    def peer_lost(self, target: Address, channel: Channel) -> None:
+        if not self._stopped:
+            self.session.peer_lost(target, channel)
+            self.finish()
+
+    def written(self, token: Token) -> None:
+        self._database.written(token)
+
+    def describe(self, description: NodeDescription) -> None:
+        """Register again, because the node's description has changed."""
+        if not self._stopped:
+            self.session.restart(description)
+            self.finish()
+
+    def use_manager(self, local: Address | None) -> None:
+        """Use this node's own manager at this address, or none if it has stopped."""
+        self.session.use_manager(local)
+        self.finish()
+
+    def select_manager(self) -> Address | None:
+        """Return a manager for requests outside the session, or None."""
+        return self._remotes.select()
+
+    def leave(self) -> None:
+        """Leave the swarm: end the session and remove all tasks.
+
+        Source: swarmkit agent/agent.go (Leave).
+        """
+        self.session.stop()
+        self._worker.leave()
+        self.finish()
+
+    @property
+    def is_registered(self) -> bool:
+        """True if it has an open session with a manager."""
+        return self.session.phase is Phase.OPEN
+
+    @property
+    def is_idle(self) -> bool:
+        """True if no task is left, not even one that is being removed."""
+        return self._worker.is_idle
+
+    def shutdown(self) -> None:
+        """Ignore all further inputs; containers keep running."""
+        self._stopped = True
+
+    def finish(self) -> None:
+        """Write what was recorded for this input, then send reports."""
+        self._database.flush()
+        self._reporter.send_next(self.session, self._database.token)
+
+    # ── callbacks of the session ─────────────────────────────────────────────────────────────
+
+    def on_registered(self) -> None:
+        """Report all tasks again: the managers may have lost their status."""
+        self._worker.report_all()
+
+    def on_session_message(self, message: SessionMessage) -> None:
+        """Store the node object and the list of managers; forget managers that aren't listed."""
+        self.node = message.node
+        for manager, weight in message.managers:
+            self._remotes.observe(manager, weight)
+        if message.managers:
+            self._remotes.keep_only([manager for manager, _ in message.managers])
+
+    def on_assignments(self, message: Assignments) -> None:
+        self._worker.assign(message)
+
+    def on_status_accepted(self, request: int) -> None:
+        self._reporter.accepted(request)
+
+    def on_subscription(self, message: Subscription | Unsubscribe) -> None:
+        """Start or stop publishing logs."""
+        if isinstance(message, Subscription):
+            self._logs.subscribe(message, self.tasks)
+        else:
+            self._logs.unsubscribe(message.id)
+        self._worker.on_status = self._logs.on_task if self._logs.follows else None
+
+    def on_session_lost(self) -> None:
+        """Mark reports under way as unsent."""
+        self._reporter.session_lost()
+        self._logs.session_lost()
+        self._worker.on_status = None
+
+    def check_invariants(self) -> None:
+        self._worker.check_invariants()
+        self._reporter.check_invariants()

@@ -1,0 +1,133 @@
+"""The task database: a node's tasks and their last status, which survive a restart.
+
+The file `tasks` is a log of records. All records of one step are appended in one write. When most
+of the file is obsolete, it is replaced by one record per task.
+
+Invariants:
+    I1. After a restart, a task has the last recorded status, never an older one.
+    I2. A status is recorded before it is reported: reports wait for `token`.
+    I3. Any prefix of the writes, as a crash may leave it, is a state that this node was once in.
+
+Source: swarmkit agent/storage.go (there a bolt file; its field `assigned` corresponds to presence
+in this file).
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from simswarm.swarm.base.effects import Outbox, Token, WriteMode
+from simswarm.swarm.base.errors import StorageCorrupt
+from simswarm.swarm.base.records import recover
+from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.model.objects import Task, TaskStatus
+
+DATABASE_OWNER = "tasks"
+TASKS_FILE = "tasks"
+_OBSOLETE_RECORDS_ALLOWED = 256
+"""Number of records beyond three per task after which the file is replaced."""
+
+
+class TaskAssigned(Value, frozen=True, tag=1):
+    """A task was assigned or updated; with its status at that time."""
+
+    task: Task
+
+
+class StatusChanged(Value, frozen=True, tag=2):
+    """A task's status has changed."""
+
+    task_id: str
+    status: TaskStatus
+
+
+class TaskDropped(Value, frozen=True, tag=3):
+    """A task is no longer assigned to the node."""
+
+    task_id: str
+
+
+DatabaseRecord = TaskAssigned | StatusChanged | TaskDropped
+
+_encode = msgspec.msgpack.Encoder().encode
+_decoder = msgspec.msgpack.Decoder(DatabaseRecord)
+
+
+class TaskDatabase:
+    """The node's tasks, in memory and on disk."""
+
+    def __init__(self, out: Outbox, content: bytes) -> None:
+        """Read the tasks from the file's content.
+
+        Raises:
+            StorageCorrupt: the file is damaged in a way that no crash explains.
+        """
+        self._out = out
+        self.tasks: dict[str, Task] = {}
+        """The tasks by id, each with its last recorded status."""
+        self.token: Token = 0
+        """The newest write that may not be durable yet; 0 if there is none."""
+        self._pending: dict[tuple[str, str], DatabaseRecord] = {}
+        """The records of this step, by kind and task; a later record replaces an earlier one."""
+        self._recorded = 0
+        """Number of records in the file."""
+        for payload in recover(content, TASKS_FILE).records:
+            self._replay(payload)
+
+    def put(self, task: Task) -> None:
+        """Record a task with its status."""
+        self.tasks[task.id] = task
+        self._pending.pop(("status", task.id), None)
+        self._pending.pop(("task", task.id), None)
+        self._pending["task", task.id] = TaskAssigned(task)
+
+    def put_status(self, task_id: str, status: TaskStatus) -> bool:
+        """Record a status; False if the task isn't assigned to this node (any more)."""
+        task = self.tasks.get(task_id)
+        if task is None:
+            return False
+        self.tasks[task_id] = replace(task, status=status)
+        self._pending["status", task_id] = StatusChanged(task_id, status)
+        return True
+
+    def drop(self, task_id: str) -> None:
+        """Record that a task is no longer assigned."""
+        if self.tasks.pop(task_id, None) is not None:
+            self._pending.pop(("status", task_id), None)
+            self._pending.pop(("task", task_id), None)
+            self._pending["drop", task_id] = TaskDropped(task_id)
+
+    def flush(self) -> None:
+        """Write the records of this step."""
+        if not self._pending:
+            return
+        self._recorded += len(self._pending)
+        if self._recorded > 3 * len(self.tasks) + _OBSOLETE_RECORDS_ALLOWED:
+            mode = WriteMode.REPLACE
+            records = tuple(_encode(TaskAssigned(task)) for task in self.tasks.values())
+            self._recorded = len(records)
+        else:
+            mode = WriteMode.APPEND
+            records = tuple(map(_encode, self._pending.values()))
+        self._pending.clear()
+        self.token = self._out.write(TASKS_FILE, mode, records, DATABASE_OWNER)
+
+    def written(self, token: Token) -> None:
+        """Note that a write is durable. Writes to one file become durable in order."""
+        if token == self.token:
+            self.token = 0
+
+    def _replay(self, payload: bytes) -> None:
+        try:
+            record = _decoder.decode(payload)
+        except (msgspec.DecodeError, ValueError) as error:
+            raise StorageCorrupt(f"{TASKS_FILE}: record of an unknown kind: {error}") from None
+        self._recorded += 1
+        match record:
+            case TaskAssigned(task):
+                self.tasks[task.id] = task
+            case StatusChanged(task_id, status):
+                if task_id in self.tasks:
+                    self.tasks[task_id] = replace(self.tasks[task_id], status=status)
+            case TaskDropped(task_id):
+                self.tasks.pop(task_id, None)

@@ -1,0 +1,305 @@
+"""Runs the tasks of one node: matches assigned tasks, recorded tasks and the engine's containers.
+
+After a restart the worker first lists the engine's containers; assignments wait until then. Then
+every recorded task continues from its last status, with its container if there still is one. A
+complete set from the managers replaces the node's tasks, later changes update them. Once the node
+has recorded a status for a task, it never takes the managers' version of it.
+
+Invariants:
+    I1. Every task in the database has a task manager, once the list of containers has arrived.
+    I2. A status is recorded before it is reported; for tasks that are no longer assigned, neither
+        happens.
+    I3. The remains of a removed task are cleaned up before the same task can be started again.
+
+Source: swarmkit agent/worker.go. One addition: after the first complete set, containers of unknown
+tasks are removed, which cleans up a node that has lost its database.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+
+from simswarm.swarm.agent.container import VOLUME_OWNER, NodeDependencies, NodeVolumes
+from simswarm.swarm.agent.session import Reporter
+from simswarm.swarm.agent.task import TaskManager
+from simswarm.swarm.agent.taskdb import TaskDatabase
+from simswarm.swarm.base.effects import Outbox, TimerKey
+from simswarm.swarm.base.engine import (
+    ContainerDied,
+    ContainerFile,
+    ContainerInfo,
+    ContainerUnhealthy,
+    CreateContainer,
+    Done,
+    EngineCommand,
+    EngineOccurrence,
+    ListContainers,
+    Outcome,
+    RemoveContainer,
+)
+from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.defaults import TASK_RETRY_DELAY
+from simswarm.swarm.model.expansion import expand_templates
+from simswarm.swarm.model.objects import NodeDescription, Task, tasks_equal_stable
+from simswarm.swarm.model.volumes import node_data
+from simswarm.swarm.wire.dispatcher import Assignments, AssignmentsKind, AssignTask, RemoveTask
+
+LIST_TIMER = TimerKey("agent", 0, "list")
+TASK_OWNER = "task"
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class Worker:
+    """The tasks of one node."""
+
+    _out: Outbox
+    _database: TaskDatabase
+    _reporter: Reporter
+    node: NodeDescription
+    dependencies: NodeDependencies = field(init=False)
+    volumes: NodeVolumes = field(init=False)
+    on_status: Callable[[Task], None] | None = None
+    """Optional callback for every new status."""
+    _managers: dict[str, TaskManager] = field(default_factory=dict)
+    """By task id: tasks that are or were assigned to the node."""
+    _removing: dict[str, TaskManager] = field(default_factory=dict)
+    """By task id: tasks that are being removed."""
+    _reassigned: dict[str, Task] = field(default_factory=dict)
+    """Tasks that were assigned again while their predecessors were being removed."""
+    _commands: dict[int, TaskManager] = field(default_factory=dict)
+    _list_command: int = 0
+    """Id of the list command; 0 between attempts; -1 once the list has arrived."""
+    _early_assignments: list[Assignments] = field(default_factory=list)
+    """Assignments that arrived before the list."""
+    _found_containers: dict[str, ContainerInfo] = field(default_factory=dict)
+    """Containers from before the restart that belong to no task yet, by task id."""
+
+    def __post_init__(self) -> None:
+        self.dependencies = NodeDependencies(self._out)
+        self.volumes = NodeVolumes(self._out, self)
+
+    @property
+    def is_idle(self) -> bool:
+        """True if there is no task, not even one that is being removed."""
+        return self._list_command < 0 and not (self._managers or self._removing or self._reassigned)
+
+    def task(self, id: str) -> Task | None:
+        """Return a task of this node that hasn't ended."""
+        manager = self._managers.get(id)
+        return None if manager is None else manager.task
+
+    def running_tasks(self) -> Iterator[tuple[Task, bool]]:
+        """Yield the tasks whose containers run, and whether they take requests."""
+        for manager in (*self._managers.values(), *self._removing.values()):
+            if manager.is_running:
+                yield manager.task, manager.takes_requests
+
+    # ── called by the agent ──────────────────────────────────────────────────────────────────
+
+    def start(self) -> None:
+        """List the engine's containers."""
+        self._list_command = self._out.run_engine(ListContainers(), TASK_OWNER)
+
+    def report_all(self) -> None:
+        """Report the status of every task."""
+        for task in self._database.tasks.values():
+            self._reporter.put(task.id, task.status)
+
+    def assign(self, message: Assignments) -> None:
+        """Take the complete set of assignments, or changes to it."""
+        if self._list_command >= 0:
+            self._early_assignments.append(message)
+            return
+        assigned = [change.task for change in message.changes if isinstance(change, AssignTask)]
+        self.dependencies.apply(message, assigned)
+        self.volumes.take(message.changes)
+        for task in assigned:
+            self._put(task)
+        if message.kind is AssignmentsKind.COMPLETE:
+            wanted = {task.id: True for task in assigned}
+            for task_id in tuple(self._managers):
+                if task_id not in wanted:
+                    self._drop(task_id)
+            for task_id in tuple(self._reassigned):
+                if task_id not in wanted:
+                    self._drop(task_id)
+            self._remove_unknown_containers()
+        else:
+            for change in message.changes:
+                if isinstance(change, RemoveTask):
+                    self._drop(change.task_id)
+
+    def leave(self) -> None:
+        """Remove every task at once, without waiting for other nodes."""
+        for task_id in tuple(self._managers):
+            self._drop(task_id, at_once=True)
+        self.assign(Assignments("", AssignmentsKind.COMPLETE, "", "", ()))
+
+    def on_result(self, id: int, outcome: Outcome) -> None:
+        if id == self._list_command:
+            self._on_list(outcome)
+            return
+        manager = self._commands.pop(id, None)
+        if manager is not None:
+            manager.on_outcome(outcome)
+
+    def on_event(self, occurrence: EngineOccurrence) -> None:
+        manager = self._managers.get(occurrence.task) or self._removing.get(occurrence.task)
+        if manager is None or not manager.owns(occurrence.container):
+            return
+        match occurrence:
+            case ContainerDied(exit_code=code, error=error):
+                manager.on_died(code, error)
+            case ContainerUnhealthy():
+                manager.on_unhealthy()
+
+    def on_timer(self, key: TimerKey) -> None:
+        """Request the list of containers again, or continue a task after a pause."""
+        if key == LIST_TIMER:
+            self.start()
+            return
+        if key.owner == VOLUME_OWNER:
+            self.volumes.on_timer(key.name)
+            return
+        manager = self._managers.get(key.name) or self._removing.get(key.name)
+        if manager is not None:
+            manager.on_timer()
+
+    def on_volume_mounted(self, id: str) -> None:
+        """Continue tasks that wait for this volume."""
+        for manager in tuple(self._managers.values()):
+            if any(volume.id == id for volume in manager.task.volumes):
+                manager.advance()
+
+    def on_volume_released(self, id: str) -> None:
+        self._reporter.put_released(id)
+
+    # ── called by task managers ──────────────────────────────────────────────────────────────
+
+    def report(self, task: Task) -> None:
+        """Record a task's new status, then report it."""
+        if task.id in self._managers and self._database.put_status(task.id, task.status):
+            self._reporter.put(task.id, task.status)
+            if self.on_status is not None:
+                self.on_status(task)
+
+    def timestamp(self) -> int:
+        """Return the current time for a status."""
+        return self._out.now.wall
+
+    def run(self, manager: TaskManager, command: EngineCommand) -> int:
+        """Run an engine command for a task manager."""
+        if isinstance(command, CreateContainer):
+            self._record_data(manager.task)
+        id = self._out.run_engine(command, TASK_OWNER)
+        self._commands[id] = manager
+        return id
+
+    def _record_data(self, task: Task) -> None:
+        """Record which data of this node a new container of the task uses, if any."""
+        if not task.spec.container.mounts:
+            return
+        data = node_data(expand_templates(task, self.node).mounts)
+        if data.volumes or data.folders or data.unnamed:
+            self._out.observe(
+                "task.data",
+                task=task.id,
+                service=task.service_name,
+                slot=task.slot or None,
+                volumes=data.volumes,
+                folders=data.folders,
+                unnamed=data.unnamed,
+            )
+
+    def cancel(self, command: int) -> None:
+        del self._commands[command]
+        self._out.cancel_engine(command)
+
+    def files(self, task: Task) -> tuple[ContainerFile, ...]:
+        return self.dependencies.files(task, self.node)
+
+    def has_volumes(self, task: Task) -> bool:
+        return self.volumes.has(task)
+
+    def set_timer(self, manager: TaskManager, delay: Duration) -> None:
+        self._out.set_timer(TimerKey(TASK_OWNER, 0, manager.task.id), delay)
+
+    def cancel_timer(self, manager: TaskManager) -> None:
+        self._out.cancel_timer(TimerKey(TASK_OWNER, 0, manager.task.id))
+
+    def on_removed(self, manager: TaskManager) -> None:
+        """Forget a removed task; if it was assigned again in the meantime, start it."""
+        task_id = manager.task.id
+        del self._removing[task_id]
+        returning = self._reassigned.pop(task_id, None)
+        if returning is not None:
+            self._begin(returning, None)
+
+    # ── parts ────────────────────────────────────────────────────────────────────────────────
+
+    def _on_list(self, outcome: Outcome) -> None:
+        if not isinstance(outcome, Done):
+            self._list_command = 0
+            self._out.set_timer(LIST_TIMER, TASK_RETRY_DELAY)
+            return
+        self._list_command = -1
+        for info in outcome.containers:
+            known = self._found_containers.get(info.task)
+            if known is None or (info.running and not known.running):
+                self._found_containers[info.task] = info
+        for task in tuple(self._database.tasks.values()):
+            self._begin(task, self._found_containers.pop(task.id, None))
+        early, self._early_assignments = self._early_assignments, []
+        for message in early:
+            self.assign(message)
+
+    def _put(self, task: Task) -> None:
+        known = self._database.tasks.get(task.id)
+        if known is not None:
+            task = replace(task, status=known.status)
+        if known is None or not tasks_equal_stable(known, task):
+            self._database.put(task)
+        if task.id in self._managers:
+            self._managers[task.id].update(task)
+        elif task.id in self._removing:
+            self._reassigned[task.id] = task
+        else:
+            self._begin(task, self._found_containers.pop(task.id, None))
+
+    def _begin(self, task: Task, found: ContainerInfo | None) -> None:
+        manager = TaskManager(self, task)
+        self._managers[task.id] = manager
+        manager.adopt(found)
+        manager.advance()
+
+    def _drop(self, task_id: str, *, at_once: bool = False) -> None:
+        self._database.drop(task_id)
+        self._reporter.forget(task_id)
+        self.volumes.forget(task_id)
+        self._reassigned.pop(task_id, None)
+        manager = self._managers.pop(task_id, None)
+        if manager is not None:
+            self._removing[task_id] = manager
+            manager.remove(at_once=at_once)
+
+    def _remove_unknown_containers(self) -> None:
+        """Remove containers that belong to no task; the results don't matter."""
+        found, self._found_containers = self._found_containers, {}
+        for info in found.values():
+            self._out.run_engine(RemoveContainer(info.container, info.task), TASK_OWNER)
+
+    def check_invariants(self) -> None:
+        for task_id, manager in self._managers.items():
+            manager.check_invariants()
+            assert task_id in self._database.tasks, "a task is missing in the database"
+            recorded = self._database.tasks[task_id].status
+            assert recorded == manager.task.status, "a status is not recorded"
+        for manager in self._removing.values():
+            manager.check_invariants()
+        if self._list_command < 0:
+            for task_id in self._database.tasks:
+                assert task_id in self._managers or task_id in self._reassigned, (
+                    "a task without a task manager"
+                )

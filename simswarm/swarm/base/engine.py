@@ -1,0 +1,309 @@
+"""The commands to a container engine, and their results and events.
+
+The simulated engine and Docker's use the same commands. Each command ends with one `Outcome`. Later
+events of a container, and the lines of its log, arrive as `EngineOccurrence`.
+
+Invariants:
+    I1. Commands for one task run in the order given. Reading a log and calling a plugin run
+        concurrently with all others.
+    I2. Every command has exactly one outcome, unless the node crashes or cancels it.
+    I3. `ContainerDied` is reported once per start, also for containers that were stopped.
+
+Source: moby daemon/cluster/executor/container (controller.go, adapter.go).
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.values import Labels, Value
+
+
+class HealthCheck(Value, frozen=True):
+    """The health check of a container. Times in nanoseconds."""
+
+    test: tuple[str, ...] = ()
+    interval: Duration = 0
+    timeout: Duration = 0
+    retries: int = 0
+    start_period: Duration = 0
+    start_interval: Duration = 0
+    """The interval between checks during the start period."""
+
+    @property
+    def is_off(self) -> bool:
+        """True if it turns off all health checks, also that of the image."""
+        return self.test[:1] == ("NONE",)
+
+
+class Ulimit(Value, frozen=True):
+    """A resource limit (`ulimit`) of one container."""
+
+    name: str
+    soft: int
+    hard: int
+
+
+class CredentialSpec(Value, frozen=True):
+    """The place where a Windows container finds its credentials."""
+
+    source: str
+    """`file`, `registry` or `config`."""
+    location: str
+    """The file's name, the name in the Windows registry, or the config's id."""
+    config_name: str = ""
+    """The name of that config; empty until the client has looked it up."""
+
+
+class ContainerOptions(Value, frozen=True):
+    """Settings of a container that don't influence the swarm. Only a real engine uses them."""
+
+    user: str = ""
+    directory: str = ""
+    groups: tuple[str, ...] = ()
+    init: bool | None = None
+    tty: bool = False
+    open_stdin: bool = False
+    read_only: bool = False
+    isolation: str = ""
+    credential_spec: CredentialSpec | None = None
+    pids: int = 0
+    hosts: tuple[str, ...] = ()
+    """Lines of `/etc/hosts`."""
+    nameservers: tuple[str, ...] = ()
+    dns_search: tuple[str, ...] = ()
+    dns_options: tuple[str, ...] = ()
+    sysctls: Labels = ()
+    capabilities_add: tuple[str, ...] = ()
+    capabilities_drop: tuple[str, ...] = ()
+    ulimits: tuple[Ulimit, ...] = ()
+    log_options: Labels = ()
+
+
+NO_OPTIONS = ContainerOptions()
+
+
+class ContainerFile(Value, frozen=True):
+    """A secret or config as a file in a container. It must not be on a disk unencrypted."""
+
+    path: str
+    data: bytes
+    uid: str = "0"
+    gid: str = "0"
+    mode: int = 0o444
+
+    def __repr__(self) -> str:
+        """Leave out the content, because this text appears in logs."""
+        return f"ContainerFile({self.path!r}, <{len(self.data)} bytes>)"
+
+
+class ContainerConfig(Value, frozen=True):
+    """The configuration of a task's container."""
+
+    name: str
+    """`<service>.<slot or node id>.<task id>`, as Swarm names containers."""
+    image: str
+    task: str
+    service: str
+    slot: int | None
+    command: tuple[str, ...] = ()
+    args: tuple[str, ...] = ()
+    env: tuple[str, ...] = ()
+    hostname: str = ""
+    """If empty, the engine chooses one."""
+    labels: Labels = ()
+    health: HealthCheck | None = None
+    nano_cpus: int = 0
+    memory_bytes: int = 0
+    files: tuple[ContainerFile, ...] = ()
+    """Secrets and configs."""
+    options: ContainerOptions = NO_OPTIONS
+    stop_signal: str = ""
+    """If empty, that of the image."""
+
+    @property
+    def is_checked(self) -> bool:
+        """True if the service specifies a health check."""
+        return self.health is not None and not self.health.is_off
+
+    @property
+    def trace_fields(self) -> tuple[tuple[str, str | int | None], ...]:
+        """The fields of a trace record about this container."""
+        return (
+            ("task", self.task),
+            ("service", self.service),
+            ("slot", self.slot),
+            ("image", self.image),
+        )
+
+
+class ContainerRef(Value, frozen=True):
+    """A container, by its id and its task's. Commands and events about it add their own fields."""
+
+    container: str
+    task: str
+
+
+class PullImage(Value, frozen=True, tag=1):
+    """Pull an image; fails if there is no such image."""
+
+    image: str
+    task: str
+
+
+class CreateContainer(Value, frozen=True, tag=2):
+    """Create a container; the outcome contains its id."""
+
+    config: ContainerConfig
+
+
+class StartContainer(ContainerRef, frozen=True, tag=3):
+    """Start a container. With a health check, the outcome comes once that passes or fails."""
+
+
+class StopContainer(ContainerRef, frozen=True, tag=4):
+    """Send SIGTERM to a container, and SIGKILL after `grace`. The outcome follows its exit."""
+
+    grace: Duration
+
+
+class RemoveContainer(ContainerRef, frozen=True, tag=5):
+    """Remove a container, even if it runs."""
+
+
+class ListContainers(Value, frozen=True, tag=6):
+    """List all containers of this swarm node. Used at boot."""
+
+
+class ReadLog(ContainerRef, frozen=True, tag=7):
+    """Read the log of a container. The lines arrive as `ContainerPrinted`, before the outcome.
+
+    With `follow`, the outcome comes when the container has exited.
+    """
+
+    reader: int
+    """The id of this reader on its node."""
+    tail: int | None = None
+    """Number of existing lines to read, from the end; None for all."""
+    since: Instant = 0
+    """Only read lines from this time of the node's wall clock on."""
+    follow: bool = False
+
+
+VolumeOperation = Literal["create", "delete", "publish", "unpublish", "mount", "unmount"]
+"""Operations of a CSI plugin. `publish` attaches a volume to a node, `mount` mounts it there."""
+
+
+class CallVolumePlugin(Value, frozen=True, tag=8):
+    """Call a CSI plugin of the engine, for a cluster volume. `volume` is the volume's name."""
+
+    plugin: str
+    operation: VolumeOperation
+    volume: str
+    node: str = ""
+    """The node for `publish` and `unpublish`."""
+
+
+class CallSecretDriver(Value, frozen=True, tag=9):
+    """Get the payload of a secret for a task from a secret driver, a plugin of the engine."""
+
+    driver: str
+    secret: str
+    """The secret's name."""
+    service: str
+    task: str
+    """The task's name."""
+
+
+EngineCommand = (
+    PullImage
+    | CreateContainer
+    | StartContainer
+    | StopContainer
+    | RemoveContainer
+    | ListContainers
+    | ReadLog
+    | CallVolumePlugin
+    | CallSecretDriver
+)
+
+
+class ContainerInfo(ContainerRef, frozen=True):
+    """A container in the engine's list."""
+
+    running: bool
+    exit_code: int | None = None
+    healthy: bool | None = None
+
+
+class SecretPayload(Value, frozen=True):
+    """The payload of a secret from its driver."""
+
+    data: bytes
+    reusable: bool = True
+    """True if other tasks may use it, too."""
+
+    def __repr__(self) -> str:
+        """Leave out the content, because this text appears in logs."""
+        return f"SecretPayload(<{len(self.data)} bytes>, {self.reusable})"
+
+
+class Done(Value, frozen=True, tag=1):
+    """The command succeeded.
+
+    `container` is set by `CreateContainer`, `pid` by `StartContainer`, `containers` by
+    `ListContainers`, and `provided` by `CallSecretDriver`.
+    """
+
+    container: str = ""
+    pid: int = 0
+    containers: tuple[ContainerInfo, ...] = ()
+    provided: SecretPayload | None = None
+
+
+class Failed(Value, frozen=True, tag=2):
+    """The command failed.
+
+    `temporary`: a retry may succeed. `missing`: there is no such image or container. `exit_code` is
+    set if the container exited while starting.
+    """
+
+    error: str
+    exit_code: int | None = None
+    temporary: bool = False
+    missing: bool = False
+
+
+Outcome = Done | Failed
+
+
+class ContainerDied(ContainerRef, frozen=True, tag=1):
+    """A container has exited."""
+
+    exit_code: int
+    error: str = ""
+
+
+class ContainerUnhealthy(ContainerRef, frozen=True, tag=2):
+    """The health check of a running container has failed too many times."""
+
+
+class LogLine(Value, frozen=True):
+    """One line of a container's log."""
+
+    at: Instant
+    """The time on the node's wall clock."""
+    text: str
+    is_error: bool = False
+    """True if it was written to stderr."""
+
+
+class ContainerPrinted(ContainerRef, frozen=True, tag=3):
+    """Lines for a reader of a log, in order."""
+
+    reader: int
+    lines: tuple[LogLine, ...]
+
+
+EngineOccurrence = ContainerDied | ContainerUnhealthy | ContainerPrinted

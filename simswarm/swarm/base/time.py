@@ -1,0 +1,96 @@
+"""Time as the protocol sees it: integer nanoseconds, and two clocks.
+
+`Now.mono` is for timers: it never goes back within a boot; drift and pauses act on it.
+`Now.wall` is for timestamps and certificates: skew and jumps act on it.
+
+Not here: reading a clock. Only drivers do that; protocol code gets `now` as an argument.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import TypeAlias
+
+from simswarm.swarm.base.numerals import scaled
+from simswarm.swarm.base.values import Value
+
+Instant: TypeAlias = int
+"""A moment on one clock, in nanoseconds."""
+Duration: TypeAlias = int
+"""A length of time, in nanoseconds."""
+
+NANOSECOND: Duration = 1
+MICROSECOND: Duration = 1_000
+MILLISECOND: Duration = 1_000_000
+SECOND: Duration = 1_000_000_000
+MINUTE: Duration = 60 * SECOND
+HOUR: Duration = 60 * MINUTE
+
+_UNITS = {
+    "ns": NANOSECOND,
+    "us": MICROSECOND,
+    "µs": MICROSECOND,
+    "ms": MILLISECOND,
+    "s": SECOND,
+    "m": MINUTE,
+    "h": HOUR,
+    "d": 24 * HOUR,
+}
+_PART = re.compile(r"([0-9]+(?:\.[0-9]+)?)(ns|us|µs|ms|s|m|h|d)")
+
+
+class Now(Value, frozen=True):
+    """The time on a node's two clocks, in nanoseconds."""
+
+    mono: Instant
+    wall: Instant
+
+
+def parse_duration(text: str) -> Duration:
+    """Parse a duration such as `500ms`, `30s`, `1m30s` or `1.5h`.
+
+    Raises:
+        ValueError: not a duration, or without a known unit.
+    """
+    text = text.strip()
+    position, total = 0, 0
+    while position < len(text):
+        part = _PART.match(text, position)
+        if part is None:
+            raise ValueError("a duration needs a unit, such as 500ms, 30s, 2m or 1m30s")
+        total += scaled(part[1], _UNITS[part[2]])
+        position = part.end()
+    if position == 0:
+        raise ValueError("a duration needs a unit, such as 500ms, 30s, 2m or 1m30s")
+    return total
+
+
+def format_duration(span: Duration) -> str:
+    """Format a duration in its largest exact units: `1m30s`, `250ms`, `0s`."""
+    if span < 0:
+        return "-" + format_duration(-span)
+    if span == 0:
+        return "0s"
+    parts = []
+    for name in ("h", "m", "s", "ms", "us", "ns"):
+        count, span = divmod(span, _UNITS[name])
+        if count:
+            parts.append(f"{count}{name}")
+    return "".join(parts)
+
+
+Span = str | float | int
+"""A span of time: `"30s"`, or a number of seconds."""
+
+
+def duration_argument(value: Span) -> Duration:
+    """Convert a duration to nanoseconds.
+
+    Raises:
+        ValueError: a text that is no duration, or a negative number.
+    """
+    if isinstance(value, str):
+        return parse_duration(value)
+    if value < 0:
+        raise ValueError("a span of time is not negative")
+    return round(value * 1e9)

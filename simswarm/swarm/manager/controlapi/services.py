@@ -1,0 +1,184 @@
+"""Creates, updates, rolls back and removes services.
+
+Invariants:
+    I1. A service's `spec_version` is the object version that the update's author had read, 0 at
+        first. It changes with every update of the spec, and with nothing else.
+    I2. An update of a job starts its next iteration.
+    I3. A rollback swaps the two specs and their versions; a second one undoes the first.
+
+Source: swarmkit manager/controlapi/service.go (CreateService, UpdateService, RemoveService,
+checkPortConflicts).
+"""
+
+from __future__ import annotations
+
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import (
+    FailedPrecondition,
+    InUse,
+    NameConflict,
+    Unsupported,
+)
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.manager.controlapi.listing import at_version, get_existing
+from simswarm.swarm.manager.controlapi.networks import (
+    check_ingress_exists,
+    check_ingress_not_requested,
+)
+from simswarm.swarm.manager.controlapi.secrets_configs import check_references
+from simswarm.swarm.manager.controlapi.validation import is_job_spec
+from simswarm.swarm.model.objects import JobStatus, Service, UpdateState, UpdateStatus
+from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.swarm.store import Tx, by_name
+from simswarm.swarm.wire.control import (
+    Removed,
+    ServiceResult,
+    UpdateService,
+)
+
+MANUAL_ROLLBACK = "manually requested rollback"
+_ADJECTIVES = (
+    *("amused", "bold", "brave", "bright", "calm", "careful", "cheerful", "clever", "curious"),
+    *("daring", "eager", "earnest", "fair", "gentle", "happy", "honest", "humble", "jolly"),
+    *("keen", "kind", "lively", "loyal", "merry", "modest", "nimble", "patient", "polite"),
+    *("proud", "quick", "quiet", "sharp", "steady", "sunny", "thoughtful", "tidy", "wise"),
+)
+_SCIENTISTS = (
+    *("abel", "babbage", "banach", "bohr", "boole", "cantor", "curie", "darwin", "dijkstra"),
+    *("einstein", "euclid", "euler", "faraday", "fermat", "franklin", "galois", "gauss", "germain"),
+    *("hamilton", "hopper", "hypatia", "kepler", "kovalevskaya", "lamport", "leibniz", "liskov"),
+    *("lovelace", "maxwell", "meitner", "newton", "noether", "pascal", "planck", "ritchie"),
+    *("shannon", "turing", "wing"),
+)
+
+
+def draw_name(entropy: Entropy) -> str:
+    """Return a random name: an adjective and a scientist. It may be taken, though that is unlikely.
+
+    Docker draws names in the same way from other words (moby pkg/namesgenerator).
+    """
+    return f"{entropy.choice(_ADJECTIVES)}_{entropy.choice(_SCIENTISTS)}"
+
+
+def create_service(spec: ServiceSpec, id: str, tx: Tx) -> ServiceResult:
+    """Add a service.
+
+    Raises:
+        NameConflict, InUse: the name or a port is taken.
+        InvalidSpec: a secret or config is missing, or the spec names the ingress network.
+        FailedPrecondition: there is no ingress network.
+    """
+    check_ingress_not_requested(tx, spec)
+    _check_ports(tx, spec, id)
+    check_ingress_exists(tx, spec)
+    check_references(tx, spec)
+    if tx.find(Service, by_name(spec.name)):
+        raise NameConflict(
+            f"name conflicts with an existing object: service {spec.name} already exists"
+        )
+    job = JobStatus(0, tx.now.wall) if is_job_spec(spec) else None
+    return ServiceResult(tx.create(Service(id, spec, spec_version=0, job=job)))
+
+
+def update_service(request: UpdateService, tx: Tx) -> ServiceResult:
+    """Replace a service's spec.
+
+    Raises:
+        NotFound, SequenceConflict: the service is gone, or was changed meanwhile.
+        Unsupported: another mode or name.
+        InUse, InvalidSpec, FailedPrecondition: see `create_service`.
+    """
+    service = _check_update(tx, request)
+    return _replace_spec(tx, request, service, request.spec, request.version)
+
+
+def rollback_service(request: UpdateService, tx: Tx) -> ServiceResult:
+    """Restore a service's previous spec. The one in the request is validated, but not used.
+
+    Raises:
+        FailedPrecondition: there is no previous spec. Other errors: see `update_service`.
+    """
+    service = _check_update(tx, request)
+    if service.previous_spec is None:
+        raise FailedPrecondition(f"service {service.id} does not have a previous spec")
+    status = UpdateStatus(UpdateState.ROLLBACK_STARTED, MANUAL_ROLLBACK, started_at=tx.now.wall)
+    version = service.previous_spec_version
+    return _replace_spec(tx, request, service, service.previous_spec, version, status)
+
+
+def remove_service(id: str, tx: Tx) -> Removed:
+    """Delete a service. The orchestrator then removes its tasks."""
+    tx.delete(Service, get_existing(tx, Service, id).id)
+    return Removed(id)
+
+
+def _replace_spec(
+    tx: Tx,
+    request: UpdateService,
+    service: Service,
+    spec: ServiceSpec,
+    spec_version: int | None,
+    status: UpdateStatus | None = None,
+) -> ServiceResult:
+    check_ingress_exists(tx, spec)
+    changed = replace(
+        at_version(service, request.version),
+        spec=spec,
+        spec_version=spec_version,
+        previous_spec=service.spec,
+        previous_spec_version=service.spec_version,
+        update_status=status,
+        job=_next_iteration(service, tx),
+    )
+    return ServiceResult(tx.update(changed))
+
+
+def _next_iteration(service: Service, tx: Tx) -> JobStatus | None:
+    """Start the next iteration of a job. Every update does so, even one that changes nothing."""
+    if service.job is None:
+        return None
+    return JobStatus(service.job.iteration + 1, tx.now.wall)
+
+
+def _check_update(tx: Tx, request: UpdateService) -> Service:
+    """Check for changes that an update must not make, in swarmkit's order. Return the service."""
+    spec = request.spec
+    check_ingress_not_requested(tx, spec)
+    service = get_existing(tx, Service, request.id)
+    if spec.endpoint is not None and spec.endpoint != service.spec.endpoint:
+        _check_ports(tx, spec, service.id)
+    check_references(tx, spec)
+    if type(spec.mode) is not type(service.spec.mode):
+        raise Unsupported("service mode change is not allowed")
+    if spec.name != service.spec.name:
+        raise Unsupported("renaming services is not supported")
+    return service
+
+
+def _check_ports(tx: Tx, spec: ServiceSpec, id: str) -> None:
+    """Check that no other service publishes the same ports.
+
+    Two services may publish the same host port: they conflict only if their tasks share a node.
+    """
+    if spec.endpoint is None:
+        return
+    wanted = {
+        (port.published, port.protocol, port.mode) for port in spec.endpoint.ports if port.published
+    }
+    if not wanted:
+        return
+    for other in tx.find(Service):
+        if other.id == id:
+            continue
+        requested = () if other.spec.endpoint is None else other.spec.endpoint.ports
+        allocated = () if other.endpoint is None else other.endpoint.ports
+        for port in (*requested, *allocated):
+            conflicts = (port.published, port.protocol, "ingress") in wanted or (
+                port.mode == "ingress" and (port.published, port.protocol, "host") in wanted
+            )
+            if conflicts:
+                port_kind = "an ingress port" if port.mode == "ingress" else "a host-published port"
+                raise InUse(
+                    f"port '{port.published}' is already in use by service "
+                    f"'{other.spec.name}' ({other.id}) as {port_kind}"
+                )

@@ -1,0 +1,148 @@
+"""Explains why the scheduler chose a node for a task, or found no suitable one.
+
+The decision is repeated on the store as it was just before. The tasks ahead of this one are placed
+first, then each node's filter results and rank are recorded. The scheduler is deterministic, so
+this is exactly what it saw.
+
+    filters   in order; a node counts for the first one that it fails
+    ranks     recent failures (if 5 or more), active tasks of the service, all active tasks
+
+Not here: finding the time of the decision (`runner/explain.py`).
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.manager.scheduler.filters import Filter, Pipeline, all_filters
+from simswarm.swarm.manager.scheduler.nodeinfo import MAX_FAILURES, NodeInfo, service_version
+from simswarm.swarm.manager.scheduler.spread import GroupPlacement, preference_levels
+from simswarm.swarm.manager.scheduler.tracker import Tracker, by_slot, group_key, newest_first
+from simswarm.swarm.model.constraints import label_of
+from simswarm.swarm.model.objects import Task
+from simswarm.swarm.store import Store
+
+
+class Candidate(NamedTuple):
+    """One node, as the scheduler saw it."""
+
+    node: str
+    passed: tuple[bool, ...]
+    """One per filter that applied; True: passed."""
+    preference_values: tuple[str, ...]
+    """The node's label values for each placement preference."""
+    failures: int
+    """Recent failures of the service on the node; 0 if there are too few to affect the ranking."""
+    service_tasks: int
+    """Number of the service's active tasks on the node."""
+    all_tasks: int
+    """Number of all active tasks on the node."""
+    chosen: bool
+
+    @property
+    def fits(self) -> bool:
+        """True if the node passes all filters."""
+        return all(self.passed)
+
+
+class Decision(NamedTuple):
+    """The reasons for the placement of a task."""
+
+    filters: tuple[str, ...]
+    """Names of the filters that applied to this task."""
+    preferences: tuple[str, ...]
+    candidates: tuple[Candidate, ...]
+    """Suitable nodes first, best first."""
+    reason: str
+    """The message in the task's status if no node is suitable."""
+    preassigned: bool
+    """True if the task was created for a certain node (global services): only that one is
+    checked."""
+
+
+def explain(store: Store, task: Task, now: Instant, scheduler: Tracker | None = None) -> Decision:
+    """Repeat the scheduler's decision about a waiting task.
+
+    Args:
+        store: The state just before the decision.
+        task: A task in that state that is PENDING, with or without a node.
+        now: Monotonic time, as used for recorded failures.
+        scheduler: The scheduler's own tracker, for failures that the store doesn't contain.
+    """
+    tracker = Tracker()
+    tracker.load(store, now)
+    if scheduler is not None:
+        tracker.copy_failures(scheduler)
+    recorder = _Recorder(tracker, task, now)
+    if task.node_id:
+        info = tracker.node(task.node_id)
+        return recorder.decide([] if info is None else [info], info)
+    for key in sorted(tracker.groups, key=newest_first):
+        waiting = sorted(tracker.groups[key].values(), key=by_slot)
+        pipeline = Pipeline(tracker.volumes)
+        GroupPlacement(pipeline, waiting, recorder.assign, now).place(tracker)
+        if recorder.decision is not None:
+            return recorder.decision
+        if key == group_key(task):
+            found = recorder.decide(list(tracker.nodes()), None)
+            explanation = pipeline.explain()
+            return found._replace(reason=f"no suitable node ({explanation})" if explanation else "")
+    return recorder.decide(list(tracker.nodes()), None)
+
+
+class _Recorder:
+    """Accounts for placements like the scheduler, and records the decision about one task."""
+
+    def __init__(self, tracker: Tracker, task: Task, now: Instant) -> None:
+        self._tracker = tracker
+        self._task = task
+        self._now = now
+        self.decision: Decision | None = None
+
+    def assign(self, task: Task, info: NodeInfo) -> None:
+        """Place a task on a node, recording the decision if it is the one to explain."""
+        if task.id == self._task.id:
+            self.decision = self.decide(list(self._tracker.nodes()), info)
+        self._tracker.put_on_node(self._tracker.with_volumes(task, info), info)
+
+    def decide(self, nodes: list[NodeInfo], chosen: NodeInfo | None) -> Decision:
+        """Return the decision, with the filters and ranks of the nodes as they are now."""
+        task = self._task
+        applicable = [
+            filter for filter in all_filters(self._tracker.volumes) if filter.prepare(task)
+        ]
+        candidates = [self._candidate(info, applicable, info is chosen) for info in nodes]
+        candidates.sort(key=_best_first)
+        preassigned = bool(task.node_id)
+        reason = ""
+        if preassigned and candidates and not candidates[0].fits:
+            failed = applicable[candidates[0].passed.index(False)]
+            reason = failed.explain(1)
+        preferences = tuple(task.spec.placement.preferences)
+        names = tuple(filter.name for filter in applicable)
+        return Decision(names, preferences, tuple(candidates), reason, preassigned)
+
+    def _candidate(self, info: NodeInfo, applicable: list[Filter], chosen: bool) -> Candidate:
+        failures = info.recent_failures(service_version(self._task), self._now)
+        levels = preference_levels(self._task.spec.placement.preferences)
+        return Candidate(
+            node=info.node.name,
+            passed=tuple(filter.passes(info) for filter in applicable),
+            preference_values=tuple(label_of(subject, key, info.node) for subject, key in levels),
+            failures=failures if failures >= MAX_FAILURES else 0,
+            service_tasks=info.active_tasks(self._task.service_id),
+            all_tasks=info.active,
+            chosen=chosen,
+        )
+
+
+def _best_first(candidate: Candidate) -> tuple[bool, bool, int, int, int, str]:
+    return (
+        not candidate.chosen,
+        not candidate.fits,
+        candidate.failures,
+        candidate.service_tasks,
+        candidate.all_tasks,
+        candidate.node,
+    )

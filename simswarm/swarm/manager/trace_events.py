@@ -1,0 +1,158 @@
+"""Records changes of tasks, nodes and services in the trace, when the leader commits them.
+
+A manager records from the moment when it wins an election, because entries of its predecessor are
+committed then. The predecessor may have committed and recorded some of them already, just before it
+failed. Every record contains the `index` of its entry, so that whoever collects the records of a
+swarm can drop duplicates.
+
+Invariants:
+    I1. Each change makes one record. The records of one entry come from one manager, in the order
+        of its changes.
+    I2. Fields have the order and meaning that `docs/trace-format.md` defines.
+
+Not here: records of nodes (`engine.*`) and of Raft (`replica.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from operator import attrgetter
+
+from simswarm.swarm.base.effects import Field, Outbox
+from simswarm.swarm.model.objects import STATE_NAMES, Node, Service, Task
+from simswarm.swarm.model.specs import ReplicatedJob, mode_word, task_count
+from simswarm.swarm.store import Change, Created, Deleted, Store, Updated
+from simswarm.swarm.store.tables import T
+
+_NODE_RECORDS = {
+    "node.state": attrgetter("status.state"),
+    "node.availability": attrgetter("spec.availability"),
+    "node.role": attrgetter("role"),
+}
+"""The kinds of records about a node, and the field that each one follows."""
+
+
+class TraceObserver:
+    """Watches the store while this manager leads or is about to."""
+
+    def __init__(self, store: Store, out: Outbox) -> None:
+        self._store = store
+        self._out = out
+        self._removed: dict[str, str] = {}
+        """Names of removed nodes. Their tasks may still change."""
+
+    def on_changes(self, changes: Sequence[Change], index: int) -> None:
+        for change in changes:
+            if type(change) is Deleted and type(change.object) is Node:
+                self._removed[change.object.id] = change.object.name
+        for change in changes:
+            item = change.object
+            if isinstance(item, Task):
+                self._on_task(item, change, index)
+            elif isinstance(item, Node):
+                self._on_node(item, change, index)
+            elif isinstance(item, Service):
+                self._on_service(item, change, index)
+
+    def _on_task(self, task: Task, change: Change, index: int) -> None:
+        status, state = task.status, STATE_NAMES[task.status.state]
+        if type(change) is Deleted:
+            self._record_task("task.removed", task, ("state", state), ("index", index))
+            return
+        old = _old(change, task)
+        texts = ("message", status.message), ("error", status.error)
+        if (
+            old is not None
+            and old.status.state is status.state
+            and old.desired_state is task.desired_state
+        ):
+            if (old.status.message, old.status.error) != (status.message, status.error):
+                self._record_task("task.message", task, ("state", state), *texts, ("index", index))
+            return
+        self._record_task(
+            "task.state",
+            task,
+            ("image", task.spec.container.image),
+            ("from", None if old is None else STATE_NAMES[old.status.state]),
+            ("to", state),
+            ("desired", STATE_NAMES[task.desired_state]),
+            *texts,
+            ("exit_code", None if status.container is None else status.container.exit_code),
+            ("index", index),
+        )
+
+    def _record_task(self, kind: str, task: Task, *fields: tuple[str, Field]) -> None:
+        identity = (
+            ("task", task.id),
+            ("service", task.service_name),
+            ("slot", self._slot(task)),
+            ("assigned", self._node_name(task.node_id)),
+        )
+        self._out.observe(kind, **dict(identity + fields))
+
+    def _slot(self, task: Task) -> int | None:
+        """Return the slot to show. None: the service has one task per node. Jobs count from 0."""
+        if task.slot or task.job_iteration is None:
+            return task.slot or None
+        service = self._store.get(Service, task.service_id)
+        return 0 if service is not None and isinstance(service.spec.mode, ReplicatedJob) else None
+
+    def _on_node(self, node: Node, change: Change, index: int) -> None:
+        if isinstance(change, Deleted):
+            self._out.observe("node.removed", subject=node.name, index=index)
+            return
+        old = _old(change, node)
+        for kind, read in _NODE_RECORDS.items():
+            if old is None or read(old) != read(node):
+                changed: dict[str, Field] = {
+                    "from": None if old is None else read(old).name.lower(),
+                    "to": read(node).name.lower(),
+                    "message": node.status.message if kind == "node.state" else "",
+                }
+                self._out.observe(kind, subject=node.name, **changed, index=index)
+
+    def _on_service(self, service: Service, change: Change, index: int) -> None:
+        old = _old(change, service)
+        if isinstance(change, Deleted):
+            self._record_spec(service, "remove", index)
+            return
+        if old is None or old.spec != service.spec:
+            self._record_spec(service, "create" if old is None else "update", index)
+        was = None if old is None or old.update_status is None else old.update_status
+        now = service.update_status
+        if (was and was.state) != (now and now.state):
+            self._out.observe(
+                "service.update",
+                service=service.spec.name,
+                **{"from": None if was is None else was.state.name.lower()},
+                to=None if now is None else now.state.name.lower(),
+                message="" if now is None else now.message,
+                index=index,
+            )
+
+    def _record_spec(self, service: Service, action: str, index: int) -> None:
+        mode = service.spec.mode
+        self._out.observe(
+            "service.spec",
+            service=service.spec.name,
+            action=action,
+            mode=mode_word(mode),
+            replicas=task_count(mode),
+            image=service.spec.task.container.image,
+            index=index,
+        )
+
+    def _node_name(self, node_id: str) -> str | None:
+        if not node_id:
+            return None
+        node = self._store.get(Node, node_id)
+        return self._removed.get(node_id, node_id) if node is None else node.name
+
+
+def _old(change: Change, item: T) -> T | None:
+    """Return the object before the change. None: it was created or deleted."""
+    if isinstance(change, Updated):
+        assert isinstance(change.old, type(item))
+        return change.old
+    assert isinstance(change, Created | Deleted)
+    return None

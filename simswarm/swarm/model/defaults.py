@@ -1,0 +1,87 @@
+"""Swarm's default values, each with its source. Durations are in nanoseconds.
+
+`SK` stands for moby/swarmkit, `MB` for moby/moby.
+"""
+
+from __future__ import annotations
+
+from simswarm.swarm.base.time import HOUR, MILLISECOND, MINUTE, SECOND, Duration
+
+# Raft: SK manager/state/raft/raft.go DefaultNodeConfig, DefaultRaftConfig
+RAFT_TICK: Duration = 1 * SECOND
+HEARTBEAT_TICKS = 1
+ELECTION_TICKS = 10
+MAX_MESSAGE_BYTES = 65_535
+MAX_PROPOSAL_BYTES = 1_572_864
+SNAPSHOT_INTERVAL = 10_000
+LOG_ENTRIES_FOR_SLOW_FOLLOWERS = 500
+WAL_SEGMENT_BYTES = 1 << 20
+"""Own value: size at which a log segment is full. etcd uses 64 MB."""
+LOST_QUORUM_TICKS = 10
+"""Ticks without a leader after which calls are refused."""
+
+# Store: SK manager/state/store/memory.go
+MAX_CHANGES_PER_TRANSACTION = 200
+WEDGE_TIMEOUT: Duration = 30 * SECOND
+WEDGED_HANDOVER_PERIOD: Duration = 1 * MINUTE
+"""SK manager/state/raft/raft.go Run: how often a wedged store may cause a leadership transfer."""
+
+# Dispatcher: SK manager/dispatcher/dispatcher.go, nodes.go
+HEARTBEAT_PERIOD: Duration = 5 * SECOND
+HEARTBEAT_EPSILON: Duration = 500 * MILLISECOND
+GRACE_MULTIPLIER = 3
+UNKNOWN_GRACE_MULTIPLIER = 2 * GRACE_MULTIPLIER
+REGISTRATION_LIMIT = 3
+REGISTRATION_WINDOW: Duration = 8 * SECOND
+STATUS_BATCH_INTERVAL: Duration = 100 * MILLISECOND
+STATUS_BATCH_ITEMS = 10_000
+ASSIGNMENT_BATCH_INTERVAL: Duration = 100 * MILLISECOND
+ASSIGNMENT_BATCH_CHANGES = 100
+ORPHAN_AFTER: Duration = 24 * HOUR
+
+# Agent: SK agent/agent.go, agent/session.go
+SESSION_BACKOFF_INITIAL: Duration = 100 * MILLISECOND
+SESSION_BACKOFF_MAX: Duration = 8 * SECOND
+DISPATCHER_RPC_TIMEOUT: Duration = 5 * SECOND
+TASK_RETRY_DELAY: Duration = 1 * SECOND
+GOSSIP_CONVERGENCE: Duration = 2 * SECOND
+"""MB daemon/cluster/executor/container/controller.go: how long a task's container keeps running
+after the task was removed from its service's DNS records.
+"""
+
+# Orchestration: SK manager/orchestrator/restart/restart.go, api/defaults/service.go
+RESTART_DELAY: Duration = 5 * SECOND
+OLD_TASK_TIMEOUT: Duration = 1 * MINUTE
+TASK_HISTORY_LIMIT = 5
+REAPER_BATCH_INTERVAL: Duration = 250 * MILLISECOND
+REAPER_MAX_DIRTY = 1000
+UPDATE_MONITOR: Duration = 5 * SECOND
+"""MB and SK api/defaults: monitoring period after a task of an update has started."""
+STOP_GRACE: Duration = 10 * SECOND
+
+# Scheduler: SK manager/scheduler/scheduler.go
+SCHEDULER_DEBOUNCE: Duration = 50 * MILLISECOND
+SCHEDULER_MAX_LATENCY: Duration = 1 * SECOND
+
+# Networks: libnetwork ipamutils; MB daemon/cluster/swarm.go
+ADDRESS_POOL = "10.0.0.0/8"
+SUBNET_SIZE = 24
+
+# Engine: the plugins that a node of Docker 20.10.24 reports; recorded
+ENGINE_PLUGINS: tuple[tuple[str, str], ...] = (
+    *(
+        ("Log", name)
+        for name in (
+            *("awslogs", "fluentd", "gcplogs", "gelf", "journald"),
+            *("json-file", "local", "logentries", "splunk", "syslog"),
+        )
+    ),
+    *(("Network", name) for name in ("bridge", "host", "ipvlan", "macvlan", "null", "overlay")),
+    ("Volume", "local"),
+)
+
+# Client calls: SK manager/state/raft/raft.go; recorded on 20.10.24
+CALL_TIMEOUT: Duration = 20 * SECOND
+
+assert HEARTBEAT_TICKS < ELECTION_TICKS
+assert HEARTBEAT_EPSILON < HEARTBEAT_PERIOD

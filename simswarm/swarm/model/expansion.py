@@ -1,0 +1,120 @@
+"""Expand the templates in a task's environment, mounts, host name, secrets and configs.
+
+    --hostname "{{.Service.Name}}-{{.Task.Slot}}"   --env "NODE={{.Node.Hostname}}"
+
+The manager expands them for a fictitious task, to find errors before it stores a service. The agent
+expands them for the real task when it creates the container.
+
+Source: swarmkit template/context.go (NewContext), template/expand.go (ExpandContainerSpec);
+manager/controlapi/service.go (validateContainerSpec).
+Not here: the template language (`base/gotemplate.py`).
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+
+from simswarm.swarm.base.errors import InvalidSpec, Unsupported
+from simswarm.swarm.base.gotemplate import BadTemplate, Struct, render
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.objects import NodeDescription, Task
+from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, SecretOrConfigSpec
+from simswarm.swarm.model.specs import ContainerSpec, Mount
+
+
+def expand_templates(task: Task, node: NodeDescription) -> ContainerSpec:
+    """Return the container spec of a task with all templates expanded.
+
+    Raises:
+        InvalidSpec: a template is wrong or refers to a missing field; with Swarm's message.
+    """
+    spec = task.spec.container
+    if not _has_template(spec):
+        return spec
+    context = _context(task, node)
+    return replace(
+        spec,
+        env=tuple(_variable(variable, context) for variable in spec.env),
+        mounts=tuple(_mount(mount, context) for mount in spec.mounts),
+        hostname=_filled(spec.hostname, context, "expanding hostname failed"),
+    )
+
+
+def expanded_payload(
+    spec: SecretOrConfigSpec,
+    task: Task,
+    node: NodeDescription,
+    read: Callable[[SecretOrConfigKind, str], bytes],
+) -> bytes:
+    """Return the content of a secret or config that has a template driver.
+
+    `read` returns another secret or config of the task, by the name of its file.
+
+    Raises:
+        SimswarmError: the driver is unknown, or the template is wrong.
+    """
+    if spec.templating != "golang":
+        raise InvalidSpec("unrecognized template type")
+    variables = dict(text.partition("=")[::2] for text in reversed(task.spec.container.env))
+    functions = {
+        "secret": lambda file: read("secret", file).decode(errors="surrogateescape"),
+        "config": lambda file: read("config", file).decode(errors="surrogateescape"),
+        "env": lambda name: variables.get(name, ""),
+    }
+    template = spec.data.decode(errors="surrogateescape")
+    text = render(template, _context(task, node), "expansion", functions)
+    return text.encode(errors="surrogateescape")
+
+
+def _has_template(spec: ContainerSpec) -> bool:
+    texts = (spec.hostname, *spec.env, *(text for mount in spec.mounts for text in _texts(mount)))
+    return any("{{" in text for text in texts)
+
+
+def _texts(mount: Mount) -> tuple[str, str]:
+    return mount.source, mount.target
+
+
+def _context(task: Task, node: NodeDescription) -> Struct:
+    """Return everything that a template may refer to."""
+    platform = {"Architecture": node.architecture, "OS": node.os}
+    return Struct(
+        "*template.Context",
+        {
+            "Service": {
+                "ID": task.service_id,
+                "Name": task.service_name,
+                "Labels": dict(task.service_labels),
+            },
+            "Node": {"ID": task.node_id, "Hostname": node.hostname, "Platform": platform},
+            "Task": {
+                "ID": task.id,
+                "Name": task.name,
+                "Slot": str(task.slot) if task.slot else task.node_id,
+            },
+        },
+    )
+
+
+def _variable(text: str, context: Struct) -> str:
+    name, equals, value = text.partition("=")
+    if not equals:
+        return text
+    failed = f"expanding env failed: expanding env {json.dumps(text, ensure_ascii=False)}"
+    return f"{name}={_filled(value, context, failed)}"
+
+
+def _mount(mount: Mount, context: Struct) -> Mount:
+    source, target = (
+        _filled(text, context, f'expanding mounts failed: expanding mount {what} "{text}"')
+        for what, text in zip(("source", "target"), _texts(mount), strict=True)
+    )
+    return replace(mount, source=source, target=target)
+
+
+def _filled(text: str, context: Struct, failed: str) -> str:
+    try:
+        return render(text, context, "expansion")
+    except (BadTemplate, Unsupported) as error:
+        raise InvalidSpec(f"{failed}: {error.message}") from None

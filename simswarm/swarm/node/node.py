@@ -1,0 +1,341 @@
+"""One machine of the swarm: a plain object with one entry point.
+
+    boot(config, disk, entropy, now)          step(input, now) ──▶ [effect, …]
+                                                   │
+                                         Deliver ──┤ decode, check the sender ──▶ manager | agent |
+                                          timers ──┤ by owner                     lifecycle
+                                 writes, engine ───┤ by owner
+                                           calls ──┘ manager | lifecycle | events of the engine
+
+`SwarmLifecycle` starts and stops the manager and the agent; this module passes inputs on to them.
+Nothing is performed in here: components record effects in the outbox, and the driver performs them
+when the step is over. A crash drops the object and keeps the disk.
+
+Invariants:
+    I1. `step` is not re-entered, and the monotonic clock never goes back.
+    I2. Nothing that a peer or a client sends raises: a frame that can't be decoded, or that its
+        sender may not send, is dropped and observed.
+    I3. A write that fails stops the node, which relies on its writes being durable.
+
+Source: swarmkit node/node.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, TypeAlias, cast, get_args
+
+from simswarm.swarm.agent import Agent
+from simswarm.swarm.agent.agent import AGENT_OWNERS
+from simswarm.swarm.agent.session import Phase as SessionPhase
+from simswarm.swarm.base.effects import (
+    Address,
+    Call,
+    CallCancelled,
+    Channel,
+    Deliver,
+    Effect,
+    EngineEvent,
+    EngineResult,
+    Input,
+    Outbox,
+    PeerLost,
+    Posted,
+    Share,
+    Shutdown,
+    TimerFired,
+    Written,
+    share_nothing,
+)
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import RemoteProtocolError, StorageCorrupt
+from simswarm.swarm.base.time import Now
+from simswarm.swarm.gossip.agent import GossipMessage
+from simswarm.swarm.manager.manager import Manager
+from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.model.specs import NodeRole
+from simswarm.swarm.node.credentials import Credentials
+from simswarm.swarm.node.enrolment import ENROLMENT_OWNER
+from simswarm.swarm.node.events import EVENTS_OWNER, EngineEvents
+from simswarm.swarm.node.membership_client import MEMBERSHIP_OWNER
+from simswarm.swarm.node.networks import NETWORKS_OWNER
+from simswarm.swarm.node.refusals import NOT_A_MANAGER_TEXT, Idle
+from simswarm.swarm.node.swarm_lifecycle import LIFECYCLE_OWNER, OWN_CALLS, SwarmLifecycle
+from simswarm.swarm.raftmember.consensus import CONSENSUS_OWNERS
+from simswarm.swarm.wire import codec
+from simswarm.swarm.wire.access import may_send
+from simswarm.swarm.wire.ca import CertificateRefused, FromCA, ToCA
+from simswarm.swarm.wire.codec import Message
+from simswarm.swarm.wire.control import CallFailed
+from simswarm.swarm.wire.dispatcher import FromAgent, SessionMessage, SessionRefused, ToAgent
+from simswarm.swarm.wire.raft_join import JoinRaft, JoinRaftRefused, MemberHealthCheck, RaftJoined
+from simswarm.swarm.wire.watch import FollowEvents
+
+_FOLLOW_EVENTS = codec.tags(FollowEvents)
+_ToMembership: TypeAlias = RaftJoined | JoinRaftRefused | MemberHealthCheck
+# Sets of types, because every failed `isinstance` of a message costs 0.15 µs for each class.
+_TO_MEMBERSHIP: frozenset[type] = frozenset(get_args(_ToMembership))
+_GOSSIP: frozenset[type] = frozenset(get_args(GossipMessage))
+_TO_AGENT: frozenset[type] = frozenset(get_args(ToAgent))
+_TO_CA: frozenset[type] = frozenset(get_args(ToCA))
+_FROM_CA: frozenset[type] = frozenset(get_args(FromCA))
+_NOT_FOR_MANAGER = _TO_AGENT | _GOSSIP | _FROM_CA | _TO_MEMBERSHIP
+_REFUSALS = (SessionRefused, JoinRaftRefused, CertificateRefused)
+
+
+class Node:
+    """A machine: its lifecycle in the swarm, and the engine's events."""
+
+    def __init__(
+        self, config: NodeConfig, entropy: Entropy, now: Now, share: Share = share_nothing
+    ) -> None:
+        self._out = Outbox(codec.encode, now, share)
+        self._events = EngineEvents(self._out)
+        self.lifecycle = SwarmLifecycle(config, self._out, entropy, self._events)
+        self._stepping = False
+        self._stopping = False
+        self._halted = False
+
+    @classmethod
+    def boot(
+        cls,
+        config: NodeConfig,
+        disk: Mapping[str, bytes],
+        entropy: Entropy,
+        now: Now,
+        share: Share = share_nothing,
+    ) -> tuple[Node, list[Effect]]:
+        """Start a machine from its disk; return it and its first effects.
+
+        `entropy` must differ in every boot. If the disk is damaged in a way that no
+        crash explains, the only effect is `Halt`.
+        """
+        node = cls(config, entropy, now, share)
+        try:
+            node.lifecycle.boot(disk)
+        except StorageCorrupt as error:
+            node._halt_on_corrupt_disk(error)
+        return node, node._out.drain()
+
+    @property
+    def manager(self) -> Manager | None:
+        """The manager; None on workers."""
+        return self.lifecycle.manager
+
+    @property
+    def agent(self) -> Agent | None:
+        """The agent; None until this machine has joined."""
+        return self.lifecycle.agent
+
+    @property
+    def credentials(self) -> Credentials | None:
+        """The machine's certificate and key; None if it isn't in a swarm."""
+        return self.lifecycle.enrolment.credentials
+
+    @property
+    def node_id(self) -> str:
+        """The machine's id in the swarm; empty before it has joined."""
+        return "" if self.agent is None else self.agent.node_id
+
+    @property
+    def role(self) -> NodeRole:
+        """The role in the certificate; before there is one, the configured role."""
+        own = self.credentials
+        return self.lifecycle.config.role if own is None else own.role
+
+    def step(self, input: Input, now: Now) -> list[Effect]:
+        """React to one input; the returned effects are to be performed in order."""
+        out = self._out
+        assert not self._stepping, "a step within a step"
+        assert now.mono >= out.now.mono, "the monotonic clock went back"
+        out.now = now
+        if self._halted:
+            return []
+        self._stepping = True
+        _HANDLERS[type(input)](self, input)
+        self.lifecycle.on_step_end()
+        if self._stopping and not self._halted and (self.agent is None or not self.agent.unwritten):
+            self._halt("shutdown")
+        self._stepping = False
+        return out.drain()
+
+    def check_invariants(self) -> None:
+        """Assert the invariants of all parts; call it between steps."""
+        assert not self._stepping, "checked within a step"
+        if self.manager is not None and not self._halted:
+            self.manager.check_invariants()
+        if self.agent is not None:
+            self.agent.check_invariants()
+
+    # ── inputs ───────────────────────────────────────────────────────────────────────────────
+
+    def _deliver(self, delivery: Deliver) -> None:
+        source, identity, lifecycle = delivery.source, delivery.identity, self.lifecycle
+        try:
+            message = self._out.share(codec.decode(delivery.frame))
+        except RemoteProtocolError as error:
+            self._out.observe("net.malformed", source=source, message=error.message)
+            return
+        own, kind = lifecycle.enrolment.credentials, type(message)
+        cluster_id = "" if own is None else own.cluster_id
+        if not may_send(identity, kind, cluster_id):
+            if kind in _REFUSALS and identity.node_id and identity.cluster_id == cluster_id:
+                self._on_refused_by_worker(source)
+            else:
+                text = f"{kind.__name__} from {identity.name}"
+                self._out.observe("net.refused", source=source, message=text)
+        elif kind not in _NOT_FOR_MANAGER:
+            if lifecycle.manager is None:
+                self._refuse(source, message)
+            else:
+                lifecycle.manager.deliver(source, identity, message, delivery.frame)
+        elif kind in _TO_AGENT:
+            if lifecycle.agent is not None:
+                lifecycle.agent.deliver(source, cast("ToAgent", message))
+                if type(message) is SessionMessage:
+                    lifecycle.on_session(message)
+        elif kind in _GOSSIP:
+            if lifecycle.networks is not None:
+                lifecycle.networks.receive(source, cast("GossipMessage", message))
+        elif kind in _FROM_CA:
+            lifecycle.enrolment.receive(source, cast("FromCA", message))
+        else:
+            lifecycle.membership.receive(source, cast("_ToMembership", message))
+
+    def _refuse(self, source: Address, message: Message) -> None:
+        """Answer a message for managers as a node that isn't one."""
+        code, text = "unavailable", NOT_A_MANAGER_TEXT
+        if isinstance(message, FromAgent):
+            refused = SessionRefused(message.session_id, code, text)
+            self._out.send(source, refused, Channel.CONTROL)
+        elif isinstance(message, JoinRaft):
+            self._out.send(source, JoinRaftRefused(code, text), Channel.CONTROL)
+        elif type(message) in _TO_CA:
+            self._out.send(source, CertificateRefused(code, text), Channel.CONTROL)
+
+    def _on_refused_by_worker(self, source: Address) -> None:
+        """End the attempts to reach a manager that was demoted, without waiting for a time-out.
+
+        Docker closes its port, so the connection is refused (seen on 20.10.24). A worker may use
+        any name, so the text of its refusal is ignored and an open session goes on.
+        """
+        self.lifecycle.enrolment.peer_lost(source)
+        self.lifecycle.membership.peer_lost(source)
+        if self.agent is not None and self.agent.session.phase is SessionPhase.OPENING:
+            self.agent.peer_lost(source, Channel.CONTROL)
+
+    def _timer(self, timer: TimerFired) -> None:
+        key, lifecycle = timer.key, self.lifecycle
+        owner = key.owner
+        if owner in AGENT_OWNERS:
+            if lifecycle.agent is not None:
+                lifecycle.agent.timer(key)
+        elif owner == ENROLMENT_OWNER:
+            lifecycle.enrolment.on_timer(key.name)
+        elif owner in (LIFECYCLE_OWNER, MEMBERSHIP_OWNER):
+            lifecycle.on_timer(key)
+        elif owner == NETWORKS_OWNER:
+            if lifecycle.networks is not None:
+                lifecycle.networks.on_timer()
+        elif owner == EVENTS_OWNER:
+            self._events.on_timer(key)
+        elif lifecycle.manager is not None:
+            lifecycle.manager.timer(key)
+
+    def _written(self, written: Written) -> None:
+        owner, token = written.owner, written.token
+        if owner in CONSENSUS_OWNERS and (manager := self.lifecycle.manager) is not None:
+            manager.written(written)
+            self._halted = written.error is not None  # the manager has observed it
+        elif written.error is not None:
+            self._halt(f"write or fsync failed: {written.error}")
+        elif owner in AGENT_OWNERS:
+            if self.agent is not None:
+                self.agent.written(token)
+        else:
+            try:
+                self.lifecycle.on_written(owner, token)
+            except StorageCorrupt as damage:
+                self._halt_on_corrupt_disk(damage)
+
+    def _engine_result(self, result: EngineResult) -> None:
+        if result.owner in AGENT_OWNERS:
+            if self.agent is not None:
+                self.agent.engine_result(result)
+        elif self.manager is not None:
+            self.manager.engine_result(result)
+
+    def _engine_event(self, event: EngineEvent) -> None:
+        if self.agent is not None:
+            self.agent.engine_event(event.occurrence)
+
+    def _posted(self, response: Posted) -> None:
+        if self.manager is not None:
+            self.manager.posted(response)
+
+    def _peer_lost(self, lost: PeerLost) -> None:
+        if lost.channel is Channel.GOSSIP_STREAM:
+            if self.lifecycle.networks is not None:
+                self.lifecycle.networks.gossip.on_unreachable(lost.target)
+            return
+        self.lifecycle.enrolment.peer_lost(lost.target)
+        if lost.channel is Channel.CONTROL:
+            self.lifecycle.membership.peer_lost(lost.target)
+        if self.manager is not None:
+            self.manager.peer_lost(lost.target, lost.channel)
+        if self.agent is not None:
+            self.agent.peer_lost(lost.target, lost.channel)
+
+    def _call(self, call: Call) -> None:
+        tag = codec.tag_of(call.frame)
+        if tag in OWN_CALLS:
+            self.lifecycle.call(call)
+        elif tag in _FOLLOW_EVENTS:
+            self._events.accept(call)
+        elif self.lifecycle.idle is Idle.LOCKED:
+            try:
+                self.lifecycle.call(call)
+            except StorageCorrupt as damage:
+                self._halt_on_corrupt_disk(damage)
+        elif self.manager is not None and not self._stopping:
+            self.manager.call(call)
+        else:
+            self._out.reply(call.id, CallFailed("unavailable", self.lifecycle.refusal))
+
+    def _call_cancelled(self, cancelled: CallCancelled) -> None:
+        if not self._events.cancel(cancelled.id) and self.manager is not None:
+            self.manager.call_cancelled(cancelled.id)
+
+    def _shutdown(self, shutdown: Shutdown) -> None:
+        self._stopping = True
+        self.lifecycle.stop_gossip()
+        if self.manager is not None:
+            self.manager.shutdown()
+        if self.agent is not None:
+            self.agent.shutdown()
+
+    def _halt(self, reason: str) -> None:
+        self._halted = True
+        self._out.halt(reason)
+
+    def _halt_on_corrupt_disk(self, error: StorageCorrupt) -> None:
+        """Halt, and drop the effects of this step: nothing may leave a node with a damaged disk."""
+        self._out.drain()
+        self._halt(error.message)
+
+
+_Handler = Callable[[Node, Any], None]
+_HANDLERS: Mapping[type, _Handler] = {
+    Deliver: Node._deliver,
+    PeerLost: Node._peer_lost,
+    TimerFired: Node._timer,
+    Written: Node._written,
+    EngineResult: Node._engine_result,
+    EngineEvent: Node._engine_event,
+    Posted: Node._posted,
+    Call: Node._call,
+    CallCancelled: Node._call_cancelled,
+    Shutdown: Node._shutdown,
+}
+"""The handler of each input; a table, because every step uses it."""
+assert set(_HANDLERS) == set(get_args(Input))

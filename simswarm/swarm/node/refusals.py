@@ -1,0 +1,60 @@
+"""A machine's refusals, in the words of Docker's engine.
+
+A machine may belong to a swarm without taking part (`Idle`). Docker's commands then:
+
+                leave           init, join        init --force-new-cluster   all others
+    JOINING     yes             refused           refused                    refused
+    LOCKED      with --force    refused           refused                    refused but `unlock`
+    EXPIRED     yes             refused           refused                    refused
+    UNREADABLE  refused         refused; the      refused                    refused
+                                files are gone
+
+Source: moby daemon/cluster (errors.go, cluster.go, swarm.go), as recorded.
+"""
+
+from enum import Enum
+
+
+class Idle(Enum):
+    """The reason why a machine takes no part in its swarm."""
+
+    JOINING = 0
+    """No manager has admitted it yet."""
+    LOCKED = 1
+    """It was restarted and needs the unlock key."""
+    EXPIRED = 2
+    """Its certificate expired while it was off, or belongs to another root."""
+    UNREADABLE = 3
+    """`--force-new-cluster` stopped it and could not read its locked disk. Until it restarts, the
+    engine says that it is in no swarm."""
+
+
+NO_SWARM_TEXT = (
+    'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect '
+    "this node to swarm and try again."
+)
+IN_A_SWARM_TEXT = (
+    'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join '
+    "another one."
+)
+NOT_IN_A_SWARM_TEXT = "This node is not part of a swarm"
+MANAGER_LEAVES_TEXT = (
+    "You are attempting to leave the swarm on a node that is participating as a manager. "
+)
+"""The client adds what depends on the other managers (`docker/client/operations.py`)."""
+LOCKED_TEXT = (
+    "Swarm is encrypted and needs to be unlocked before it can be used. Please use "
+    '"docker swarm unlock" to unlock it.'
+)
+INVALID_KEY_TEXT = "swarm could not be unlocked: invalid key provided"
+LOCKED_LEAVES_TEXT = (
+    "Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message."
+)
+NOT_A_MANAGER_TEXT = (
+    "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster "
+    "state. Please run this command on a manager node or promote the current node to a manager."
+)
+JOIN_TIMEOUT_TEXT = (
+    "Timeout was reached before node joined. The attempt to join the swarm will continue in the "
+    'background. Use the "docker info" command to see the current swarm status of your node.'
+)

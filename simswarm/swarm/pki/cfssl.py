@@ -1,0 +1,152 @@
+"""The JSON protocol of external CAs (CFSSL): build signing requests, parse the answers.
+
+    node_request ──┐                                ┌──> parse_answer: the certificate
+    root_request ──┴──> POST …/api/v1/cfssl/sign ───┴──> refused, or an unreadable answer
+
+Answers are untrusted: whatever their bytes, parsing raises only the two errors below.
+
+Source: cloudflare/cfssl signer/signer.go (SignRequest), api/api.go (Response); swarmkit
+ca/certificates.go (PrepareCSR), ca/external.go (CrossSignRootCA, makeExternalSignRequest).
+Not here: when to ask which CA (`manager/ca/external_ca.py`).
+"""
+
+from __future__ import annotations
+
+from urllib.parse import urlsplit
+
+import msgspec
+
+from simswarm.swarm.base.errors import InvalidSpec, Unavailable
+from simswarm.swarm.pki.certificates import (
+    CA_NAME,
+    MANAGER,
+    ROLE_UNITS,
+    Authority,
+    Subject,
+    normalized,
+    request_of,
+)
+
+CROSS_SIGN = "CA"
+"""The profile for cross-signing another root. Source: swarmkit ca/external.go
+ExternalCrossSignProfile.
+"""
+HTTP_OK = 200
+HTTPS_PORT = 443
+
+
+class Part(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Organization and unit in a subject's name."""
+
+    unit: str = msgspec.field(name="OU", default="")
+    organization: str = msgspec.field(name="O", default="")
+
+
+class Name(msgspec.Struct, frozen=True):
+    """The subject of the requested certificate."""
+
+    common: str = msgspec.field(name="CN")
+    names: tuple[Part, ...] = ()
+
+
+class Extension(msgspec.Struct, frozen=True):
+    """An extension of the certificate; the value is DER in hexadecimal digits."""
+
+    id: str
+    critical: bool
+    value: str
+
+
+SIGNS_OTHERS = Extension("2.5.29.19", True, "30030101ff")
+"""Basic constraints of a CA. CFSSL ignores them in the PKCS#10 request itself."""
+
+
+class SignRequest(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The body of a signing request."""
+
+    certificate_request: str
+    subject: Name
+    hosts: tuple[str, ...] = ()
+    profile: str = ""
+    extensions: tuple[Extension, ...] = ()
+
+
+class Signed(msgspec.Struct, frozen=True):
+    """The result of a successful request."""
+
+    certificate: str
+
+
+class CAError(msgspec.Struct, frozen=True):
+    """An error of the CA."""
+
+    code: int = 0
+    message: str = ""
+
+
+class Answer(msgspec.Struct, frozen=True):
+    """The body of an answer."""
+
+    success: bool = False
+    result: Signed | None = None
+    errors: tuple[CAError, ...] | None = None
+
+
+_encode = msgspec.json.Encoder().encode
+_read = msgspec.json.Decoder(Answer).decode
+
+
+def node_request(request: bytes, subject: Subject) -> bytes:
+    """Build the request for a node's certificate."""
+    unit = ROLE_UNITS[subject.role]
+    hosts = (unit, subject.node_id, *((CA_NAME,) if subject.role == MANAGER else ()))
+    name = Name(subject.node_id, (Part(unit, subject.cluster_id),))
+    return _encode(SignRequest(request.decode(errors="replace"), name, hosts))
+
+
+def root_request(root: Authority) -> bytes:
+    """Build the request to cross-sign a new root."""
+    request = request_of(root).decode()
+    return _encode(SignRequest(request, Name(CA_NAME), (), CROSS_SIGN, (SIGNS_OTHERS,)))
+
+
+def parse_answer(status: int, answer: bytes) -> bytes:
+    """Return the certificate in an answer, in PEM.
+
+    Raises:
+        Unavailable: not a CFSSL answer; a retry may help.
+        InvalidSpec: the CA refused, or sent something other than a certificate.
+    """
+    if status != HTTP_OK:
+        raise Unavailable(f"unexpected status code in CSR response: {status}")
+    try:
+        response = _read(answer)
+    except msgspec.ValidationError as error:
+        raise InvalidSpec(f"invalid result: {error}") from None
+    except (msgspec.DecodeError, ValueError, RecursionError):
+        raise Unavailable("unable to parse JSON response") from None
+    if response.success and response.result is not None:
+        return normalized(response.result.certificate.encode(errors="replace"))
+    if response.errors:
+        errors = "; ".join(f"{error.message} ({error.code})" for error in response.errors)
+        raise InvalidSpec(f"response errors: {errors}")
+    raise InvalidSpec("certificate signing request failed")
+
+
+def parse_url(url: str) -> tuple[str, int, str]:
+    """Return host, port and path of an external CA's URL.
+
+    Raises:
+        InvalidSpec: not a valid HTTPS URL.
+    """
+    try:
+        parts = urlsplit(url)
+        host, port = parts.hostname, parts.port or HTTPS_PORT
+    except ValueError as error:
+        raise InvalidSpec(str(error)) from None
+    if parts.scheme != "https":
+        raise InvalidSpec("invalid HTTP scheme")
+    if not host:
+        raise InvalidSpec("no host in request URL")
+    path = parts.path or "/"
+    return host, port, f"{path}?{parts.query}" if parts.query else path

@@ -1,0 +1,204 @@
+"""Verify certificates and derive identities from them. There is no other source of identities.
+
+    node's certificate ──signed by──> [intermediate ──signed by──>] a root that we trust
+        └── CN node id, OU role, O cluster; valid now
+
+The simulated and the live network both use this module, with the same bytes.
+
+Invariants:
+    I1. `verify` returns what a trusted root certifies at this time, or raises; the result depends
+        only on its arguments.
+    I2. Whatever the bytes, it raises nothing but `Untrusted`.
+
+Source: swarmkit ca/certificates.go (ValidateCertChain), ca/transport.go; RFC 5280, section 6, as
+far as a swarm's chains need it.
+Not here: the permissions of an identity (`wire/access.py`), removed nodes (`manager/ca/`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import lru_cache
+
+from cryptography import x509
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+from cryptography.x509.oid import NameOID
+
+from simswarm.swarm.base.effects import Identity
+from simswarm.swarm.base.errors import InvalidSpec, PermissionDenied
+from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.pki.certificates import ROLE_UNITS, Subject, parse_chain
+
+MAX_CHAIN = 3
+"""A node's certificate and at most two intermediates, without the root."""
+_ROLES = {unit: role for role, unit in ROLE_UNITS.items()}
+
+
+class Untrusted(PermissionDenied):
+    """The certificates don't prove an identity in this swarm."""
+
+
+class VerifiedSubject(Value, frozen=True):
+    """A verified subject, and the time for which it is valid."""
+
+    subject: Subject
+    not_before: Instant
+    not_after: Instant
+    """The intersection of the validity periods of all certificates up to the root."""
+
+    def identity(self, name: str) -> Identity:
+        """Return the identity of a peer with this address."""
+        subject = self.subject
+        return Identity(name, subject.node_id, subject.role, subject.cluster_id)
+
+
+def verify(chain: bytes, trust: bytes, now: Instant) -> VerifiedSubject:
+    """Verify a chain at the wall-clock time `now`. All in PEM, the node's certificate first.
+
+    Raises:
+        Untrusted: damaged, in the wrong order, expired, or signed by another root.
+    """
+    verified = _anchored(chain, trust)
+    if isinstance(verified, str):
+        raise Untrusted(verified)
+    if now < verified.not_before:
+        raise Untrusted("the certificate is not valid yet")
+    if now > verified.not_after:
+        raise Untrusted("the certificate has expired")
+    return verified
+
+
+class VerifiedPeer(Value, frozen=True):
+    """A peer's identity, with the certificates that it follows from."""
+
+    chain: bytes | None
+    """None: the peer must be verified again at its next frame."""
+    trust: bytes
+    identity: Identity
+
+
+NOT_VERIFIED = VerifiedPeer(None, b"", Identity(""))
+
+
+def verify_peer(name: str, chain: bytes, trust: bytes, now: Instant) -> VerifiedPeer:
+    """Identify the peer of a connection.
+
+    The identity has only the name if the certificates prove nothing. As in TLS, a peer that was
+    accepted stays accepted on this connection, whatever the clock shows later.
+    """
+    verified = _anchored(chain, trust) if chain and trust else "no certificates"
+    if isinstance(verified, str):
+        return VerifiedPeer(chain, trust, Identity(name))
+    if not verified.not_before <= now <= verified.not_after:
+        return VerifiedPeer(None, trust, Identity(name))
+    return VerifiedPeer(chain, trust, _named(name, verified))
+
+
+def identify(name: str, chain: bytes, trust: bytes, now: Instant) -> Identity:
+    """Return a peer's identity; only its name if the certificates prove nothing."""
+    return verify_peer(name, chain, trust, now).identity
+
+
+@lru_cache(maxsize=8192)
+def _named(name: str, verified: VerifiedSubject) -> Identity:
+    return verified.identity(name)
+
+
+def validity_of(chain: bytes) -> tuple[Instant, Instant]:
+    """Return the validity period of the first certificate of a chain.
+
+    Raises:
+        Untrusted: not certificates.
+    """
+    try:
+        first = parse_chain(chain)[0]
+        begin, end = first.not_valid_before_utc, first.not_valid_after_utc
+        return int(begin.timestamp()) * SECOND, int(end.timestamp()) * SECOND
+    except (InvalidSpec, ValueError) as error:
+        raise Untrusted(str(error)) from None
+
+
+@lru_cache(maxsize=1024)
+def issuer_of(chain: bytes) -> bytes:
+    """Return the identifier of the key that signed a node's certificate.
+
+    Raises:
+        Untrusted: not a certificate.
+    """
+    try:
+        leaf = parse_chain(chain)[0]
+        key = leaf.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier)
+    except (InvalidSpec, ValueError, x509.ExtensionNotFound) as error:
+        raise Untrusted(str(error)) from None
+    return key.value.key_identifier or b""
+
+
+@lru_cache(maxsize=8192)
+def _anchored(chain: bytes, trust: bytes) -> VerifiedSubject | str:
+    """Check everything that doesn't depend on the time; returns an error message on failure.
+
+    Cached: where many nodes share a process, each chain is checked once.
+    """
+    try:
+        shown, roots = parse_chain(chain), parse_chain(trust)
+        if len(shown) > MAX_CHAIN:
+            return "the chain of certificates is too long"
+        path = _path(shown, roots)
+        if path is None:
+            return "certificate signed by unknown authority"
+        subject = _subject(shown[0])
+        if subject is None:
+            return "the certificate names no node of a swarm"
+    except InvalidSpec as error:
+        return error.message
+    except (ValueError, TypeError, x509.ExtensionNotFound, UnsupportedAlgorithm) as error:
+        return f"malformed certificate: {type(error).__name__}"
+    begin = max(int(certificate.not_valid_before_utc.timestamp()) for certificate in path)
+    end = min(int(certificate.not_valid_after_utc.timestamp()) for certificate in path)
+    return VerifiedSubject(subject, begin * SECOND, end * SECOND)
+
+
+def _path(
+    shown: Sequence[x509.Certificate], roots: Sequence[x509.Certificate]
+) -> list[x509.Certificate] | None:
+    """Return the certificates from a node's to a trusted root, or None."""
+    path = [shown[0]]
+    for above in (*shown[1:], None):
+        for root in roots:
+            if _signed(path[-1], root, below=len(path) - 1):
+                return [*path, root]
+        if above is None or not _signed(path[-1], above, below=len(path) - 1):
+            return None
+        path.append(above)
+    return None
+
+
+def _signed(certificate: x509.Certificate, issuer: x509.Certificate, below: int) -> bool:
+    """True if `issuer` signed the certificate and may do so with `below` intermediates below it."""
+    constraints = issuer.extensions.get_extension_for_class(x509.BasicConstraints).value
+    if not constraints.ca or (
+        constraints.path_length is not None and constraints.path_length < below
+    ):
+        return False
+    try:
+        certificate.verify_directly_issued_by(issuer)
+    except (InvalidSignature, ValueError, TypeError):
+        return False
+    return True
+
+
+def _subject(certificate: x509.Certificate) -> Subject | None:
+    fields = []
+    for oid in (
+        NameOID.COMMON_NAME,
+        NameOID.ORGANIZATIONAL_UNIT_NAME,
+        NameOID.ORGANIZATION_NAME,
+    ):
+        values = certificate.subject.get_attributes_for_oid(oid)
+        if len(values) != 1 or not isinstance(values[0].value, str) or not values[0].value:
+            return None
+        fields.append(values[0].value)
+    node_id, unit, cluster_id = fields
+    role = _ROLES.get(unit)
+    return None if role is None else Subject(node_id, role, cluster_id)

@@ -1,0 +1,81 @@
+"""Raft: a group of members agrees on one log although machines and networks fail.
+
+Start with `README.md`. Then read `messages`, `log`, `quorum`, `progress`, `raft`, the roles
+`follower`, `candidate` and `leader`, `step`, and `ready` and `rawnode`, which the owner uses. The
+rest is optional at first: `membership`, `reconfigure`, `reads`, `sessions`. Imports nothing but
+`simswarm.swarm.base`.
+"""
+
+from simswarm.swarm.raft.config import RaftConfig
+from simswarm.swarm.raft.log import Log, after_snapshot
+from simswarm.swarm.raft.membership import ChangeKind, ConfChange, MemberChange, Transition
+from simswarm.swarm.raft.messages import (
+    AppendEntries,
+    AppendEntriesReply,
+    Entry,
+    EntryKind,
+    HardState,
+    Index,
+    InstallSnapshot,
+    LeaderHeartbeat,
+    LeaderHeartbeatReply,
+    Membership,
+    PreVote,
+    PreVoteReply,
+    RaftID,
+    RaftMessage,
+    ReadProbe,
+    ReadProbeReply,
+    ReadReply,
+    ReadRequest,
+    RequestVote,
+    RequestVoteReply,
+    Snapshot,
+    Term,
+    TimeoutNow,
+)
+from simswarm.swarm.raft.progress import ProgressState
+from simswarm.swarm.raft.raft import Raft
+from simswarm.swarm.raft.rawnode import RawNode
+from simswarm.swarm.raft.ready import Outgoing, ReadState, Ready, Role, SoftState
+
+__all__ = [
+    "AppendEntries",
+    "AppendEntriesReply",
+    "ChangeKind",
+    "ConfChange",
+    "Entry",
+    "EntryKind",
+    "HardState",
+    "Index",
+    "InstallSnapshot",
+    "LeaderHeartbeat",
+    "LeaderHeartbeatReply",
+    "Log",
+    "MemberChange",
+    "Membership",
+    "Outgoing",
+    "PreVote",
+    "PreVoteReply",
+    "ProgressState",
+    "Raft",
+    "RaftConfig",
+    "RaftID",
+    "RaftMessage",
+    "RawNode",
+    "ReadProbe",
+    "ReadProbeReply",
+    "ReadReply",
+    "ReadRequest",
+    "ReadState",
+    "Ready",
+    "RequestVote",
+    "RequestVoteReply",
+    "Role",
+    "Snapshot",
+    "SoftState",
+    "Term",
+    "TimeoutNow",
+    "Transition",
+    "after_snapshot",
+]

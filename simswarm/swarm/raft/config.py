@@ -1,0 +1,94 @@
+"""The settings of one Raft node, in ticks and bytes.
+
+Invariants:
+    I1. `heartbeat_ticks < election_ticks`: followers hear a healthy leader several times before
+        their election timeout.
+
+Source: etcd-io/raft Config; the numbers are swarmkit manager/state/raft/raft.go
+(DefaultNodeConfig, DefaultRaftConfig).
+Not here: the length of a tick. The caller chooses it, Raft only counts ticks.
+"""
+
+from __future__ import annotations
+
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.raft.messages import NO_LEADER, RaftID
+
+ELECTION_TICKS = 10
+HEARTBEAT_TICKS = 1
+MAX_MESSAGE_BYTES = 65_535
+MAX_INFLIGHT = 256
+SNAPSHOT_TICKS = 60
+DRIFT_PERCENT = 10
+
+assert HEARTBEAT_TICKS < ELECTION_TICKS
+
+
+class RaftConfig(Value, frozen=True):
+    """Settings of one member."""
+
+    id: RaftID
+    """This member. An id is never reused: a member that has lost its disk needs a new one."""
+    members: tuple[RaftID, ...]
+    """All voters, including this member."""
+    election_ticks: int = ELECTION_TICKS
+    """A follower's election timeout is drawn from election_ticks .. 2*election_ticks - 1."""
+    heartbeat_ticks: int = HEARTBEAT_TICKS
+    """Interval between a leader's heartbeats."""
+    check_quorum: bool = True
+    """A leader that doesn't hear from a quorum steps down; followers of a live leader don't
+    vote.
+    """
+    pre_vote: bool = False
+    """Ask whether an election would succeed before entering a new term (THESIS 9.6)."""
+    max_message_bytes: int = MAX_MESSAGE_BYTES
+    """Maximum payload of one append; an entry that is larger is sent alone."""
+    max_inflight: int = MAX_INFLIGHT
+    """Maximum number of unacknowledged appends to one follower."""
+    dynamic: bool = False
+    """Membership may change. `members` are then the voters before the first entry of the log,
+    the same on all members (a new member need not be among them), and messages from unknown
+    members are accepted.
+    """
+    snapshot_ticks: int = SNAPSHOT_TICKS
+    """Ticks after which a snapshot is sent again if it was neither acknowledged nor reported."""
+    max_uncommitted_bytes: int = 0
+    """Maximum size of proposed data that isn't applied yet; a leader refuses proposals beyond
+    it. 0: no limit. A single larger proposal is accepted when no other is pending.
+    """
+    lease_reads: bool = False
+    """Leaders answer reads without asking a majority each time. Must be equal on all members."""
+    drift_percent: int = DRIFT_PERCENT
+    """Maximum difference between the lengths of two members' ticks, for leases."""
+    max_apply_bytes: int = 0
+    """Maximum size of the entries handed out at once to be applied; a larger entry comes alone.
+    0: no limit.
+    """
+
+    def validate(self) -> None:
+        """Check each field and the rules between fields.
+
+        Raises:
+            InvalidSpec: a value that can't work.
+        """
+        if self.id == NO_LEADER or NO_LEADER in self.members:
+            raise InvalidSpec("raft: 0 is not a valid member id")
+        if self.id not in self.members and not self.dynamic:
+            raise InvalidSpec(f"raft: {self.id} is not in its own member list")
+        if len(frozenset(self.members)) != len(self.members):
+            raise InvalidSpec("raft: a member is listed twice")
+        if self.heartbeat_ticks < 1:
+            raise InvalidSpec("raft: heartbeat_ticks must be at least 1")
+        if self.election_ticks <= self.heartbeat_ticks:
+            raise InvalidSpec("raft: election_ticks must be greater than heartbeat_ticks")
+        if self.lease_reads and not self.check_quorum:
+            raise InvalidSpec("raft: lease_reads needs check_quorum")
+        if self.drift_percent < 0:
+            raise InvalidSpec("raft: drift_percent must not be negative")
+        if self.snapshot_ticks < 1:
+            raise InvalidSpec("raft: snapshot_ticks must be at least 1")
+        if self.max_uncommitted_bytes < 0 or self.max_apply_bytes < 0:
+            raise InvalidSpec("raft: a limit must not be negative")
+        if self.max_message_bytes < 1 or self.max_inflight < 1:
+            raise InvalidSpec("raft: max_message_bytes and max_inflight must be at least 1")

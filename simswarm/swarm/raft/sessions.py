@@ -1,0 +1,129 @@
+"""Client sessions in the state machine: a command that arrives twice takes effect once.
+
+    entry: open                  open(index, stamp)          the session's id: the entry's index
+    entry: (session, n, command) check(session, n, stamp)  ─┬─> FRESH     apply it and record(reply)
+                                                           ├─> REPEATED  answer with the old reply
+                                                           └─> EXPIRED, STALE  an error, not applied
+
+A client numbers its commands 1, 2, 3 … and has one under way at a time; it repeats a command with
+the same number until it is answered. Time comes from the leaders' stamps on entries, never from a
+member's own clock, so all members expire the same sessions at the same entry.
+
+Invariants:
+    I1. The table depends only on the applied entries, so it belongs in every snapshot.
+    I2. Its clock never goes back, whatever a new leader stamps.
+    I3. A command of a session that has ended is refused, never applied again.
+
+Source: THESIS 6.3.
+Not here: clients, and the meaning of commands.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.raft.messages import Index
+
+
+class Verdict(IntEnum):
+    """The right treatment of a client's command."""
+
+    FRESH = 0
+    """Apply it and record its reply."""
+    REPEATED = 1
+    """It was applied: repeat the recorded reply."""
+    EXPIRED = 2
+    """The session doesn't exist (any more): it is unknown whether the command was applied."""
+    STALE = 3
+    """The client has sent a later command since, so it doesn't wait for this one."""
+
+
+class Session(Value, frozen=True):
+    """A client's last command and its reply."""
+
+    id: Index
+    used: int
+    """The stamp of the last entry that used the session."""
+    number: int = 0
+    reply: bytes = b""
+
+
+class SessionSnapshot(Value, frozen=True):
+    """The whole table, for a snapshot."""
+
+    clock: int
+    sessions: tuple[Session, ...]
+    """The least recently used session comes first."""
+
+
+class SessionTable:
+    """The sessions of all clients."""
+
+    def __init__(self, lifetime: int, limit: int) -> None:
+        """Create an empty table.
+
+        A session expires when it is unused for longer than `lifetime` (in the unit of the stamps),
+        or when `limit` others were used more recently.
+        """
+        assert lifetime > 0
+        assert limit > 0
+        self._lifetime = lifetime
+        self._limit = limit
+        self._clock = 0
+        # In the order of their last use.
+        self._sessions: dict[Index, Session] = {}
+
+    def __len__(self) -> int:
+        return len(self._sessions)
+
+    def open(self, index: Index, stamp: int) -> Index:
+        """Open a session for an entry, and return its id: the entry's index."""
+        self._advance(stamp)
+        while len(self._sessions) >= self._limit:
+            self._drop_oldest()
+        self._sessions[index] = Session(index, self._clock)
+        return index
+
+    def close(self, session: Index) -> None:
+        """Close a session."""
+        self._sessions.pop(session, None)
+
+    def check(self, session: Index, number: int, stamp: int) -> tuple[Verdict, bytes]:
+        """Return how to treat a command, and its reply if it was already applied."""
+        self._advance(stamp)
+        known = self._sessions.pop(session, None)
+        if known is None:
+            return Verdict.EXPIRED, b""
+        self._sessions[session] = Session(session, self._clock, known.number, known.reply)
+        if number > known.number:
+            return Verdict.FRESH, b""
+        if number == known.number:
+            return Verdict.REPEATED, known.reply
+        return Verdict.STALE, b""
+
+    def record(self, session: Index, number: int, reply: bytes) -> None:
+        """Record the reply of a new command that was applied."""
+        known = self._sessions[session]
+        assert number > known.number
+        self._sessions[session] = Session(session, known.used, number, reply)
+
+    def snapshot(self) -> SessionSnapshot:
+        """Return the current table, for a snapshot."""
+        return SessionSnapshot(self._clock, tuple(self._sessions.values()))
+
+    def load(self, snapshot: SessionSnapshot) -> None:
+        """Replace the table by that of a snapshot."""
+        self._clock = snapshot.clock
+        self._sessions = {session.id: session for session in snapshot.sessions}
+
+    def _advance(self, stamp: int) -> None:
+        self._clock = max(self._clock, stamp)
+        while self._sessions:
+            oldest = next(iter(self._sessions.values()))
+            if self._clock - oldest.used <= self._lifetime:
+                return
+            self._drop_oldest()
+
+    def _drop_oldest(self) -> None:
+        del self._sessions[next(iter(self._sessions))]

@@ -1,0 +1,596 @@
+"""One member of a Raft group: runs Raft's clock, writes log and snapshots, and sends messages.
+
+    inputs ──> RawNode ──Ready──> 1. load   a leader's snapshot         (the state machine)
+                  ^               2. Write  snapshot, entries, state    (snapshotter, wal)
+                  │               3. Send   messages, some after the write
+                  │               4. apply  committed entries           (the state machine)
+                  └── process_ready: repeat until there is no Ready left
+
+The state machine of a manager is the swarm's store (`manager/replica.py`), that of a member in
+tests of Raft alone is a key-value store (`experiments/hunt/raft/node.py`).
+
+Invariants:
+    I1. A message that depends on a write is sent once the write is durable. A failed write stops
+        the node, because the content of the disk is unknown from then on.
+    I2. `process_ready` never calls itself: proposals made while entries are applied wait in Raft
+        for the next Ready of the same call.
+    I3. Nothing is written or sent before the keys of a new disk are durable.
+    I4. The state machine gets every committed entry once and in order, or a snapshot in place of
+        the entries that it lacks.
+    I5. Log entries after a leader's snapshot, and messages that depend on them, wait until the
+        snapshot is durable.
+    I6. A removed member stops, whether it applied its removal or another member told it.
+
+Source: swarmkit manager/state/raft/raft.go (Run).
+Not here: Raft itself (`raft/`), the log's files (`wal.py`), keys (`keys.py`), snapshots
+(`snapshots.py`), the members' addresses (`group.py`), a manager's proposals
+(`manager/replica.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from simswarm.swarm.base.effects import Address, Channel, Outbox, TimerKey, Written
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import StorageCorrupt
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.config import Member
+from simswarm.swarm.raft import (
+    Entry,
+    EntryKind,
+    Index,
+    InstallSnapshot,
+    Membership,
+    Outgoing,
+    RaftID,
+    RaftMessage,
+    RawNode,
+    Ready,
+    Role,
+    Snapshot,
+    SoftState,
+    after_snapshot,
+)
+from simswarm.swarm.raft.membership import ConfChange, decode_change
+from simswarm.swarm.raftmember.group import (
+    CHANNELS,
+    Capture,
+    ConsensusOwner,
+    Group,
+    GroupSettings,
+    StateMachine,
+    decode_content,
+    differences,
+    encode_members,
+)
+from simswarm.swarm.raftmember.keys import KEYS_OWNER, DataKeyManager, NoEncryption
+from simswarm.swarm.raftmember.snapshots import (
+    SLICE,
+    SNAPSHOTS_OWNER,
+    SnapshotReceiver,
+    Snapshotter,
+    split_snapshot,
+)
+from simswarm.swarm.raftmember.wal import LOG_OWNER, StoredLog, WriteAheadLog, read
+from simswarm.swarm.wire import codec
+from simswarm.swarm.wire.consensus import (
+    MemberRemoved,
+    SnapshotChunk,
+    SnapshotStatus,
+    TransportMessage,
+)
+
+__all__ = ["RAFT_TIMER", "Capture", "Consensus", "ConsensusOwner", "GroupSettings", "StateMachine"]
+
+RAFT_TIMER = "raft"
+_TICK = TimerKey(RAFT_TIMER, 0, "tick")
+_SLICE = TimerKey(RAFT_TIMER, 0, SLICE)
+REMOVED = "raft: this member was removed from its group"
+"""The reason with which the owner halts a removed member."""
+CONSENSUS_OWNERS = (LOG_OWNER, SNAPSHOTS_OWNER, KEYS_OWNER)
+"""The `owner` of all writes that are started here."""
+_REMOVED_LEADER_TIMEOUTS = 4
+"""Number of minimum election timeouts for which a removed former leader keeps running."""
+
+
+class Consensus:
+    """One member of a Raft group."""
+
+    def __init__(
+        self,
+        settings: GroupSettings,
+        disk: Mapping[str, bytes],
+        out: Outbox,
+        entropy: Entropy,
+        *,
+        state_machine: StateMachine,
+        owner: ConsensusOwner,
+    ) -> None:
+        """Recover from the member's files, and load the newest snapshot into the state machine.
+
+        Raises:
+            StorageCorrupt: log, snapshot or keys are damaged in a way that no crash explains.
+            WrongKey: the keys are locked, and the unlock key is missing or wrong.
+            InvalidSpec, Unsupported: the configuration can't work.
+        """
+        self._out = out
+        self._state_machine = state_machine
+        self._owner = owner
+        self.group = Group(settings.members)
+        self._by_type = _all_datagrams if settings.datagrams else CHANNELS
+        self.keys: DataKeyManager | NoEncryption
+        if settings.encrypted:
+            self.keys = DataKeyManager(disk, settings.unlock, out, entropy.fork("keys"))
+        else:
+            self.keys = NoEncryption()
+        interval, keep = settings.snapshot_interval, settings.snapshot_keep
+        self.snapshots = Snapshotter(disk, self.keys, out, _SLICE, interval, keep)
+        self.wal = WriteAheadLog(out, self.keys.encrypter, settings.segment_bytes)
+        self._recover(settings, disk, entropy)
+        self._dynamic = settings.raft.dynamic
+        self._leases = settings.raft.lease_reads
+        self.membership = self.raw.raft.membership
+        """The configuration after the last applied entry."""
+        self._removed = self.raw.raft.id in self.group.removed
+        self._only_one_to_know = False
+        """True if this member led when it applied its removal, and no other member has shown yet
+        that it knows of it."""
+        self._snapshot_receiver = SnapshotReceiver()
+        self._kept_back: list[Outgoing] = []
+        """Messages that depend on entries that the log holds back until a snapshot is durable."""
+        self._chunk_bytes = settings.chunk_bytes
+        self.ticks_without_leader = 0
+        self.halted = False
+        """True once this member has stopped: it writes and sends nothing any more."""
+        self._role: Role | None = None
+        self._term = 0
+        self._processing = False
+        self._records = settings.records
+        self._tick = settings.tick
+        # Processes don't start at the same time. Without a random phase, members with the same
+        # random election timeout would all campaign at the same instant.
+        self._next_tick: Instant = out.now.mono + entropy.fork("phase").integer(1, self._tick)
+        self._reported_missed = 0
+        """Missed ticks that Raft was told of since the last tick."""
+
+    def _recover(
+        self, settings: GroupSettings, disk: Mapping[str, bytes], entropy: Entropy
+    ) -> None:
+        """Load the newest snapshot and the log after it from the disk."""
+        snapshot = self.snapshots.recovered
+        on_disk = read(disk, self.keys.encrypter, 0 if snapshot is None else snapshot.index)
+        entries: Sequence[Entry] = on_disk.entries
+        self.recovered = on_disk.payloads
+        """The log's records at boot, for checkers; empty from the first tick on."""
+        continues = snapshot is None or _continues(on_disk, snapshot)
+        if snapshot is not None:
+            log_start = codec.encode_beginning(snapshot.index, snapshot.term)
+            if continues:
+                self.recovered = (log_start, *self.recovered)
+            else:
+                # The snapshot came from a leader and replaces a different log, but the member
+                # crashed before it restarted its log.
+                entries, hard = (), on_disk.hard_state
+                self.recovered = (
+                    (log_start,) if hard is None else (log_start, codec.encode_record(hard))
+                )
+            self._load(snapshot)
+        self.wal.repair(on_disk if continues else replace(on_disk, torn_bytes=0))
+        if snapshot is not None and not continues:
+            self.wal.restart(snapshot)
+        self.raw = RawNode(
+            settings.raft,
+            entropy.fork("election"),
+            hard_state=on_disk.hard_state,
+            entries=entries,
+            snapshot=snapshot,
+        )
+        self.snapshots.attach(self.raw, self.wal)
+
+    def _load(self, snapshot: Snapshot) -> None:
+        """Load a snapshot into the state machine and the list of members.
+
+        Raises:
+            StorageCorrupt: not a snapshot; nothing is changed.
+        """
+        content = decode_content(snapshot.data)
+        self._state_machine.restore(snapshot.index, content.state)
+        self.group.restore(content)
+
+    # ── inputs ───────────────────────────────────────────────────────────────────────────────
+
+    def boot(self, campaign: bool) -> None:
+        """Start the member, and apply the entries that it knows to be committed.
+
+        It campaigns at once if it is then the group's only voter, or if `campaign` is set and its
+        log is empty. A change of membership that isn't known to be committed doesn't count.
+
+        Source: swarmkit manager/state/raft/raft.go (campaignWhenAble).
+        """
+        raft = self.raw.raft
+        self._out.set_timer(_TICK, self._next_tick - self._out.now.mono)
+        fresh = raft.last_index == 0 and raft.term == 0
+        me = self.group.members.get(raft.id)
+        if fresh and me is not None and raft.is_voter:
+            self._out.observe("raft.member", subject=me.name, raft_id=me.raft_id, action="add")
+        self._observe_role(raft.role, raft.term, raft.leader)
+        self.process_ready()
+        is_alone = raft.is_voter and not raft.voter_peers
+        if is_alone or (fresh and campaign):
+            self.raw.campaign()
+
+    def on_timer(self, name: str) -> None:
+        """Handle one of this member's timers: Raft's tick, or the next slice of a snapshot."""
+        if name == SLICE:
+            self.snapshots.encode()
+        else:
+            self.on_tick()
+
+    def on_tick(self) -> None:
+        """Count one tick in Raft, and set the timer for the next.
+
+        After a late tick the next ones are on time, and missed ticks are dropped, as with Go's
+        `time.Ticker`.
+        """
+        now = self._out.now.mono
+        if self._leases:
+            self._report_missed_ticks()
+            self._reported_missed = 0
+        self._next_tick += self._tick
+        if self._next_tick <= now:
+            self._next_tick += (now - self._next_tick) // self._tick * self._tick + self._tick
+        self._out.set_timer(_TICK, self._next_tick - now)
+        self.recovered = ()
+        self.raw.tick()
+        self.ticks_without_leader = 0 if self.raw.raft.leader else self.ticks_without_leader + 1
+
+    def _report_missed_ticks(self) -> None:
+        """Tell Raft of ticks that were due but didn't come, because the process was suspended.
+
+        With lease reads this must happen before anything else: the lease may have expired.
+        """
+        missed = (self._out.now.mono - self._next_tick) // self._tick
+        if missed > self._reported_missed:
+            self.raw.report_missed_ticks(missed - self._reported_missed)
+            self._reported_missed = missed
+
+    def receive(self, source: Address, message: RaftMessage) -> None:
+        """Handle a Raft message; drop it if its sender has another address."""
+        group = self.group
+        peer = message.source
+        if group.by_address.get(source) == peer and not self._leases and peer not in group.removed:
+            if group.unreachable:
+                group.heard(peer)
+            self.raw.step(message)
+        elif self._admits(source, message):
+            self.raw.step(message)
+
+    def receive_transport(self, source: Address, message: TransportMessage) -> None:
+        """Handle a message of the transport; drop it if its sender has another address."""
+        if not self._admits(source, message):
+            return
+        match message:
+            case SnapshotChunk():
+                self._on_chunk(source, message)
+            case SnapshotStatus(term, peer, _, _, arrived):
+                if term == self.raw.raft.term:
+                    self.raw.report_snapshot(peer, arrived=arrived)
+            case MemberRemoved(_, target) if target == self.raw.raft.id:
+                self._removed, self._only_one_to_know = True, False
+
+    def _admits(self, source: Address, message: RaftMessage | TransportMessage) -> bool:
+        """True if the sender is a member, or may be one that this member doesn't know yet."""
+        if self._leases:
+            self._report_missed_ticks()
+        group, peer = self.group, message.source
+        known = group.at(source)
+        if known != peer:
+            if known is not None or not self._dynamic or peer in group.members:
+                return False
+            # One of the two has just joined, and the entry that adds it isn't applied here yet.
+            group.add(Member(peer, source, source))
+        if peer in group.removed:
+            # Tell it: it may not know that it was removed.
+            if isinstance(message, RaftMessage):
+                notice = MemberRemoved(self.raw.raft.id, peer)
+                self._out.send(source, notice, self._by_type[MemberRemoved])
+            return False
+        group.heard(peer)
+        return True
+
+    def _on_chunk(self, source: Address, chunk: SnapshotChunk) -> None:
+        complete = self._snapshot_receiver.take(chunk)
+        if complete is None or chunk.target != self.raw.raft.id:
+            return
+        message = complete.message()
+        arrived = message is not None
+        status = SnapshotStatus(chunk.term, chunk.target, chunk.source, chunk.index, arrived)
+        self._out.send(source, status, self._by_type[SnapshotStatus])
+        if message is not None:
+            self.raw.step(message)
+
+    def peer_lost(self, target: Address, channel: Channel = Channel.CONSENSUS) -> None:
+        """Tell Raft that the stream to a member broke, so messages may be lost."""
+        member = self.group.at(target)
+        if member is None or member == self.raw.raft.id:
+            return
+        if channel is Channel.BULK:
+            self.raw.report_snapshot(member, arrived=False)
+            return
+        self.group.lost(member)
+        self.raw.report_unreachable(member)
+
+    def written(self, written: Written) -> None:
+        """Handle the end of a write: continue the work that waited for it, or stop if it failed."""
+        if written.owner == LOG_OWNER:
+            self._on_logged(written)
+        elif written.error is not None:
+            part = "raft snapshot: " if written.owner == SNAPSHOTS_OWNER else ""
+            self.halt(f"{part}write or fsync failed: {written.error}")
+        elif written.owner == SNAPSHOTS_OWNER:
+            self.snapshots.written(written.token)
+        elif written.owner == KEYS_OWNER:
+            self.keys.written(written.token)
+
+    def _on_logged(self, written: Written) -> None:
+        batch = self.wal.written(written.token)
+        if written.error is not None:
+            self.on_write_error(written.error)
+            return
+        if batch is None:
+            return  # The write was started before this node left its last swarm.
+        if batch.last is not None:
+            self.raw.persisted(batch.last.term, batch.last.index)
+        for term, index in batch.deferred:
+            self.raw.persisted(term, index)
+        if batch.obsolete:
+            self.keys.rewritten(written.token)
+            self.wal.remove(batch.obsolete)
+
+    def on_write_error(self, error: str) -> None:
+        """Stop, because the content of the disk is unknown after a failed write."""
+        self.halt(f"raft log: write or fsync failed: {error}")
+
+    def propose_change(self, change: ConfChange, newcomers: Sequence[Member] = ()) -> Index | None:
+        """Propose a change of membership, and return the entry's index.
+
+        Returns None if this member can't propose it now, or if the change adds the id of a removed
+        member. `newcomers`: names and addresses of the added members.
+        """
+        if any(part.id in self.group.removed for part in change.changes):
+            return None
+        return self.raw.propose_conf_change(
+            replace(change, context=encode_members(newcomers)) if newcomers else change
+        )
+
+    def prepare_new_cluster(self) -> None:
+        """Step down, and record the commit index at which a new cluster will start.
+
+        The owner must pass on no messages until `force_new_cluster`, so that this index stays true.
+        """
+        self.raw.step_down()
+        self.process_ready()
+        raft = self.raw.raft
+        uncommitted = raft.last_index - raft.commit
+        self._out.observe("raft.alone", index=raft.commit, term=raft.term, dropped=uncommitted)
+
+    def force_new_cluster(self) -> None:
+        """Become the only member of the group, and its leader, because the others are lost."""
+        before = self.membership
+        if self.raw.force_new_cluster():
+            self.process_ready()
+            self._observe_members(before, self.membership)
+            self.raw.campaign()
+
+    def read_index(self, request: int) -> bool:
+        """Start a linearizable read, which ends with `on_read`. Returns False without a leader."""
+        if self._leases:
+            self._report_missed_ticks()
+        return self.raw.read_index(request)
+
+    def shutdown(self) -> None:
+        """Stop the member in good order."""
+        self._out.cancel_timer(_TICK)
+        self.halted = True
+
+    def halt(self, reason: str) -> None:
+        """Stop the whole node, because it can't continue without breaking Raft's rules."""
+        self.halted = True
+        self._out.halt(reason)
+
+    def process_ready(self) -> None:
+        """Process Raft's output until there is none left. Called at the end of every step.
+
+        Does nothing until the keys that encrypt the log are durable.
+        """
+        if self._processing or not self.keys.usable:
+            return
+        self._processing = True
+        if self._leases:
+            self._report_missed_ticks()
+        raw, raft, had_ready = self.raw, self.raw.raft, False
+        while not self.halted:
+            if raft.fatal_error:
+                self.halt(f"raft: {raft.fatal_error}")
+            elif raw.has_ready():
+                self._process(raw.ready())
+                had_ready = True
+            elif not (had_ready and self._role is Role.LEADER and self._owner.on_idle()):
+                break
+        if not self.halted:
+            if self._removed and not self._is_needed():
+                self.shutdown()
+                self._owner.on_removed()
+            elif self.snapshots.making or self.wal.deferred or self.keys.rewrite_due:
+                self._continue_disk_work()
+        self._processing = False
+
+    def _is_needed(self) -> bool:
+        """True if a removed member must keep running.
+
+        A leader first replicates its removal. If another member starts an election before that, the
+        former leader may have to campaign, to vote or to acknowledge entries, because the others
+        may still count on its vote. They ask for it within two election timeouts. A member whose
+        log doesn't contain its removal isn't needed.
+        """
+        raft = self.raw.raft
+        if raft.is_voter or raft.role is Role.LEADER:
+            return not raft.is_voter
+        if raft.ticks >= _REMOVED_LEADER_TIMEOUTS * raft.config.election_ticks:
+            return False
+        return raft.role is not Role.FOLLOWER or (
+            self._only_one_to_know and raft.commit < raft.last_index
+        )
+
+    def _continue_disk_work(self) -> None:
+        """Continue snapshots, log restarts and key rotations that waited for the log's writes."""
+        wal, snapshots, keys = self.wal, self.snapshots, self.keys
+        snapshots.proceed()
+        if wal.is_deferring and snapshots.installed is not None and not wal.barrier:
+            wal.restart(snapshots.installed)
+            kept_back, self._kept_back = self._kept_back, []
+            for outgoing in kept_back:
+                self.send(outgoing)
+        if keys.rewrite_due and not wal.barrier and not wal.is_deferring:
+            if snapshots.is_reencrypted:
+                keys.rewriting(wal.rewrite(self.raw.raft.log.entries()))
+            else:
+                snapshots.reencrypt()
+
+    def check_invariants(self) -> None:
+        """Check what must hold between steps. Cheap enough to be called after each one."""
+        assert not self._processing
+        self.raw.check_invariants()
+        assert self.halted or not self.keys.usable or not self.raw.has_ready()
+
+    # ── queries ──────────────────────────────────────────────────────────────────────────────
+
+    @property
+    def leader(self) -> Member | None:
+        """The leader as far as this member knows; it may be this member."""
+        return self.group.members.get(self.raw.raft.leader)
+
+    @property
+    def remote_leader(self) -> Address | None:
+        """The leader's address if another member leads, otherwise None."""
+        raft = self.raw.raft
+        if raft.leader == raft.id:
+            return None
+        leader = self.group.members.get(raft.leader)
+        return None if leader is None else leader.address
+
+    def reachable(self, raft_id: RaftID) -> bool:
+        """True if this leader has recently heard from a member."""
+        return self.group.reachable(self.raw.raft, raft_id)
+
+    # ── one Ready ────────────────────────────────────────────────────────────────────────────
+
+    def _process(self, ready: Ready) -> None:
+        if ready.snapshot is not None and not self._install(ready.snapshot):
+            return
+        if ready.entries or ready.hard_state is not None:
+            self.wal.append(ready.entries, ready.hard_state)
+        for outgoing in ready.messages:
+            self.send(outgoing)
+        if ready.soft is not None:
+            self._on_soft_state(ready.soft)
+        if ready.committed:
+            self._apply(ready.committed)
+        for state in ready.read_states:
+            self._owner.on_read(state)
+
+    def _install(self, snapshot: Snapshot) -> bool:
+        """Replace this member's state by a leader's snapshot; False if it can't be loaded."""
+        try:
+            self._load(snapshot)
+        except StorageCorrupt as error:
+            self.halt(f"raft snapshot at {snapshot.index}: {error.message}")
+            return False
+        self.membership = snapshot.membership
+        self._removed = self._removed or self.raw.raft.id in self.group.removed
+        self.snapshots.install(snapshot)
+        return True
+
+    def send(self, outgoing: Outgoing) -> None:
+        """Send a message; with `durable_first`, once all writes so far are durable."""
+        message, after = outgoing.message, 0
+        if outgoing.durable_first:
+            if self.wal.deferred is not None:
+                self._kept_back.append(outgoing)
+                return
+            after = self.wal.barrier
+        target = self.group.members.get(message.target)
+        if target is None:
+            return
+        if type(message) is InstallSnapshot:
+            for chunk in split_snapshot(message, self._chunk_bytes):
+                self._out.send(target.address, chunk, self._by_type[SnapshotChunk], after)
+            return
+        self._out.send(target.address, message, self._by_type[type(message)], after)
+
+    def _on_soft_state(self, soft: SoftState) -> None:
+        if soft.leader:
+            self.ticks_without_leader = 0
+        if soft.role is not self._role or soft.term != self._term:
+            self._observe_role(soft.role, soft.term, soft.leader)
+        self._owner.on_soft_state(soft)
+
+    def _apply(self, committed: Sequence[Entry]) -> None:
+        last, state_machine, snapshots = committed[-1], self._state_machine, self.snapshots
+        if self._records and self._role is Role.LEADER:
+            self._out.observe("raft.commit", index=last.index, term=last.term)
+        for entry in committed:
+            try:
+                if entry.kind is not EntryKind.NORMAL:
+                    self._change(entry)
+                state_machine.apply(entry)
+            except StorageCorrupt as error:
+                self.halt(f"raft entry {entry.index}: {error.message}")
+                return
+            if entry.index >= snapshots.due and not snapshots.is_busy:
+                capture = self.group.capture(state_machine.capture())
+                snapshots.begin(entry.index, entry.term, self.membership, capture)
+        if self._records:
+            self._out.observe("raft.apply", index=last.index, term=last.term)
+
+    def _change(self, entry: Entry) -> None:
+        """Apply a change of membership."""
+        if not self._dynamic:
+            raise StorageCorrupt("the membership of this group is fixed")
+        before = self.membership
+        after = self.membership = self.group.change(before, decode_change(entry.data))
+        if not self._removed and self.raw.raft.id in self.group.removed:
+            self._removed, self._only_one_to_know = True, self._role is Role.LEADER
+        self._owner.on_members_changed()
+        if self._role is Role.LEADER:
+            self._observe_members(before, after)
+
+    def _observe_members(self, before: Membership, after: Membership) -> None:
+        for raft_id, action in differences(before, after):
+            known = self.group.members.get(raft_id)
+            name = f"raft {raft_id}" if known is None else known.name
+            self._out.observe("raft.member", subject=name, raft_id=raft_id, action=action)
+
+    def _observe_role(self, role: Role, term: int, leader: RaftID) -> None:
+        previous_term = self._term if role is self._role else None
+        self._role, self._term = role, term
+        known = self.group.members.get(leader)
+        self._out.observe(
+            "raft.role",
+            role=role.name.lower(),
+            term=term,
+            leader=None if known is None else known.name,
+            previous_term=previous_term,
+        )
+
+
+_all_datagrams: Mapping[type, Channel] = dict.fromkeys(CHANNELS, Channel.DATAGRAM)
+
+
+def _continues(on_disk: StoredLog, snapshot: Snapshot) -> bool:
+    """True if the log and the snapshot belong to the same history, so that the log can be kept."""
+    if on_disk.entries and on_disk.entries[0].index <= snapshot.index:
+        return bool(after_snapshot(on_disk.entries, snapshot))
+    return on_disk.next_index == snapshot.index + 1 or bool(on_disk.entries)

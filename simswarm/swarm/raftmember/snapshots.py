@@ -1,0 +1,426 @@
+"""Makes snapshots, keeps them on the disk, and sends them to followers.
+
+    snap/0000000000010000   header {index, term, membership, chunks, checksum} · chunk · chunk …
+
+The state machine defines the data of a snapshot; here it is a sequence of bytes, split into chunks.
+
+Invariants:
+    I1. A file is written by one atomic write, so a crash leaves all of it or nothing. An incomplete
+        file is damaged, and refused.
+    I2. The encryption of a record covers the snapshot's index and the record's position, so moved
+        records are detected.
+
+Source: swarmkit manager/state/raft/storage.go; api Snapshot.
+Not here: the encoding of a swarm's state (`manager/replica.py`), the log (`wal.py`), when a
+snapshot is sent (`raft/leader.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from struct import Struct
+from zlib import crc32
+
+import msgspec
+
+from simswarm.swarm.base.effects import Outbox, TimerKey, Token, WriteMode
+from simswarm.swarm.base.errors import StorageCorrupt
+from simswarm.swarm.base.records import recover
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.pki.encryption import Encrypter
+from simswarm.swarm.raft import Index, InstallSnapshot, Membership, RaftID, RawNode, Snapshot, Term
+from simswarm.swarm.raftmember.group import CHUNK_BYTES, Capture
+from simswarm.swarm.raftmember.keys import SNAPSHOT_FOLDER, DataKeyManager, NoEncryption
+from simswarm.swarm.raftmember.wal import WriteAheadLog
+from simswarm.swarm.wire.codec import DECODE_ERRORS
+from simswarm.swarm.wire.consensus import SnapshotChunk
+
+FORMAT = 1
+_context = Struct("<4sQQ").pack
+
+
+class SnapshotHeader(Value, frozen=True, tag="snapshot"):
+    """The header of a snapshot's file: its first record."""
+
+    format: int
+    index: Index
+    term: Term
+    membership: Membership
+    chunks: int
+    checksum: int
+    """CRC-32 of the data."""
+
+
+_encode_head = msgspec.msgpack.Encoder().encode
+_decode_head = msgspec.msgpack.Decoder(SnapshotHeader).decode
+
+
+def snapshot_name(index: Index) -> str:
+    """Return the name of a snapshot's file."""
+    return f"{SNAPSHOT_FOLDER}{index:016d}"
+
+
+def is_snapshot(file: str) -> bool:
+    """True if the file is a snapshot."""
+    return file.startswith(SNAPSHOT_FOLDER)
+
+
+def split_data(data: bytes, size: int = CHUNK_BYTES) -> tuple[bytes, ...]:
+    """Split data into chunks of at most `size` bytes."""
+    return tuple(data[at : at + size] for at in range(0, len(data), size))
+
+
+def snapshot_records(snapshot: Snapshot, encrypter: Encrypter) -> tuple[bytes, ...]:
+    """Return the records of a snapshot's file, to be written by one atomic write."""
+    chunks = split_data(snapshot.data)
+    head = SnapshotHeader(
+        FORMAT,
+        snapshot.index,
+        snapshot.term,
+        snapshot.membership,
+        len(chunks),
+        crc32(snapshot.data),
+    )
+    payloads = (_encode_head(head), *chunks)
+    return tuple(
+        encrypter.encrypt(payload, _context(b"snap", snapshot.index, at))
+        for at, payload in enumerate(payloads)
+    )
+
+
+def read_snapshot(
+    disk: Mapping[str, bytes], encrypter: Encrypter
+) -> tuple[Snapshot | None, tuple[str, ...]]:
+    """Read the newest snapshot in a node's files, and return it with the names of older ones.
+
+    Raises:
+        StorageCorrupt: it is damaged, encrypted with another key, or not a snapshot.
+    """
+    names = sorted(file for file in disk if file.startswith(SNAPSHOT_FOLDER))
+    if not names:
+        return None, ()
+    newest = names[-1]
+    recovered = recover(disk[newest], newest)
+    if recovered.torn_bytes or not recovered.records:
+        raise StorageCorrupt(f"{newest}: the snapshot is incomplete")
+    return _read(newest, recovered.records, encrypter), tuple(names[:-1])
+
+
+def _read(name: str, records: Sequence[bytes], encrypter: Encrypter) -> Snapshot:
+    digits = name.removeprefix(SNAPSHOT_FOLDER)
+    if len(digits) != 16 or not (digits.isascii() and digits.isdigit()):
+        raise StorageCorrupt(f"{name}: not a snapshot")
+    index = int(digits)
+    try:
+        payloads = [
+            encrypter.decrypt(record, _context(b"snap", index, at))
+            for at, record in enumerate(records)
+        ]
+        head = _decode_head(payloads[0])
+    except StorageCorrupt as error:
+        raise StorageCorrupt(f"{name}: {error.message}") from None
+    except DECODE_ERRORS as error:
+        raise StorageCorrupt(f"{name}: not a snapshot's header: {error}") from None
+    data = b"".join(payloads[1:])
+    if head.format != FORMAT:
+        raise StorageCorrupt(f"{name}: unknown format version {head.format}")
+    if head.index != index:
+        raise StorageCorrupt(f"{name}: the file contains the snapshot at index {head.index}")
+    if (head.chunks, head.checksum) != (len(payloads) - 1, crc32(data)):
+        raise StorageCorrupt(f"{name}: the snapshot is incomplete")
+    return Snapshot(index, head.term, head.membership, data)
+
+
+class SnapshotReceiver:
+    """Assembles the snapshots that leaders send in chunks, on a separate stream.
+
+        InstallSnapshot ──split_snapshot──> chunk, chunk … ──> SnapshotReceiver ──> InstallSnapshot
+
+    Invariants:
+        I1. A snapshot is received unchanged or not at all, although chunks may be lost, duplicated
+            and reordered.
+        I2. At most one snapshot of each sender is incomplete: the newest.
+
+    Source: swarmkit manager/state/raft/transport/peer.go (sendProcessMessage streams large ones).
+    """
+
+    def __init__(self) -> None:
+        self._by_source: dict[RaftID, IncomingSnapshot] = {}
+
+    def take(self, chunk: SnapshotChunk) -> IncomingSnapshot | None:
+        """Add a chunk; return the snapshot if this chunk completes it."""
+        incoming = self._by_source.get(chunk.source)
+        if incoming is None or _identity(chunk) != _identity(incoming.first):
+            if incoming is not None:
+                newest = incoming.first.term, incoming.first.index
+                if (chunk.term, chunk.index) < newest:
+                    return None
+            incoming = self._by_source[chunk.source] = IncomingSnapshot(chunk)
+        if chunk.offset not in incoming.chunks:
+            incoming.chunks[chunk.offset] = chunk.data
+            incoming.missing -= len(chunk.data)
+        if incoming.missing > 0:
+            return None
+        del self._by_source[chunk.source]
+        return incoming
+
+
+def split_snapshot(message: InstallSnapshot, size: int = CHUNK_BYTES) -> list[SnapshotChunk]:
+    """Split a snapshot's message into chunks of at most `size` bytes of data."""
+    index, term, membership, data = msgspec.structs.astuple(message.snapshot)
+    sender = message.term, message.source, message.target
+    about = *sender, index, term, membership, len(data), crc32(data)
+    offsets = range(0, len(data), size) or (0,)
+    return [SnapshotChunk(*about, offset, data[offset : offset + size]) for offset in offsets]
+
+
+class IncomingSnapshot:
+    """The chunks of one snapshot that have arrived, in any order."""
+
+    def __init__(self, first: SnapshotChunk) -> None:
+        self.first = first
+        self.chunks: dict[int, bytes] = {}
+        self.missing = first.size
+        """Number of bytes that have not arrived."""
+
+    def message(self) -> InstallSnapshot | None:
+        """Return the leader's message; None if size or checksum of the data are wrong."""
+        first = self.first
+        data = b"".join(self.chunks[at] for at in sorted(self.chunks))
+        if len(data) != first.size or crc32(data) != first.checksum:
+            return None
+        snapshot = Snapshot(first.index, first.index_term, first.membership, data)
+        return InstallSnapshot(first.term, first.source, first.target, snapshot)
+
+
+def _identity(chunk: SnapshotChunk) -> tuple[Term, RaftID, Index, Term, int, int]:
+    return (chunk.term, chunk.source, chunk.index, chunk.index_term, chunk.size, chunk.checksum)
+
+
+SNAPSHOTS_OWNER = "raft/snapshots"
+SLICE = "snapshot"
+"""Name of the timer that encodes the next slice."""
+_NEVER = 1 << 62
+
+
+class _Origin(Enum):
+    """The reason for writing a snapshot's file; the values are those in the trace."""
+
+    OWN = "made"
+    LEADER = "installed"
+    REENCRYPTED = "re-encrypted"
+
+
+class _Writing(Value, frozen=True):
+    """A snapshot's file that is being written."""
+
+    snapshot: Snapshot
+    origin: _Origin
+    key: bytes
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class _Making:
+    """A snapshot of this member's own state: being encoded, or waiting for the log's writes."""
+
+    capture: Capture
+    index: Index
+    term: Term
+    membership: Membership
+    barrier: Token
+    """The write to the log that must be durable before the snapshot is written."""
+    data: bytes | None = None
+
+
+class Snapshotter:
+    """Decides when to make a snapshot, and writes it to the disk.
+
+        entry applied ──interval──> capture ──slice, slice …──> encoded ──log durable up to there──┐
+                                                                                                   v
+        leader's snapshot, received and loaded ────────────────────────────────────> snap/… written
+                                                                                                   │
+        send it to followers · delete old entries, segments and snapshots <────────── durable ─────┘
+
+    A member writes its own snapshot after all entries up to its index are durable in the log. A
+    leader's snapshot replaces the log: later entries are held back until it is durable
+    (`WriteAheadLog.defer_until`), and then start a new log.
+
+    Invariants:
+        I1. Entries, segments and older snapshots are deleted only once a newer snapshot is durable.
+        I2. A capture is taken right after the entry at its index is applied. A small one is encoded
+            in the same step, a large one in slices, by timer.
+        I3. A member makes at most one snapshot at a time; a leader's snapshot cancels it.
+        I4. Older snapshots that the swarm's settings keep are deleted when their key is rotated,
+            and at a restart.
+
+    Source: swarmkit manager/state/raft/storage.go (triggerSnapshot), transport/peer.go (chunks).
+    """
+
+    def __init__(
+        self,
+        disk: Mapping[str, bytes],
+        keys: DataKeyManager | NoEncryption,
+        out: Outbox,
+        timer: TimerKey,
+        interval: int,
+        keep: int,
+    ) -> None:
+        """Read the newest snapshot from the disk.
+
+        Args:
+            timer: starts the encoding of the next slice.
+            interval: number of entries between two snapshots; 0 for no snapshots.
+            keep: number of entries before a snapshot that stay in the log.
+
+        Raises:
+            StorageCorrupt: the snapshot is damaged, encrypted with another key, or not a snapshot.
+        """
+        self._out = out
+        self._keys = keys
+        self._timer = timer
+        self._interval = interval
+        self._keep = keep
+        self._older = 0
+        """Number of older snapshots to keep."""
+        self._raw: RawNode
+        self._wal: WriteAheadLog
+        self.making: _Making | None = None
+        """This member's snapshot that is being encoded, or waits for the log's writes."""
+        self._writing: dict[Token, _Writing] = {}
+        self._files: dict[Index, str] = {}
+        """The files of durable snapshots."""
+        self._file_key = b""
+        """The key that encrypts the newest file; empty if it was written before this boot."""
+        self._awaited: Index = 0
+        """Index of the newest snapshot from a leader."""
+        self.installed: Snapshot | None = None
+        """A leader's snapshot that is durable, so that the log can restart after it."""
+        self.recovered, older = read_snapshot(disk, keys.encrypter)
+        self.due = self._next(0)
+        """The index at which to make the next snapshot."""
+        if self.recovered is not None:
+            index = self.recovered.index
+            self._files[index] = snapshot_name(index)
+            self.due = self._next(index)
+        self._remove(older)
+
+    def attach(self, raw: RawNode, wal: WriteAheadLog) -> None:
+        """Set the Raft node and the log, which are created after the snapshot is read."""
+        self._raw = raw
+        self._wal = wal
+        if self.recovered is not None:
+            raw.compact(self.recovered.index - self._keep)
+
+    def tune(self, interval: int, keep: int, older: int) -> None:
+        """Apply changed settings of the swarm; `older`: number of older snapshots to keep."""
+        if interval != self._interval:
+            self._interval = interval
+            self.due = self._next(max(self._files, default=0))
+        self._keep, self._older = keep, older
+
+    # ── own snapshots ────────────────────────────────────────────────────────────────────────
+
+    def begin(self, index: Index, term: Term, membership: Membership, capture: Capture) -> None:
+        """Start a snapshot of the state after the entry that was just applied."""
+        assert self.making is None
+        self.due = self._next(index)
+        barrier = self._wal.barrier
+        self.making = _Making(capture, index, term, membership, barrier)
+        self.encode()
+
+    @property
+    def is_busy(self) -> bool:
+        """True if no other snapshot can be started now."""
+        return self.making is not None or bool(self._writing) or self._wal.is_deferring
+
+    def encode(self) -> None:
+        """Encode the next slice, and set the timer for the one after it."""
+        making = self.making
+        if making is None or making.data is not None:
+            return
+        try:
+            next(making.capture)
+            self._out.set_timer(self._timer, 0)
+        except StopIteration as encoded:
+            making.data = encoded.value
+
+    def proceed(self) -> None:
+        """Write the encoded snapshot if the log is durable up to its index."""
+        making = self.making
+        if making is None or making.data is None or self._wal.is_under_way(making.barrier):
+            return
+        self.making = None
+        snapshot = Snapshot(making.index, making.term, making.membership, making.data)
+        self._write(snapshot, _Origin.OWN)
+
+    # ── snapshots from a leader ──────────────────────────────────────────────────────────────
+
+    def install(self, snapshot: Snapshot) -> None:
+        """Write a leader's snapshot that was loaded; it replaces the log and older snapshots."""
+        self.making = None
+        self.installed = None
+        self._awaited = snapshot.index
+        self.due = self._next(snapshot.index)
+        self._wal.defer_until(snapshot)
+        self._write(snapshot, _Origin.LEADER)
+
+    # ── the disk ─────────────────────────────────────────────────────────────────────────────
+
+    def written(self, token: Token) -> None:
+        """Note that a snapshot is durable, and delete files and entries that it replaces."""
+        writing = self._writing.pop(token, None)
+        if writing is None:
+            return
+        snapshot = writing.snapshot
+        index = snapshot.index
+        self._files[index] = snapshot_name(index)
+        if index == max(self._files):
+            self._file_key = writing.key
+            self._on_newest(snapshot, writing.origin)
+        older = sorted(at for at in self._files if at < max(self._files))
+        kept = self._older if writing.origin is _Origin.OWN else 0
+        self._remove([self._files.pop(at) for at in older[: max(0, len(older) - kept)]])
+
+    def _on_newest(self, snapshot: Snapshot, origin: _Origin) -> None:
+        if origin is _Origin.REENCRYPTED:
+            return
+        if origin is _Origin.LEADER and snapshot.index == self._awaited:
+            self.installed = snapshot
+        self._raw.keep_snapshot(snapshot)
+        self._raw.compact(snapshot.index - self._keep)
+        if origin is _Origin.OWN:
+            self._remove(self._wal.drop_before(snapshot.index - self._keep + 1))
+        self._out.observe(
+            "raft.snapshot",
+            index=snapshot.index,
+            term=snapshot.term,
+            action=origin.value,
+            bytes=len(snapshot.data),
+        )
+
+    @property
+    def is_reencrypted(self) -> bool:
+        """True if the newest snapshot uses the newest key, and no write is under way."""
+        return not self._writing and (not self._files or self._file_key == self._keys.newest)
+
+    def reencrypt(self) -> None:
+        """Write the newest snapshot again with the newest key, unless a write is under way."""
+        snapshot = self._raw.raft.snapshot
+        if not self._writing and snapshot is not None:
+            self._write(snapshot, _Origin.REENCRYPTED)
+
+    def _write(self, snapshot: Snapshot, origin: _Origin) -> None:
+        records = snapshot_records(snapshot, self._keys.encrypter)
+        file = snapshot_name(snapshot.index)
+        token = self._out.write(file, WriteMode.REPLACE, records, SNAPSHOTS_OWNER)
+        self._writing[token] = _Writing(snapshot, origin, self._keys.newest)
+
+    def _remove(self, files: Iterable[str]) -> None:
+        """Delete files that are not needed. After a crash they may still exist."""
+        for file in files:
+            self._out.write(file, WriteMode.REMOVE, ())
+
+    def _next(self, index: Index) -> Index:
+        return index + self._interval if self._interval else _NEVER

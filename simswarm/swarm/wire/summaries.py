@@ -1,0 +1,51 @@
+"""Describes the content of each message between Raft members in one line, for the trace."""
+
+from __future__ import annotations
+
+from simswarm.swarm.raft import messages as raft
+from simswarm.swarm.wire.consensus import MemberRemoved, SnapshotChunk, SnapshotStatus
+
+
+def raft_summary(message: object) -> str | None:
+    """Return a line such as `term 2, last entry 5 of term 1`; None for other protocols."""
+    if isinstance(message, MemberRemoved):
+        return "the receiver is no member any more"
+    if not isinstance(message, raft.PeerMessage):
+        return None
+    return ", ".join([f"term {message.term}", *_details(message)])
+
+
+def _details(message: raft.PeerMessage) -> list[str]:
+    match message:
+        case raft.RequestVote() | raft.PreVote():
+            return [f"last entry {message.last_index} of term {message.last_term}"]
+        case raft.RequestVoteReply() | raft.PreVoteReply():
+            return ["granted" if message.granted else "refused"]
+        case raft.AppendEntries():
+            count = len(message.entries)
+            entries = "1 entry" if count == 1 else f"{count or 'no'} entries"
+            previous = f"{message.previous_index} of term {message.previous_term}"
+            return [f"{entries} after {previous}", f"commit {message.commit}"]
+        case raft.AppendEntriesReply(rejected=True):
+            hint = f"try {message.hint_index} of term {message.hint_term}"
+            return [f"no match at {message.index}", hint]
+        case raft.AppendEntriesReply():
+            return [f"has entries up to {message.index}"]
+        case raft.LeaderHeartbeat():
+            return [f"commit {message.commit}"]
+        case raft.ReadProbe() | raft.ReadProbeReply():
+            return [f"round {message.round}"]
+        case raft.ReadRequest():
+            return [f"read {message.request}"]
+        case raft.ReadReply():
+            return [
+                f"read {message.request}",
+                f"at {message.index}" if message.index else "refused",
+            ]
+        case SnapshotChunk():
+            done = message.offset + len(message.data)
+            return [f"snapshot up to {message.index}", f"{done} of {message.size} bytes"]
+        case SnapshotStatus():
+            return [f"snapshot up to {message.index}", "complete" if message.arrived else "damaged"]
+        case _:
+            return []

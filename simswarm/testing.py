@@ -1,0 +1,40 @@
+"""Tests of swarms: a pytest plugin, hypothesis strategies, and a state machine.
+
+    from simswarm.testing import scenarios, simulate, faults, SwarmMachine
+
+Names are loaded when they are first used, because most of them need hypothesis.
+"""
+
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from simswarm.experiments.testing.machine import SwarmMachine
+    from simswarm.experiments.testing.recorded import RecordedCluster
+    from simswarm.experiments.testing.strategies import faults, scenarios, simulate
+
+__all__ = ["RecordedCluster", "SwarmMachine", "faults", "scenarios", "simulate"]
+
+_HOMES = {
+    "RecordedCluster": "simswarm.experiments.testing.recorded",
+    "SwarmMachine": "simswarm.experiments.testing.machine",
+    "faults": "simswarm.experiments.testing.strategies",
+    "scenarios": "simswarm.experiments.testing.strategies",
+    "simulate": "simswarm.experiments.testing.strategies",
+}
+
+
+def __getattr__(name: str) -> Any:
+    """Load a public name when it is first used."""
+    home = _HOMES.get(name)
+    if home is None:
+        raise AttributeError(f"module 'simswarm.testing' has no attribute {name!r}")
+    from importlib import import_module
+
+    from simswarm.swarm.base.extras import needed_by
+
+    with needed_by("simswarm.testing"):
+        return getattr(import_module(home), name)
+
+
+def __dir__() -> list[str]:
+    return sorted([*globals(), *__all__])

@@ -1,0 +1,569 @@
+"""One node's containers on a real Docker engine.
+
+Every container has labels (swarm, node, task, service, slot, image); a node process only lists,
+observes and changes containers with its own swarm and node labels. Images are never pulled:
+`PullImage` succeeds if the image is present. A container is on the bridges that stand for its
+task's networks (`live/bridges.py`).
+
+Invariants:
+    I1. Blocking calls run in a pool of `MAX_CALLS` threads; waiting for a container's health needs
+        no thread. A cancelled command returns only when its call has ended.
+    I2. The event stream is resumed where it broke, so that no exit is missed while the engine
+        restarts.
+    I3. No container gets power over the host unless the user has allowed it, whichever request has
+        asked for it (`live/container_settings.py`).
+
+Source: Docker Engine API 1.41; moby daemon/cluster/executor/container/controller.go (Start waits
+for health; an unhealthy container is stopped). Not here: queues and deadlines (`live/engine.py`),
+reading logs (`live/logs.py`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import socket
+import threading
+import time
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import docker
+import requests
+from docker import errors, types, utils
+
+from simswarm.swarm.base.engine import (
+    CallSecretDriver,
+    CallVolumePlugin,
+    ContainerConfig,
+    ContainerDied,
+    ContainerInfo,
+    ContainerUnhealthy,
+    CreateContainer,
+    Done,
+    EngineCommand,
+    Failed,
+    HealthCheck,
+    ListContainers,
+    LogLine,
+    Outcome,
+    PullImage,
+    ReadLog,
+    RemoveContainer,
+    StartContainer,
+    StopContainer,
+)
+from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.worlds.live.bridges import Aliases, Bridges
+from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
+from simswarm.worlds.live.docker_arguments import healthcheck, host_options
+from simswarm.worlds.live.engine import NO_PLUGINS_TEXT, QueuedEngine, real_image
+from simswarm.worlds.live.logs import lines_of, read_log
+from simswarm.worlds.live.memoryfiles import MemoryFiles, delete_swarm_files
+from simswarm.worlds.sim.machine.containers import EngineSink
+
+MAX_CALLS = 8
+"""Maximum number of concurrent calls of one node to the engine."""
+CALL_TIMEOUT_SECONDS = 100
+"""Timeout of one call; a stop gets its grace period in addition. Shorter than a command's
+deadline.
+"""
+REMOVE_SECONDS = 10.0
+"""Time for which the removal of a swarm's containers and networks is tried again."""
+
+SWARM, NODE, TASK = "simswarm.swarm", "simswarm.swarm.node", "simswarm.task"
+SERVICE, SLOT, IMAGE = "simswarm.service", "simswarm.slot", "simswarm.image"
+CHECKED = "simswarm.checked"
+_ACTIONS = {"create": "create", "start": "start", "die": "die", "stop": "stop", "destroy": "remove"}
+
+
+def connect(environment: Mapping[str, str] | None = None) -> Any:
+    """Connect to the engine of `DOCKER_HOST`, or to the local socket.
+
+    Raises:
+        Unavailable: there is no engine, or it doesn't answer.
+    """
+    settings = utils.kwargs_from_env(environment=environment)
+    try:
+        _probe(utils.parse_host(settings.get("base_url")))
+        client = docker.APIClient(version="auto", timeout=CALL_TIMEOUT_SECONDS, **settings)
+        client.ping()
+    except (errors.DockerException, requests.RequestException, OSError) as error:
+        raise Unavailable(f"no Docker engine: {error}") from None
+    return client
+
+
+def _probe(url: str) -> None:
+    """Try to connect to a Unix socket first, because the SDK leaks a socket if nobody listens.
+
+    Raises:
+        OSError: nobody listens there.
+    """
+    scheme, _, path = url.partition("://")
+    if scheme in ("unix", "http+unix"):
+        with socket.socket(socket.AF_UNIX) as probe:
+            try:
+                probe.connect(path)
+            except OSError as error:
+                raise OSError(f"{path}: {error.strerror}") from None
+
+
+def has_image(client: Any, image: str) -> bool:
+    """True if the engine has an image."""
+    try:
+        client.inspect_image(image)
+    except (errors.ImageNotFound, errors.APIError):
+        return False
+    return True
+
+
+def selection(swarm: str, node: str | None = None) -> dict[str, list[str]]:
+    """Return the label filter for a swarm's containers, or for those of one node."""
+    chosen = [f"{SWARM}={swarm}"]
+    if node is not None:
+        chosen.append(f"{NODE}={node}")
+    return {"label": chosen}
+
+
+def _of_task(swarm: str, task: str) -> dict[str, list[str]]:
+    return {"label": [f"{SWARM}={swarm}", f"{TASK}={task}"]}
+
+
+class DockerEngine(QueuedEngine):
+    """One node's access to a Docker engine."""
+
+    def __init__(self, client: Any, swarm: str, node: str) -> None:
+        super().__init__()
+        self._client = client
+        self._swarm = swarm
+        self._node = node
+        self._images: dict[str, str] = {}
+        self._allows_privileges = False
+        self._files = MemoryFiles(swarm, node)
+        self._pool = ThreadPoolExecutor(MAX_CALLS, thread_name_prefix="docker")
+        self._stream: _EventStream | None = None
+        self._starting: dict[str, asyncio.Future[Outcome]] = {}
+        self._cpus: int = 0
+        self._bridges: Bridges | None = None
+        self._networks_of: Callable[[str], Aliases] = lambda task: {}
+
+    def use_networks(self, folder: Path, networks_of: Callable[[str], Aliases]) -> None:
+        """Connect new containers to the networks of their tasks; all nodes share `folder`."""
+        self._bridges = Bridges(self._client, self._swarm, {SWARM: self._swarm}, folder)
+        self._networks_of = networks_of
+
+    def address_of(self, task: str) -> str | None:
+        """Return the address of a task's container, on any node; see `SwarmContainers`."""
+        return SwarmContainers(self._client).address_of(self._swarm, task)
+
+    async def open(self, sink: EngineSink) -> None:
+        """Connect to the engine and start to read its events."""
+        await super().open(sink)
+        info = await self._call(self._client.info)
+        self._cpus = info["NCPU"]
+        self._stream = _EventStream(self._client, selection(self._swarm, self._node))
+        self._stream.begin(asyncio.get_running_loop(), self._on_event)
+
+    def use_images(self, images: Mapping[str, str]) -> None:
+        """Set the real images to run in place of those in services' specs."""
+        self._images = dict(images)
+
+    def allow_privileges(self, *, allowed: bool) -> None:
+        """Allow or forbid new containers with power over the host."""
+        self._allows_privileges = allowed
+
+    async def close(self) -> None:
+        """Cancel all commands and stop reading events; containers keep running."""
+        await super().close()
+        if self._stream is not None:
+            self._stream.end()
+        self._pool.shutdown(wait=False, cancel_futures=True)
+
+    async def run(self, command: EngineCommand) -> Outcome:
+        try:
+            match command:
+                case PullImage(image):
+                    return await self._pull(image)
+                case CreateContainer(config):
+                    return await self._create(config)
+                case StartContainer(container, task):
+                    return await self._start(container, task)
+                case StopContainer(container, grace=grace):
+                    return await self._stop(container, grace)
+                case RemoveContainer(container, task):
+                    return await self._remove(container, task)
+                case ListContainers():
+                    return await self._list()
+                case ReadLog():
+                    return await read_log(command, self._fetch_log, self.occurred)
+                case CallVolumePlugin() | CallSecretDriver():
+                    return Failed(NO_PLUGINS_TEXT)
+        except errors.NotFound as error:
+            return Failed(_error_message(error), missing=True)
+        except errors.APIError as error:
+            return Failed(_error_message(error))
+        except (requests.RequestException, errors.DockerException) as error:
+            return Failed(f"the engine can't be reached: {error}", temporary=True)
+
+    # ── commands ─────────────────────────────────────────────────────────────────────────────
+
+    async def _pull(self, image: str) -> Outcome:
+        try:
+            await self._call(self._client.inspect_image, real_image(image, self._images))
+        except errors.ImageNotFound:
+            return Failed(f"No such image: {image}", missing=True)
+        return Done()
+
+    async def _create(self, config: ContainerConfig) -> Outcome:
+        if not self._allows_privileges and (asked := privileges(config.options)):
+            return Failed(f"not allowed without simswarm live run {ALLOW_FLAG}: {', '.join(asked)}")
+        try:
+            mounts = [
+                types.Mount(target, source, type="bind", read_only=True)
+                for source, target in self._files.write(config.task, config.files)
+            ]
+        except (Unavailable, OSError) as error:
+            return Failed(f"can't provide the secrets: {error}")
+        host = self._client.create_host_config(
+            mounts=mounts or None,
+            **host_options(config.options),
+            network_mode="none",
+            mem_limit=config.memory_bytes or None,
+            nano_cpus=min(config.nano_cpus, self._cpus * 1_000_000_000) or None,
+        )
+        try:
+            created = await self._call(
+                self._client.create_container,
+                image=real_image(config.image, self._images),
+                name=config.name,
+                entrypoint=list(config.command) or None,
+                command=list(config.args) or None,
+                environment=list(config.env) or None,
+                hostname=config.hostname or None,
+                labels={**dict(config.labels), **self._labels(config)},
+                healthcheck=healthcheck(config.health),
+                user=config.options.user or None,
+                working_dir=config.options.directory or None,
+                tty=config.options.tty,
+                stdin_open=config.options.open_stdin,
+                stop_signal=config.stop_signal or None,
+                use_config_proxy=False,  # The user's proxy settings may contain a password.
+                host_config=host,
+            )
+        except errors.ImageNotFound:
+            return Failed(f"No such image: {config.image}", missing=True)
+        except errors.APIError as error:
+            if error.status_code != 409:
+                raise
+            return await self._adopt(config, error)
+        return Done(container=created["Id"])
+
+    async def _adopt(self, config: ContainerConfig, error: errors.APIError) -> Outcome:
+        """Return the existing container if it belongs to this task; otherwise fail.
+
+        It does if the node crashed after the creation, before it could record it.
+        """
+        found = await self._call(self._client.inspect_container, config.name)
+        labels = found["Config"]["Labels"]
+        mine = labels.get(SWARM) == self._swarm and labels.get(NODE) == self._node
+        if mine and labels.get(TASK) == config.task:
+            return Done(container=found["Id"])
+        return Failed(_error_message(error))
+
+    async def _start(self, container: str, task: str) -> Outcome:
+        before = await self._state(container)
+        if before["Status"] in ("exited", "dead"):  # A container runs only once.
+            code = before["ExitCode"]
+            return Failed(f"task: non-zero exit ({code})", exit_code=code)
+        networks = self._networks_of(task)
+        if networks and self._bridges is not None and before["Status"] == "created":
+            await self._call(self._bridges.connect, container, networks)
+        health_result: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
+        self._starting[container] = health_result
+        try:
+            try:
+                await self._call(self._client.start, container)
+            except errors.APIError as error:
+                return await self._not_started(container, error)
+            state = await self._state(container)
+            health = state.get("Health", {}).get("Status", "none")
+            if health not in ("none", "healthy"):
+                outcome = await health_result
+                if isinstance(outcome, Failed):
+                    return outcome
+            return Done(container=container, pid=state["Pid"])
+        finally:
+            del self._starting[container]
+
+    async def _state(self, container: str) -> dict[str, Any]:
+        found = await self._call(self._client.inspect_container, container)
+        state: dict[str, Any] = found["State"]
+        return state
+
+    async def _not_started(self, container: str, error: errors.APIError) -> Outcome:
+        state = await self._state(container)
+        return Failed(_error_message(error), exit_code=state["ExitCode"])
+
+    async def _stop(self, container: str, grace: Duration) -> Outcome:
+        seconds = -(-grace // SECOND)
+        await self._call(self._client.stop, container, timeout=seconds)
+        return Done(container=container)
+
+    async def _remove(self, container: str, task: str) -> Outcome:
+        try:
+            await self._call(self._client.remove_container, container, v=True, force=True)
+        except errors.APIError as error:
+            if error.status_code != 409:  # 409: it is being removed already.
+                raise
+        self._files.delete(task)
+        return Done(container=container)
+
+    async def _list(self) -> Outcome:
+        chosen = selection(self._swarm, self._node)
+        listed = await self._call(self._client.containers, all=True, filters=chosen)
+        infos = []
+        for entry in listed:
+            with contextlib.suppress(errors.NotFound):
+                found = await self._call(self._client.inspect_container, entry["Id"])
+                infos.append(_info(found))
+        return Done(containers=tuple(sorted(infos, key=lambda info: info.container)))
+
+    async def _fetch_log(self, command: ReadLog) -> tuple[list[LogLine], bool]:
+        """Return a container's log lines, and whether it had exited before."""
+        state = await self._state(command.container)
+        lines: list[LogLine] = await self._call(lines_of, self._client, command)
+        return lines, state["Status"] in ("exited", "dead")
+
+    # ── events ───────────────────────────────────────────────────────────────────────────────
+
+    def _on_event(self, event: dict[str, Any]) -> None:
+        action: str = event["Action"]
+        actor = event["Actor"]
+        container, labels = actor["ID"], actor["Attributes"]
+        config = _config(labels)
+        if action in _ACTIONS:
+            code = int(labels.get("exitCode", 0)) if action == "die" else None
+            self.sink.engine_acted(_ACTIONS[action], config, code)
+            if code is not None:
+                error = f"task: non-zero exit ({code})"
+                self._finish_start(container, Failed(error, exit_code=code))
+                self.occurred(ContainerDied(container, config.task, code))
+        elif action == "kill" and labels.get("signal") == "9":
+            self.sink.engine_acted("kill", config, None)
+        elif action == "health_status: healthy":
+            self.sink.engine_health(config, healthy=True)
+            self._finish_start(container, Done(container=container))
+        elif action == "health_status: unhealthy":
+            self.sink.engine_health(config, healthy=False)
+            if container in self._starting:
+                self._finish_start(container, Failed("unhealthy container"))
+            else:
+                self.occurred(ContainerUnhealthy(container, config.task))
+
+    def _finish_start(self, container: str, outcome: Outcome) -> None:
+        health_result = self._starting.get(container)
+        if health_result is not None and not health_result.done():
+            health_result.set_result(outcome)
+
+    # ── helpers ──────────────────────────────────────────────────────────────────────────────
+
+    async def _call(self, call: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+        """Run a blocking call in the pool; if cancelled, still wait for its end (I1)."""
+        loop = asyncio.get_running_loop()
+        running = loop.run_in_executor(self._pool, lambda: call(*args, **kwargs))
+        try:
+            return await asyncio.shield(running)
+        except asyncio.CancelledError:
+            await asyncio.wait([running])
+            if not running.cancelled():
+                # Retrieve the exception: otherwise asyncio reports it as unhandled.
+                running.exception()
+            raise
+
+    def _labels(self, config: ContainerConfig) -> dict[str, str]:
+        return {
+            SWARM: self._swarm,
+            NODE: self._node,
+            TASK: config.task,
+            SERVICE: config.service,
+            SLOT: "" if config.slot is None else str(config.slot),
+            IMAGE: config.image,
+            CHECKED: "yes" if config.is_checked else "",
+        }
+
+
+class _EventStream:
+    """Reads the engine's events in a thread and passes them to the event loop."""
+
+    def __init__(self, client: Any, filters: dict[str, list[str]]) -> None:
+        self._client = client
+        self._filters = {**filters, "type": ["container"]}
+        self._open: Any = None
+        self._ended = threading.Event()
+        self._since: str | None = None
+
+    def begin(
+        self, loop: asyncio.AbstractEventLoop, handler: Callable[[dict[str, Any]], None]
+    ) -> None:
+        """Open the stream, then read it in the background."""
+        self._open = self._connect()
+        reader = threading.Thread(
+            target=self._read, args=(loop, handler), name="docker-events", daemon=True
+        )
+        reader.start()
+
+    def end(self) -> None:
+        """Close the stream."""
+        self._ended.set()
+        if self._open is not None:
+            with contextlib.suppress(Exception):  # The stream may be closing by itself.
+                self._open.close()
+
+    def _connect(self) -> Any:
+        return self._client.events(decode=True, since=self._since, filters=self._filters)
+
+    def _read(
+        self, loop: asyncio.AbstractEventLoop, handler: Callable[[dict[str, Any]], None]
+    ) -> None:
+        while not self._ended.is_set():
+            try:
+                if self._open is None:
+                    self._open = self._connect()
+                for event in self._open:
+                    stamp = event["timeNano"] + 1
+                    self._since = f"{stamp // SECOND}.{stamp % SECOND:09d}"
+                    loop.call_soon_threadsafe(handler, event)
+            except (requests.RequestException, errors.DockerException, OSError, ValueError):
+                pass
+            except RuntimeError:  # The event loop has been closed.
+                return
+            finally:
+                self._close_socket()
+            self._ended.wait(0.5)
+
+    def _close_socket(self) -> None:
+        """Close the socket; the library's `close` only shuts it down."""
+        stream, self._open = self._open, None
+        response = getattr(stream, "_response", None)
+        if response is not None:
+            with contextlib.suppress(Exception):  # It may be broken already.
+                response.close()
+
+
+class SwarmContainers:
+    """Finds, ends and removes the containers of a whole swarm, selected by label."""
+
+    def __init__(self, client: Any) -> None:
+        self._client = client
+
+    def address_of(self, swarm: str, task: str) -> str | None:
+        """Return an address of a task's container; None if it doesn't run.
+
+        Don't cache it: a bridge gives the address of an ended container to the next one.
+
+        Raises:
+            Unavailable: the engine doesn't answer.
+        """
+        with _engine_errors():
+            found = self._client.containers(filters=_of_task(swarm, task))
+        networks = found[0]["NetworkSettings"]["Networks"].values() if found else ()
+        return next((network["IPAddress"] for network in networks), None)
+
+    def kill(self, swarm: str, node: str) -> list[ContainerConfig]:
+        """Kill a node's running containers and return them."""
+        found = self._client.containers(filters=selection(swarm, node))
+        return [
+            _config(entry["Labels"]) for entry in found if self._try(self._client.kill, entry["Id"])
+        ]
+
+    def remove(self, swarm: str) -> int:
+        """Remove all containers and networks of a swarm; return the number of containers.
+
+        Raises:
+            Unavailable: the engine doesn't answer, or some are left after `REMOVE_SECONDS`.
+        """
+        delete_swarm_files(swarm)
+        seen: set[str] = set()
+        limit = math.inf
+        with _engine_errors():
+            while True:
+                containers = self._client.containers(all=True, filters=selection(swarm))
+                networks = self._client.networks(filters=selection(swarm))
+                if not containers and not networks:
+                    return len(seen)
+                if time.monotonic() > limit:
+                    raise Unavailable(
+                        f"the engine doesn't remove them (containers: {len(containers)}, "
+                        f"networks: {len(networks)}); is another container on these networks?"
+                    )
+                for entry in containers:
+                    seen.add(entry["Id"])
+                    self._try(self._client.remove_container, entry["Id"], v=True, force=True)
+                for network in networks:
+                    self._try(self._client.remove_network, network["Id"])
+                limit = min(limit, time.monotonic() + REMOVE_SECONDS)
+                time.sleep(0.1)
+
+    def engine_id(self) -> str:
+        """Return the engine's id, which it keeps when it restarts.
+
+        Raises:
+            Unavailable: the engine doesn't answer.
+        """
+        with _engine_errors():
+            return str(self._client.info()["ID"])
+
+    def kill_task(self, swarm: str, task: str) -> int:
+        """Kill a task's container (exit code 137); returns the number of containers."""
+        found = self._client.containers(filters=_of_task(swarm, task))
+        return sum(self._try(self._client.kill, entry["Id"]) for entry in found)
+
+    @staticmethod
+    def _try(call: Callable[..., Any], *args: Any, **kwargs: Any) -> bool:
+        try:
+            call(*args, **kwargs)
+        except errors.APIError:  # It has exited or was removed in the meantime.
+            return False
+        return True
+
+
+@contextlib.contextmanager
+def _engine_errors() -> Iterator[None]:
+    try:
+        yield
+    except (requests.RequestException, errors.DockerException) as error:
+        raise Unavailable(f"the engine can't be reached: {error}") from None
+
+
+def _config(labels: Mapping[str, str]) -> ContainerConfig:
+    """Return what a container's labels say about its configuration."""
+    slot = labels.get(SLOT)
+    return ContainerConfig(
+        name="",
+        image=labels.get(IMAGE, ""),
+        task=labels.get(TASK, ""),
+        service=labels.get(SERVICE, ""),
+        slot=int(slot) if slot else None,
+        health=HealthCheck() if labels.get(CHECKED) else None,
+    )
+
+
+def _info(found: dict[str, Any]) -> ContainerInfo:
+    state = found["State"]
+    health = state.get("Health", {}).get("Status", "none")
+    never_ran = state["Status"] == "created"
+    return ContainerInfo(
+        container=found["Id"],
+        task=found["Config"]["Labels"].get(TASK, ""),
+        running=state["Running"],
+        exit_code=None if state["Running"] or never_ran else state["ExitCode"],
+        healthy=None if health == "none" else health == "healthy",
+    )
+
+
+def _error_message(error: errors.APIError) -> str:
+    return str(error.explanation or error)

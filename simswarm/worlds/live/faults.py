@@ -1,0 +1,50 @@
+"""Faults on the links of a running node, which its transport applies.
+
+Every node applies the rules of its own outgoing links, so a two-way fault needs a rule on both
+nodes, a one-way fault on one. The supervisor always sends the complete table.
+
+Theory: a stream is TCP, so a loss appears as a delay (a lost segment is sent again after a timeout
+that doubles) and a cut link as silence. Only datagrams are really lost, duplicated and reordered.
+
+Not here: the choice of faults (`live/supervisor/`), their effect (`live/transport.py`).
+"""
+
+from __future__ import annotations
+
+from simswarm.swarm.base.effects import Address
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.worlds.sim.distributions import MILLION
+from simswarm.worlds.sim.network.faults import LinkFault
+from simswarm.worlds.sim.network.streams import RTO, RTO_MAX
+
+LinkTable = tuple[tuple[Address, LinkFault], ...]
+"""The faults of one node's outgoing links, sorted by target; a loss of a million cuts a link."""
+HEALTHY = LinkFault()
+
+
+def stream_delay(fault: LinkFault, size: int, entropy: Entropy) -> Duration:
+    """Return the additional delay of a frame on a stream."""
+    delay = datagram_delay(fault, size, entropy)
+    resend = RTO
+    while entropy.integer(1, MILLION) <= fault.loss:
+        delay += resend
+        resend = min(2 * resend, RTO_MAX)
+    return delay
+
+
+def datagram_delay(fault: LinkFault, size: int, entropy: Entropy) -> Duration:
+    """Return the delay from latency, jitter (uniform, ±) and bandwidth."""
+    delay = fault.latency
+    if fault.jitter:
+        delay += entropy.integer(-fault.jitter, fault.jitter)
+    if fault.bandwidth:
+        delay += size * SECOND // fault.bandwidth
+    return max(delay, 0)
+
+
+def datagram_copies(fault: LinkFault, entropy: Entropy) -> int:
+    """Return how many copies of a datagram arrive: none, one or two."""
+    if entropy.integer(1, MILLION) <= fault.loss:
+        return 0
+    return 2 if entropy.integer(1, MILLION) <= fault.duplicate else 1

@@ -1,0 +1,71 @@
+"""The simulator's container engine in real time: containers that exist only in memory.
+
+Used for live runs without Docker (`live up --engine none`), for tests of the live driver and for
+the conformance suite. The containers end with the process, just as real containers end when the
+supervisor kills a node.
+
+Not here: the engine itself (`sim/machine/engine.py`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+
+from simswarm.swarm.base.engine import EngineCommand
+from simswarm.swarm.base.time import SECOND
+from simswarm.worlds.live.system import SystemEntropy
+from simswarm.worlds.sim.distributions import Fixed
+from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.machine.containers import EngineSink
+from simswarm.worlds.sim.machine.engine import Engine
+from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
+
+AT_ONCE = ImageBehaviour(pull=Fixed(0), create=Fixed(0), start=Fixed(0), stop=Fixed(0))
+
+
+class SimulatedEngine:
+    """A simulated engine whose time follows the event loop's."""
+
+    def __init__(self, images: Images | None = None) -> None:
+        """By default all images exist, and their containers start and stop at once."""
+        self._images = images or Images(AT_ONCE)
+        self._env = SimEnvironment()
+        self._alarm: asyncio.TimerHandle | None = None
+
+    async def open(self, sink: EngineSink) -> None:
+        self._engine = Engine(self._env, self._images, SystemEntropy(), sink)
+        self._advance()
+
+    def use_images(self, images: Mapping[str, str]) -> None:
+        """Ignore this, because there are no real images."""
+
+    def allow_privileges(self, *, allowed: bool) -> None:
+        """Ignore this, because containers in memory have no power over the host."""
+
+    def submit(self, id: int, command: EngineCommand) -> None:
+        self._advance()
+        self._engine.run(id, command)
+        self._advance()
+
+    def cancel(self, id: int) -> None:
+        self._advance()
+        self._engine.cancel(id)
+        self._advance()
+
+    async def close(self) -> None:
+        self._engine.crash(wipe=True)
+        if self._alarm is not None:
+            self._alarm.cancel()
+
+    def _advance(self) -> None:
+        """Let the engine do everything that is due, and wake it when more is."""
+        loop = asyncio.get_running_loop()
+        now = round(loop.time() * SECOND)
+        while self._env.peek() <= now + 1:  # asyncio may call back a nanosecond early
+            self._env.step()
+        self._env.now = max(self._env.now, now)
+        if self._alarm is not None:
+            self._alarm.cancel()
+        if self._env.waiting:
+            self._alarm = loop.call_at(self._env.peek() / SECOND, self._advance)

@@ -1,0 +1,494 @@
+"""Run one simulated node: perform its effects and give it inputs, one step at a time.
+
+    network, timers, disk, engine, clients ──> inbox ──> Node.step(input, now) ──> effects
+                                                 │                                    │
+                        paused, or still busy: wait in order     performed after `service_time`
+
+Invariants:
+    I1. A node's step never runs within another one: an immediate consequence of an effect becomes
+        an input through the kernel's queue.
+    I2. Inputs are given in the order of their arrival. A timer that is set again or cancelled while
+        it waits in the inbox isn't given, nor is the result of a command that is cancelled
+        meanwhile.
+    I3. A crash drops the node object, its timers, its inbox, and every effect that was held back or
+        not yet performed; it keeps the disk as `disk.py` describes. The next boot has its own
+        entropy.
+    I4. The digest includes a step when the step is taken, whatever happens to its effects.
+    I5. A frame that its receiver can't decode ends the run as a bug: the network damages no bytes,
+        so the wire format is wrong. The node alone would drop the frame, and a retry might hide it.
+
+Source: the rules in `base/effects.py`. Its counterpart for real nodes is `live/driver.py`. Not
+here: faults and the control of nodes (`world.py`).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Mapping
+from typing import NamedTuple, Protocol
+
+from simswarm.swarm.base.effects import (
+    Call,
+    CallCancelled,
+    CancelEngine,
+    CancelTimer,
+    Channel,
+    Deliver,
+    Effect,
+    EngineEvent,
+    EngineResult,
+    Halt,
+    Input,
+    Observe,
+    PeerLost,
+    Post,
+    Posted,
+    Reply,
+    RunEngine,
+    Send,
+    SetTimer,
+    UseCredentials,
+    Write,
+    Written,
+)
+from simswarm.swarm.base.engine import ContainerConfig, EngineOccurrence, Outcome
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import Duration, Instant, Now
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.pki.verify import verify_peer
+from simswarm.worlds.sim.calls import Calls
+from simswarm.worlds.sim.digest import Digest, StepRecord
+from simswarm.worlds.sim.distributions import Distribution, Draws, sampler
+from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.machine.clock import Clock, ClockModel
+from simswarm.worlds.sim.machine.disk import Disk, Lose
+from simswarm.worlds.sim.machine.engine import Engine, Fate
+from simswarm.worlds.sim.machine.images import Images
+from simswarm.worlds.sim.machine.plugins import Plugins
+from simswarm.worlds.sim.machine.timers import Timer, Timers
+from simswarm.worlds.sim.machine.write_barrier import WriteBarrier
+from simswarm.worlds.sim.network.network import Network
+from simswarm.worlds.sim.network.profiles import Profile
+from simswarm.worlds.sim.network.streams import Datagrams, Stream
+from simswarm.worlds.sim.recorder import Fields, Recorder
+
+
+class SteppedNode(Protocol):
+    """The interface of a node: `node.Node`, or a test double."""
+
+    def step(self, given: Input, now: Now) -> list[Effect]:
+        """React to one input."""
+        ...
+
+
+Boot = Callable[[NodeConfig, Mapping[str, bytes], Entropy, Now], tuple[SteppedNode, list[Effect]]]
+"""Creates a node from its disk: `Node.boot`."""
+
+
+class Observer(Protocol):
+    """Observes a world without changing it."""
+
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
+        """Called after a node has booted from a disk with these contents."""
+        ...
+
+    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
+        """Called after a node's step, before its effects are performed."""
+        ...
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Called when a record was added to the trace."""
+        ...
+
+    def on_crash(self, host: Host) -> None:
+        """Called when a node went down: its object is gone, its disk is as the crash left it."""
+        ...
+
+
+class HTTPSServers(Protocol):
+    """HTTPS servers outside the swarm."""
+
+    def post(self, host: Host, post: Post) -> None:
+        """Send a node's request to a server; the host gets the answer with `posted`."""
+        ...
+
+
+class WorldServices:
+    """Everything that the hosts of one world share."""
+
+    def __init__(self, env: SimEnvironment, entropy: Entropy, boot: Boot) -> None:
+        self.env = env
+        self.entropy = entropy
+        self.boot = boot
+        self.images = Images()
+        self.plugins = Plugins()
+        self.observers: list[Observer] = []
+        self.network: Network
+        self.digest: Digest
+        self.recorder: Recorder
+        self.calls: Calls
+        self.https_servers: HTTPSServers
+
+
+class _UnreadFrame(NamedTuple):
+    """A frame that has arrived but wasn't read yet."""
+
+    flow: Stream | Datagrams
+    frame: bytes
+
+
+class _DelayedEffects(NamedTuple):
+    """The effects of a step that takes time."""
+
+    incarnation: int
+    effects: list[Effect]
+
+
+_Item = _UnreadFrame | Timer | Input
+
+
+class Host:
+    """One machine: its node (while it is up), disk, clock, engine and network port."""
+
+    def __init__(
+        self,
+        shared: WorldServices,
+        config: NodeConfig,
+        profile: Profile,
+        clock: ClockModel,
+        zone: str,
+    ) -> None:
+        name = config.name
+        entropy = shared.entropy
+        self._shared = shared
+        self._env = shared.env
+        self.config = config
+        self.name = name
+        self.zone = zone
+        self.port = shared.network.attach(config.address, zone, self)
+        self.clock = Clock(clock)
+        draws = Draws(entropy.fork(f"disk/{name}"))
+        self.disk = Disk(shared.env, draws, sampler(profile.fsync), self)
+        engine_entropy = entropy.fork(f"engine/{name}")
+        rules = rules_of(config.description.engine_version)
+        self.engine = Engine(shared.env, shared.images, engine_entropy, self, shared.plugins, rules)
+        self.node: SteppedNode | None = None
+        self.boot_number = 0
+        """Number of boots so far; also identifies the current one."""
+        self.paused = False
+        self.service_time: Duration = 0
+        """Time for which a step keeps the node busy; its effects are performed after that time."""
+        self._timers = Timers(shared.env, self.clock, self._on_timer)
+        self._barrier = WriteBarrier()
+        self._commands: dict[int, str] = {}
+        self._inbox: deque[_Item] = deque()
+        self._blocked = False
+        """Inputs have to wait: the node is paused or busy, or is about to read its inbox."""
+        self._serving = False
+        self._stalled: list[Effect] = []
+        self._pending_crash: tuple[int, Lose] | None = None
+        """Set by `crash_at_effect`: the number of effects until the crash, and what the disk
+        loses.
+        """
+
+    @property
+    def up(self) -> bool:
+        """True if the node is running or paused."""
+        return self.node is not None
+
+    # ── life ─────────────────────────────────────────────────────────────────────────────────
+
+    def boot(self) -> None:
+        """Start the node with the content of its disk."""
+        assert self.node is None, "a node that is up can't boot"
+        shared = self._shared
+        self.boot_number += 1
+        shared.network.booted(self.port)
+        self.engine.boot()
+        contents = self.disk.load()
+        entropy = shared.entropy.fork(f"node/{self.name}/boot{self.boot_number}")
+        now = self.clock.now(shared.env.now)
+        self.node, effects = shared.boot(self.config, contents, entropy, now)
+        if shared.digest.add_step(shared.env.now, self.port.index, "boot", effects):
+            self._describe("boot", effects)
+        for observer in shared.observers:
+            observer.on_boot(self, contents, effects)
+        self._perform(effects)
+
+    def crash(self, lose: Lose, *, silent: bool, fate: Fate = "die") -> None:
+        """End the node at once.
+
+        `silent`: the whole host goes down, so that no peer sees its connections closed. `fate`:
+        what happens to its containers.
+        """
+        assert self.node is not None, "a node that is down can't crash"
+        shared = self._shared
+        self.node = None
+        self._timers.drop()
+        self._barrier = WriteBarrier()
+        self._commands.clear()
+        for item in self._inbox:
+            if isinstance(item, _UnreadFrame):
+                item.flow.consumed()
+        self._inbox.clear()
+        self._stalled = []
+        self._blocked = self._serving = self.paused = False
+        self._pending_crash = None
+        self.disk.crash(lose)
+        self.engine.crash(wipe=lose == "disk", fate=fate)
+        shared.network.crashed(self.port, silent=silent)
+        shared.calls.node_lost(self.name)
+        for observer in shared.observers:
+            observer.on_crash(self)
+
+    def pause(self) -> None:
+        """Stop taking inputs; they wait. Clocks, disk, engine and the network's kernel continue."""
+        self.paused = self._blocked = True
+
+    def resume(self) -> None:
+        """Continue with the effects that were about to be performed, then the waiting inputs."""
+        self.paused = False
+        self._shared.env.call_in(0, self._continue, self.port.incarnation)
+
+    def _continue(self, incarnation: int) -> None:
+        """Perform the effects held back by a pause, then read the inbox."""
+        if incarnation != self.port.incarnation or self.paused or self._serving:
+            return
+        stalled, self._stalled = self._stalled, []
+        self._perform(stalled)
+        self._read_inbox()
+
+    def _read_inbox(self) -> None:
+        self._blocked = False
+        while self._inbox and not self._blocked and self.node is not None:
+            self._take(self._inbox.popleft())
+
+    # ── inputs ───────────────────────────────────────────────────────────────────────────────
+
+    def deliver(self, flow: Stream | Datagrams, frame: bytes) -> None:
+        if self._blocked:
+            self._inbox.append(_UnreadFrame(flow, frame))
+            return
+        flow.consumed()
+        source, verified = flow.source, flow.verified_peer
+        if verified.chain is not source.chain or verified.trust is not self.port.trust:
+            wall = self.wall(self._env.now)
+            verified = verify_peer(source.name, source.chain, self.port.trust, wall)
+            flow.verified_peer = verified
+        self._step(Deliver(source.name, verified.identity, frame))
+
+    def lost(self, target: str, channel: Channel) -> None:
+        self.give(PeerLost(target, channel))
+
+    def written(self, write: Write, error: str | None) -> None:
+        self.give(Written(write.token, error, write.owner))
+
+    def wall(self, t: Instant) -> Instant:
+        """Return the time of the node's wall clock at a simulated instant."""
+        return self.clock.now(t).wall
+
+    def engine_result(self, id: int, outcome: Outcome) -> None:
+        self.give(EngineResult(id, outcome, self._commands.get(id, "")))
+
+    def engine_event(self, occurrence: EngineOccurrence) -> None:
+        self.give(EngineEvent(occurrence))
+
+    def posted(self, posted: Posted) -> None:
+        self.give(posted)
+
+    def call(self, call: Call) -> None:
+        self.give(call)
+
+    def cancel_call(self, id: int) -> None:
+        self.give(CallCancelled(id))
+
+    def _on_timer(self, timer: Timer) -> None:
+        if self._blocked:
+            if not timer.waiting:
+                timer.waiting = True
+                self._inbox.append(timer)
+            return
+        self._step(timer.fired)
+        self._timers.forget(timer)
+
+    def give(self, given: Input) -> None:
+        """Give the node an input, or queue it. A node that is down gets nothing."""
+        if self.node is None:
+            return
+        if self._blocked:
+            self._inbox.append(given)
+        else:
+            self._take(given)
+
+    def _take(self, item: _Item) -> None:
+        """Give the node an input, unless it was cancelled while it waited."""
+        if type(item) is Written:
+            self._release_held_effects(item)
+            self._step(item)
+        elif isinstance(item, _UnreadFrame):
+            self.deliver(item.flow, item.frame)
+        elif isinstance(item, Timer):
+            if item.waiting:
+                item.waiting = False
+                self._on_timer(item)
+        elif type(item) is EngineResult:
+            if item.id in self._commands:
+                del self._commands[item.id]
+                self._step(item)
+        else:
+            self._step(item)
+
+    def _release_held_effects(self, written: Written) -> None:
+        """Send the effects that were held back by this write."""
+        for effect in self._barrier.release(written.token, failed=written.error is not None):
+            if type(effect) is Send:
+                self._send(effect)
+            elif type(effect) is Reply:
+                self._shared.calls.replied(effect)
+
+    # ── steps ────────────────────────────────────────────────────────────────────────────────
+
+    def _step(self, given: Input) -> None:
+        node, shared, t = self.node, self._shared, self._env.now
+        assert node is not None, "a node that is down takes no step"
+        try:
+            effects = node.step(given, self.clock.now(t))
+        except Exception as error:
+            error.add_note(f"in {self.name}, step {shared.digest.steps + 1}: {given!r:.500}")
+            raise
+        if shared.digest.add_step(t, self.port.index, given, effects):
+            self._describe(given, effects)
+        for observer in shared.observers:
+            observer.on_step(self, given, effects)
+        if self.service_time:
+            self._serving = self._blocked = True
+            delayed = _DelayedEffects(self.port.incarnation, effects)
+            shared.env.call_in(self.service_time, self._on_served, delayed)
+        elif effects:
+            self._perform(effects)
+
+    def _on_served(self, delayed: _DelayedEffects) -> None:
+        """Perform the effects of a step that took time, then continue."""
+        incarnation, effects = delayed
+        if incarnation != self.port.incarnation:
+            return
+        self._serving = False
+        if self.paused:
+            self._stalled = effects
+            return
+        self._perform(effects)
+        if self.node is not None and not self.paused:
+            self._read_inbox()
+
+    def _describe(self, given: Input | str, effects: list[Effect]) -> None:
+        words = tuple(repr(effect) for effect in effects)
+        given_words = given if isinstance(given, str) else repr(given)
+        digest, now = self._shared.digest, self._shared.env.now
+        digest.records.append(StepRecord(digest.steps, now, self.name, given_words, words))
+
+    # ── effects ──────────────────────────────────────────────────────────────────────────────
+
+    def crash_at_effect(self, count: int, lose: Lose) -> None:
+        """Crash instead of performing the `count`-th effect from now on (1: the next one)."""
+        assert count >= 1, "the first effect is number 1"
+        self._pending_crash = (count, lose)
+
+    def cancel_pending_crash(self) -> None:
+        """Cancel a crash that still waits for its effect."""
+        self._pending_crash = None
+
+    def delay_timers(self, lateness: Distribution | None) -> None:
+        """Let timers fire late by a random duration from now on; None: on time again."""
+        draws = Draws(self._shared.entropy.fork(f"timers/{self.name}"))
+        self._timers.delay_timers(None if lateness is None else sampler(lateness), draws)
+
+    def _perform_until_crash(self, effects: list[Effect], count: int, lose: Lose) -> None:
+        """Perform effects up to the one before which the node crashes."""
+        self._pending_crash = None
+        self._perform(effects[: count - 1])
+        if self.node is None:
+            return  # The node halted by itself before that.
+        if len(effects) < count:
+            self._pending_crash = (count - len(effects), lose)
+            return
+        self._record_and_crash(lose, "")
+
+    def _perform(self, effects: list[Effect]) -> None:
+        if self._pending_crash is not None:
+            self._perform_until_crash(effects, *self._pending_crash)
+            return
+        barrier = self._barrier
+        for effect in effects:
+            # Not `isinstance`: for msgspec classes a mismatch costs ten times as much as a match.
+            if type(effect) is Send:
+                if not barrier.holds(effect):
+                    self._send(effect)
+            elif type(effect) is SetTimer:
+                self._timers.set(effect.key, effect.at)
+            elif type(effect) is Observe:
+                self._record(effect)
+            elif type(effect) is Write:
+                barrier.writing(effect.token)
+                self.disk.write(effect)
+            elif type(effect) is Reply:
+                if not barrier.holds(effect):
+                    self._shared.calls.replied(effect)
+            elif type(effect) is Halt:
+                self._record_and_crash("nothing", effect.reason)
+                return
+            else:
+                self._perform_other(effect)
+
+    def _record(self, observed: Observe) -> None:
+        self._shared.recorder.record(self.name, observed.kind, observed.fields)
+        if observed.kind == "net.malformed":
+            fields = dict(observed.fields)
+            sender, reason = fields["source"], fields["message"]
+            raise AssertionError(f"{self.name} can't decode a frame from {sender}: {reason}")
+
+    def _record_and_crash(self, lose: Lose, reason: str) -> None:
+        fields: Fields = (("targets", (self.name,)), ("lose", lose), ("reason", reason))
+        self._shared.recorder.record(self.name, "process.crash", fields)
+        self.crash(lose, silent=lose != "nothing")
+
+    def _send(self, send: Send) -> None:
+        self._shared.network.send(self.port, send.target, send.channel, send.frame)
+
+    def _perform_other(self, effect: Effect) -> None:
+        match effect:
+            case CancelTimer(key):
+                self._timers.cancel(key)
+            case RunEngine(id, command, owner):
+                self._commands[id] = owner
+                self.engine.run(id, command)
+            case CancelEngine(id):
+                self._commands.pop(id, None)
+                self.engine.cancel(id)
+            case Post():
+                self._shared.https_servers.post(self, effect)
+            case UseCredentials(chain, _, trust):
+                self.port.chain, self.port.trust = chain, trust
+            case _:
+                raise AssertionError(f"not handled here: {effect!r}")
+
+    # ── records of the engine's actions ──────────────────────────────────────────────────────
+
+    def engine_acted(self, action: str, config: ContainerConfig, exit_code: int | None) -> None:
+        """Record an action of the engine on a container."""
+        fields: Fields = (*config.trace_fields, ("action", action), ("exit_code", exit_code))
+        if action == "start":
+            # A container with a health check isn't healthy before the first success.
+            fields = (*fields, ("healthy", self.engine.health_of(config.name)))
+        self._shared.recorder.record(self.name, "engine.container", fields)
+
+    def engine_health(self, config: ContainerConfig, *, healthy: bool) -> None:
+        """Record the result of a health check."""
+        fields = (*config.trace_fields, ("healthy", healthy))
+        self._shared.recorder.record(self.name, "engine.health", fields)
+
+    def set_drift(self, drift: int) -> None:
+        """Let the monotonic clock run at another rate."""
+        self.clock.set_drift(drift, self._shared.env.now)
+        self._timers.rearm()

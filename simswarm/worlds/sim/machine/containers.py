@@ -1,0 +1,216 @@
+"""One simulated container: its states, its own behaviour, and its log.
+
+    created ──start──> running ──die──> exited ──remove──> gone
+       └──────────── can't start (127) ───^
+
+Invariants:
+    I1. A container runs at most once: Swarm replaces tasks and never restarts a container.
+    I2. Its scheduled events (exit, health) are ignored once it has stopped running.
+
+It logs one line for each change of state, except where a real program couldn't: a process that is
+killed logs no last line. The lines are generated when somebody reads them. A container whose
+command is interpreted (`shell.py`) logs that command's output instead.
+
+Not here: commands and their order (`engine.py`), readers of the log (`logreaders.py`).
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple, Protocol
+
+from simswarm.swarm.base.engine import (
+    ContainerConfig,
+    ContainerInfo,
+    EngineOccurrence,
+    HealthCheck,
+    Outcome,
+)
+from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.model.versions import AS_IN_20_10, Rules
+from simswarm.worlds.sim.machine.images import ImageBehaviour
+from simswarm.worlds.sim.machine.shell import Output, Process
+
+CHECK_INTERVAL: Duration = 30 * SECOND
+START_INTERVAL: Duration = 5 * SECOND
+CHECK_RETRIES = 3
+"""Defaults of a health check. Source: Docker's Dockerfile reference."""
+CANNOT_START = 127
+KILLED = 137
+LOST = 255
+"""Exit codes: command not found; SIGKILL; the engine itself went down."""
+EXEC_ERROR = (
+    "failed to create shim task: OCI runtime create failed: runc create failed: "
+    "unable to start container process: exec: {}: unknown"
+)
+_WITHOUT_CHECK = ImageBehaviour().healthy
+
+
+class EngineSink(Protocol):
+    """Receives an engine's results and events: the node's driver."""
+
+    def wall(self, t: Instant) -> Instant:
+        """Convert a simulated time to the node's wall-clock time."""
+        ...
+
+    def engine_result(self, id: int, outcome: Outcome) -> None:
+        """Report a command's outcome."""
+        ...
+
+    def engine_event(self, occurrence: EngineOccurrence) -> None:
+        """Report an event of a container, or lines of its log."""
+        ...
+
+    def engine_acted(self, action: str, config: ContainerConfig, exit_code: int | None) -> None:
+        """Record an action of the engine (create start die stop kill remove) in the trace."""
+        ...
+
+    def engine_health(self, config: ContainerConfig, *, healthy: bool) -> None:
+        """Record the result of a health check in the trace."""
+        ...
+
+
+class OutputLine(NamedTuple):
+    """A line of a container's log, with its simulated time."""
+
+    at: Instant
+    text: str
+    is_error: bool = False
+
+
+class Container:
+    """One container of one node."""
+
+    def __init__(self, id: str, config: ContainerConfig, behaviour: ImageBehaviour) -> None:
+        self.id = id
+        self.config = config
+        self.behaviour = behaviour
+        """The behaviour of its image when the container started."""
+        self.running = False
+        self.ran = False
+        self.exit_code: int | None = None
+        self.healthy: bool | None = None
+        """None if it has no health check, or has not started."""
+        self.started: Instant | None = None
+        self.listens_at: Instant = 0
+        """The time from which it answers requests."""
+        self.checked_at: Instant | None = None
+        """The time of the last result of its health check."""
+        self.sigterm_at: Instant | None = None
+        """The time at which it received SIGTERM."""
+        self.ended: Instant | None = None
+        self.output: list[OutputLine] | None = None
+        """The lines that its command has printed; None if the command isn't interpreted."""
+
+    @property
+    def is_checked(self) -> bool:
+        """True if it has a health check, from the service or from its image."""
+        health = self.config.health
+        if health is not None and health.test:
+            return not health.is_off
+        return self.behaviour.healthy != _WITHOUT_CHECK
+
+    @property
+    def start_error(self) -> str:
+        """The runtime's error if an option stands in place of the program, otherwise empty.
+
+        If the image's program isn't known, an entrypoint may take the option.
+        """
+        words = self.config.command + self.config.args
+        if (self.config.command or self.behaviour.command) and words and words[0].startswith("-"):
+            return EXEC_ERROR.format(f'"{words[0]}": executable file not found in $PATH')
+        return ""
+
+    def start(self, now: Instant) -> None:
+        assert not self.ran, "a container runs once"
+        self.started = now
+        self.running = self.ran = True
+        self.healthy = False if self.is_checked else None
+
+    def set_health(self, now: Instant, *, healthy: bool) -> None:
+        """Note the result of the health check."""
+        self.checked_at, self.healthy = now, healthy
+
+    def end(self, exit_code: int, now: Instant) -> None:
+        self.ended = now
+        self.running = False
+        self.exit_code = exit_code
+
+    def fail_to_start(self, exit_code: int) -> None:
+        """Note that its command can't be run."""
+        self.ran = True
+        self.exit_code = exit_code
+
+    def resume(self, process: Process, now: Instant) -> Duration:
+        """Run its command up to the next pause, and return the length of the pause.
+
+        Raises:
+            StopIteration: the command has ended; the value is its exit code.
+            UnknownCommand: the rest of it isn't simulated.
+        """
+        try:
+            while isinstance(step := next(process), Output):
+                self.output = self.output or []
+                lines = step.data.decode(errors="replace").splitlines()
+                self.output += [OutputLine(now, line, step.is_error) for line in lines]
+        except StopIteration:
+            self.output = self.output or []
+            raise
+        self.output = self.output or []
+        return step
+
+    def log(self) -> list[OutputLine]:
+        """Return the lines that it has printed so far, in order."""
+        if self.output is not None:
+            return self.output
+        lines = []
+        if self.started is not None:
+            lines.append(OutputLine(self.started, "started"))
+        if self.checked_at is not None:
+            result = "passed" if self.healthy else "failed"
+            lines.append(OutputLine(self.checked_at, f"health check {result}", not self.healthy))
+        if self.sigterm_at is not None:
+            lines.append(OutputLine(self.sigterm_at, "SIGTERM received, stopping"))
+        if self.ended is not None and self.started is not None:
+            if self.exit_code == 0:
+                lines.append(OutputLine(self.ended, "done"))
+            elif self.exit_code not in (KILLED, LOST):
+                lines.append(OutputLine(self.ended, f"fatal: exit code {self.exit_code}", True))
+        return sorted(lines, key=lambda remark: remark.at)
+
+    def info(self) -> ContainerInfo:
+        """Return its entry in the engine's list of containers."""
+        return ContainerInfo(self.id, self.config.task, self.running, self.exit_code, self.healthy)
+
+
+def first_health_result(
+    check: HealthCheck | None, ready: Duration | None, rules: Rules = AS_IN_20_10
+) -> tuple[Duration, bool]:
+    """Return the time from the start until a container is healthy (True) or unhealthy (False).
+
+    Checks are one interval apart, the first comes one interval after the start; newer engines have
+    a separate interval for the start period. Failures count only after the start period. `ready` is
+    the time until the program passes the check; None: never. The interval of a check in the image
+    is unknown, so such a check passes as soon as the program is ready.
+
+    Source: moby daemon/health.go (monitor, handleProbeResult).
+    """
+    check = check or HealthCheck()
+    interval = check.interval or CHECK_INTERVAL
+    start_interval = interval
+    if check.start_period and rules.start_interval:
+        default = START_INTERVAL if rules.start_is_checked_every_5s else interval
+        start_interval = check.start_interval or default
+    # Time of the first check whose failure counts.
+    counted = max(1, -(-check.start_period // start_interval)) * start_interval
+    if check.start_period and rules.check_ends_start_period:
+        counted = check.start_period
+    unhealthy_at = counted + ((check.retries or CHECK_RETRIES) - 1) * interval
+    if ready is None:
+        return unhealthy_at, False
+    if not check.test and not check.interval:
+        return ready, True
+    if ready <= counted:
+        passed = min(max(1, -(-ready // start_interval)) * start_interval, counted)
+    else:
+        passed = counted - (counted - ready) // interval * interval
+    return min(passed, unhealthy_at), passed <= unhealthy_at

@@ -1,0 +1,238 @@
+"""A node's disk: writes are pending until an fsync, and a crash may lose what is pending.
+
+    write ──> pending in the file ──> one fsync for all that wait ──> durable ──> Written
+                  └── crash: kept (process killed) │ a prefix, torn (power loss) │ all lost
+
+Invariants:
+    I1. Per file one fsync is in flight; appends that arrive meanwhile share the next one (group
+        commit). Files don't wait for each other.
+    I2. `Written` without an error comes only after the records are durable, in the order of
+        writing.
+    I3. After a power loss a file has its durable records and a prefix of the pending ones; the next
+        record may be there in part (a torn tail). A REPLACE or REMOVE has happened completely or
+        not at all. Durable records are lost only through `lose="disk"` and `damage`.
+    I4. After a failed write, every later write to that file fails in the same way until the next
+        boot, because the state of the kernel's cache is unknown.
+    I5. A disk without faults takes the same random draws as before faults were introduced.
+
+Source: "fsyncgate" (PostgreSQL, 2018) for I4; the live disk uses group commit as well.
+Not here: the record format (`base/records.py`), the content of records, one file's data
+(`files.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Literal, Protocol
+
+from simswarm.swarm.base.effects import Write, WriteMode
+from simswarm.swarm.base.records import frame
+from simswarm.swarm.base.time import Duration
+from simswarm.worlds.sim.distributions import Draws, Sampler, sampler
+from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.machine.diskfaults import NO_FAULT, DiskFault
+from simswarm.worlds.sim.machine.files import File, split_appends
+from simswarm.worlds.sim.machine.spill_file import SpillFile
+
+__all__ = ["Disk", "DiskFault", "Durable", "Lose"]
+
+Lose = Literal["nothing", "unsynced", "disk"]
+"""The data that a crash loses: none (the process was killed), unsynced writes (power loss), or the
+whole disk.
+"""
+_NO_SPACE = "No space left on device"
+_IO_ERROR = "Input/output error"
+_HALF = 500_000
+"""50 %, in millionths."""
+
+
+class Durable(Protocol):
+    """Receives the results of writes."""
+
+    def written(self, write: Write, error: str | None) -> None:
+        """Called when a write is durable, or has failed."""
+        ...
+
+
+_Sync = tuple[File, int]
+"""A file, and the disk's generation in which its fsync began."""
+
+
+class Disk:
+    """All files of one node. They survive its restarts."""
+
+    def __init__(self, env: SimEnvironment, draws: Draws, fsync: Sampler, durable: Durable) -> None:
+        self._env = env
+        self._draws = draws
+        self._fsync = fsync
+        self._durable = durable
+        self._files: dict[str, File] = {}
+        self._spill_file = SpillFile()
+        self._generation = 0
+        """Number of crashes: the fsyncs of earlier generations never end."""
+        self._fault = NO_FAULT
+        self._is_faulty = False
+        """A fault is in force."""
+        self._slower: Sampler | None = None
+
+    @property
+    def fault(self) -> DiskFault:
+        """The fault in force."""
+        return self._fault
+
+    @fault.setter
+    def fault(self, fault: DiskFault) -> None:
+        self._fault = fault
+        self._is_faulty = fault != NO_FAULT
+        self._slower = None if fault.slower is None else sampler(fault.slower)
+
+    def use(self, fsync: Sampler) -> None:
+        """Use this distribution for the duration of an fsync from now on."""
+        self._fsync = fsync
+
+    def load(self) -> dict[str, bytes]:
+        """Return the files as a booting node reads them, including a torn tail.
+
+        The tail is cut off afterwards, so that the next append follows a complete record.
+        """
+        contents = {file.name: file.contents() for file in self._files.values() if file.exists}
+        for file in self._files.values():
+            file.tail = b""
+            file.error = None
+        return contents
+
+    def place(self, name: str, record: bytes) -> None:
+        """Create a file with one record, before the machine's first boot."""
+        file = self._files[name] = File(name, self._spill_file)
+        file.apply(Write(name, WriteMode.REPLACE, (record,), 0))
+
+    # ── writing ──────────────────────────────────────────────────────────────────────────────
+
+    def write(self, write: Write) -> None:
+        """Make a write durable; `written` reports it."""
+        file = self._files.get(write.file)
+        if file is None:
+            file = self._files[write.file] = File(write.file, self._spill_file)
+        file.pending.append(write)
+        if not file.in_flight:
+            self._sync(file)
+
+    def _sync(self, file: File) -> None:
+        """Begin an fsync for the waiting writes: consecutive appends together, others alone."""
+        count = 1
+        if len(file.pending) > 1 and file.pending[0].mode is WriteMode.APPEND:
+            for write in list(file.pending)[1:]:
+                if write.mode is not WriteMode.APPEND:
+                    break
+                count += 1
+        file.in_flight = count
+        delay = self._draws.duration(self._fsync)
+        if self._is_faulty:
+            delay += self._slowness()
+        self._env.call_in(delay, self._on_synced, (file, self._generation))
+
+    def _slowness(self) -> Duration:
+        """Return the additional duration of the next fsync."""
+        random = 0 if self._slower is None else self._draws.duration(self._slower)
+        return self._fault.slow + random
+
+    def _on_synced(self, sync: _Sync) -> None:
+        file, generation = sync
+        if generation != self._generation:
+            return  # The node has crashed in the meantime.
+        batch = [file.pending.popleft()]
+        while len(batch) < file.in_flight:
+            batch.append(file.pending.popleft())
+        file.in_flight = 0
+        if self._is_faulty and file.error is None:
+            file.error = self._failure(batch)
+            if file.error is not None and (self._fault.error or self._fault.failing):
+                # Later failed writes don't reach the file at all.
+                self._write_prefix(file, batch)
+        if file.error is None:
+            for write in batch:
+                file.apply(write)
+        if file.pending:
+            self._sync(file)
+        error = file.error and f"{file.name}: {file.error}"
+        for write in batch:
+            # Otherwise an earlier write of the batch has ended the node.
+            if generation == self._generation:
+                self._durable.written(write, error)
+
+    def _failure(self, batch: Sequence[Write]) -> str | None:
+        fault = self._fault
+        if fault.error or (fault.failing and self._draws.happens(fault.failing)):
+            return _IO_ERROR
+        return _NO_SPACE if fault.full and any(write.records for write in batch) else None
+
+    # ── the end of a boot ────────────────────────────────────────────────────────────────────
+
+    def crash(self, lose: Lose) -> None:
+        """Keep the pending writes, lose some of them, or lose the whole disk."""
+        self._generation += 1
+        if lose == "disk":
+            self._files.clear()
+            return
+        for file in self._files.values():
+            pending = list(file.pending)
+            file.pending.clear()
+            file.in_flight = 0
+            if file.error is not None:
+                continue
+            if lose == "nothing":
+                for write in pending:
+                    file.apply(write)
+            else:
+                torn = self._write_prefix(file, pending)
+                if torn and self._draws.happens(_HALF):
+                    file.tail = self._torn(torn)
+
+    def _torn(self, record: bytes) -> bytes:
+        """Return the remains of a record that was being written.
+
+        Its beginning, perhaps followed by zeros where the file had already grown.
+        """
+        size = 1 + self._draws.next() % (len(record) - 1)
+        grown = record[:size].ljust(len(record), b"\0")
+        # If the missing part consisted of zeros, the grown file would contain the whole record.
+        if self._draws.happens(250_000) and grown != record:
+            return grown
+        return record[:size]
+
+    def _write_prefix(self, file: File, pending: Sequence[Write]) -> bytes:
+        """Write a random prefix of the pending writes to the disk.
+
+        Returns the frame of the record that follows, if it is an append.
+        """
+        units = split_appends(pending)
+        if not units:
+            return b""
+        kept = self._draws.next() % (len(units) + 1)
+        for unit in units[:kept]:
+            file.apply(unit)
+        if kept == len(units) or units[kept].mode is not WriteMode.APPEND:
+            return b""
+        file.exists = True
+        return frame(units[kept].records[0])
+
+    # ── damage ───────────────────────────────────────────────────────────────────────────────
+
+    def damage(self, share: int, folders: Sequence[str]) -> list[str]:
+        """Flip one bit in a share (parts per million) of the durable records, but in at least one.
+
+        Only records in these folders that another record follows in the same file are hit: no crash
+        explains such damage. Returns what was hit.
+        """
+        places = [
+            (file, number)
+            for file in self._files.values()
+            if file.exists and any(file.name.startswith(folder) for folder in folders)
+            for number in range(len(file.records) - 1)
+        ]
+        hit = [place for place in places if self._draws.happens(share)]
+        if places and not hit:
+            hit = [places[self._draws.next() % len(places)]]
+        for file, number in hit:
+            file.flip(number, self._draws.next())
+        return [f"{file.name}, record {number + 1}" for file, number in hit]

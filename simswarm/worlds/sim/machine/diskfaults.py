@@ -1,0 +1,35 @@
+"""Defines the faults of a simulated disk. All are off by default, and they can be combined.
+
+    slow      every fsync takes a fixed time longer
+    slower    every fsync takes a random time longer
+    error     every fsync fails
+    failing   some fsyncs fail
+    full      no space is left
+
+Not here: their effects (`disk.py`).
+"""
+
+from __future__ import annotations
+
+from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.values import Value
+from simswarm.worlds.sim.distributions import Distribution
+
+
+class DiskFault(Value, frozen=True):
+    """The faults of a disk. Probabilities are in parts per million."""
+
+    slow: Duration = 0
+    """Added to every fsync."""
+    full: bool = False
+    """Every write that needs space fails."""
+    error: bool = False
+    """Every fsync fails."""
+    failing: int = 0
+    """Probability that an fsync fails."""
+    slower: Distribution | None = None
+    """A random time added to every fsync."""
+
+
+NO_FAULT = DiskFault()
+"""No fault."""

@@ -1,0 +1,533 @@
+"""A node's container engine: Docker's behaviour, with random durations for each container.
+
+    run(id, command) ──> queue of its task (FIFO) ──> start … end ──> EngineResult(id)
+                                                         └── die, unhealthy ──> EngineEvent
+
+Invariants:
+    I1. Commands for one task run one after another in the given order. Tasks don't wait for each
+        other, except for an image that is being pulled already.
+    I2. Every command has one outcome, unless it is cancelled or the node crashes.
+    I3. Cancelling a pull or a wait for health frees the task's queue at once. Any other cancelled
+        command continues without an outcome, and the next command of its task waits for its end.
+    I4. `die` is reported once for every start; if the container was still being started, after the
+        outcome of the start.
+    I5. A crash forgets all commands. The crash's `Fate` decides on the containers; one that ends
+        with its node is listed as exited with code 255 afterwards, as with dockerd. A pause has no
+        effect on containers.
+
+Source: moby daemon/cluster/executor/container, daemon/daemon.go (restore: without live-restore,
+which Swarm refuses, running containers are shut down when the daemon returns); timings of Docker
+20.10.24 (see the model card).
+Not here: images (`images.py`), one container (`containers.py`), reading logs (`logreaders.py`),
+plugins (`plugins.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator
+from hashlib import blake2b
+from typing import Literal
+
+from simswarm.swarm.base.engine import (
+    CallSecretDriver,
+    CallVolumePlugin,
+    ContainerConfig,
+    ContainerDied,
+    ContainerUnhealthy,
+    CreateContainer,
+    Done,
+    EngineCommand,
+    EngineOccurrence,
+    Failed,
+    ListContainers,
+    Outcome,
+    PullImage,
+    ReadLog,
+    RemoveContainer,
+    StartContainer,
+    StopContainer,
+)
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.model.versions import AS_IN_20_10, Rules
+from simswarm.worlds.sim.distributions import Distribution, Draws, sampler
+from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.machine.containers import (
+    CANNOT_START,
+    EXEC_ERROR,
+    KILLED,
+    LOST,
+    Container,
+    EngineSink,
+    first_health_result,
+)
+from simswarm.worlds.sim.machine.images import (
+    CannotCreate,
+    CannotStart,
+    Images,
+    Missing,
+    NeverHealthy,
+)
+from simswarm.worlds.sim.machine.logreaders import LogReaders
+from simswarm.worlds.sim.machine.plugins import Plugins, ask
+from simswarm.worlds.sim.machine.shell import Process, Shell, UnknownCommand, always_fails
+
+LOOKUP_TIME: Duration = 20 * MILLISECOND
+"""Time to look up an image or to list the containers."""
+REMOVE_TIME: Duration = 200 * MILLISECOND
+"""Source: Docker 20.10.24, shortest times recorded between events."""
+RESTORE_GRACE: Duration = 10 * SECOND
+"""Time that a restarted engine gives the containers that it stops."""
+
+Fate = Literal["die", "stop", "run"]
+"""The fate of containers when their node's processes die: they die, too; they run until the
+engine returns and stops them; or they keep running.
+"""
+
+_CANNOT_CREATE_TEXT = (
+    'invalid mount config for type "bind": bind source path does not exist: /missing'
+)
+_UNHEALTHY_TEXT = "unhealthy container"
+_CANNOT_START_TEXT = EXEC_ERROR.format("no such file or directory")
+
+
+Script = Generator[Duration, None, Outcome | None]
+"""Performs a command: yields the time until its next step, and returns the command's outcome. None:
+something else will end the command.
+"""
+
+
+class _Operation:
+    """A command that is queued or runs."""
+
+    __slots__ = ("cancelled", "command", "delayed_events", "id", "over", "queue", "script")
+
+    def __init__(self, id: int, command: EngineCommand) -> None:
+        self.id = id
+        self.command = command
+        self.queue = _queue_of(id, command)
+        self.script: Script | None = None
+        """None until it starts."""
+        self.cancelled = False
+        self.over = False
+        self.delayed_events: list[EngineOccurrence] = []
+        """Events of the container during its start. They are reported after the outcome."""
+
+
+class Engine:
+    """The engine of one node. Its images and containers survive the node's restarts."""
+
+    def __init__(
+        self,
+        env: SimEnvironment,
+        images: Images,
+        entropy: Entropy,
+        sink: EngineSink,
+        plugins: Plugins | None = None,
+        rules: Rules = AS_IN_20_10,
+    ) -> None:
+        self._env = env
+        self._images = images
+        self._entropy = entropy
+        self._sink = sink
+        self._rules = rules
+        self.containers: dict[str, Container] = {}
+        self._readers = LogReaders(env, self.containers, sink)
+        self._plugins = plugins or Plugins()
+        self._by_name: dict[str, Container] = {}
+        self._present: dict[str, None] = {}
+        self._pulling: dict[str, Instant] = {}
+        self._queues: dict[str, list[_Operation]] = {}
+        """Queues by task; the first operation in each is running."""
+        self._operations: dict[int, _Operation] = {}
+        self._created_count = 0
+        self._pulls = 0
+        self._fate: Fate = "run"
+        """For containers that ran on after the last crash."""
+        self._available_at: Instant | None = 0
+        """The time from which the engine answers (again); None: it is down and reports nothing."""
+
+    @property
+    def pulled_images(self) -> tuple[str, ...]:
+        """The names of the images on this node."""
+        return tuple(self._present)
+
+    def health_of(self, name: str) -> bool | None:
+        """Return the health of the container with this name; None if it has no health check."""
+        container = self._by_name.get(name)
+        return None if container is None else container.healthy
+
+    # ── commands ─────────────────────────────────────────────────────────────────────────────
+
+    def listening(self) -> Iterator[Container]:
+        """Yield the containers that answer requests."""
+        for container in self.containers.values():
+            is_ready = container.running and container.healthy is not False
+            if is_ready and container.listens_at <= self._env.now:
+                yield container
+
+    def run(self, id: int, command: EngineCommand) -> None:
+        """Start a command, or queue it behind the others of its task."""
+        if type(command) is ReadLog:
+            self._readers.begin(id, command)
+            return
+        operation = self._operations[id] = _Operation(id, command)
+        queue = self._queues.setdefault(operation.queue, [])
+        queue.append(operation)
+        if len(queue) == 1:
+            self._begin(operation)
+
+    def cancel(self, id: int) -> None:
+        """Cancel a command; ignored if the command has ended."""
+        operation = self._operations.pop(id, None)
+        if operation is None:
+            self._readers.cancel(id)
+            return
+        operation.cancelled = True
+        queue = self._queues[operation.queue]
+        if operation is not queue[0]:
+            queue.remove(operation)
+            return
+        match operation.command:
+            case PullImage():
+                self._end(operation, Done())
+            case StartContainer(id_):
+                container = self.containers.get(id_)
+                if container is not None and container.running:
+                    self._end(operation, Done())
+
+    def _begin(self, operation: _Operation) -> None:
+        match operation.command:
+            case PullImage(image):
+                operation.script = self._pull(image)
+            case CreateContainer(config):
+                operation.script = self._create(config)
+            case StartContainer(container):
+                operation.script = self._start(operation, container)
+            case StopContainer(container, grace=grace):
+                operation.script = self._stop(operation, container, grace)
+            case RemoveContainer(container):
+                operation.script = self._remove(container)
+            case ListContainers():
+                operation.script = self._list()
+            case CallVolumePlugin() | CallSecretDriver() as request:
+                entropy = self._entropy.fork("plugins")
+                operation.script = ask(self._plugins, request, self._env.now, entropy)
+            case ReadLog():
+                raise AssertionError("reading logs needs no queue")
+        self._continue(operation)
+
+    def _continue(self, operation: _Operation) -> None:
+        """Perform the next step of a command."""
+        if operation.over or operation.script is None:
+            return
+        try:
+            delay = next(operation.script)
+        except StopIteration as end:
+            if end.value is not None:
+                self._end(operation, end.value)
+        else:
+            self._env.call_in(delay, self._continue, operation)
+
+    def _end(self, operation: _Operation, outcome: Outcome) -> None:
+        """End a command: report its outcome and the events that waited for it, start the next."""
+        if operation.over:
+            return
+        operation.over = True
+        queue = self._queues[operation.queue]
+        assert queue[0] is operation, "commands of a task end in order"
+        del queue[0]
+        if not operation.cancelled:
+            del self._operations[operation.id]
+            self._sink.engine_result(operation.id, outcome)
+        for occurrence in operation.delayed_events:
+            self._sink.engine_event(occurrence)
+        # First report, then start the next command: the report may have led to further commands, a
+        # cancellation or a crash.
+        if self._queues.get(operation.queue) is queue:
+            if not queue:
+                del self._queues[operation.queue]
+            elif queue[0].script is None:
+                self._begin(queue[0])
+
+    # ── commands, step by step ───────────────────────────────────────────────────────────────
+
+    def _pull(self, image: str) -> Script:
+        pull = self._images.of(image).pull
+        now = self._env.now
+        if image in self._present or isinstance(pull, Missing):
+            yield LOOKUP_TIME
+        else:
+            ready = self._pulling.get(image, 0)
+            if ready <= now:
+                self._pulls += 1
+                ready = now + self._draw(pull, f"pull/{self._pulls}")
+                self._pulling[image] = ready
+            yield ready - now
+        if image not in self._present and isinstance(self._images.of(image).pull, Missing):
+            return Failed(f"No such image: {image}", missing=True)
+        self._present[image] = None
+        return Done()
+
+    def _create(self, config: ContainerConfig) -> Script:
+        create = self._images.of(config.image).create
+        if isinstance(create, CannotCreate):
+            yield LOOKUP_TIME
+        else:
+            yield self._draw(create, f"{config.task}/create")
+        existing = self._by_name.get(config.name)
+        if existing is not None:  # Created before a crash, which lost the outcome.
+            return Done(container=existing.id)
+        if config.image not in self._present:
+            return Failed(f"No such image: {config.image}", missing=True)
+        behaviour = self._images.of(config.image)
+        if isinstance(behaviour.create, CannotCreate):
+            return Failed(_CANNOT_CREATE_TEXT)
+        self._created_count += 1
+        id = blake2b(f"{config.name}/{self._created_count}".encode(), digest_size=32).hexdigest()
+        config = behaviour.complete(config)
+        self.containers[id] = self._by_name[config.name] = Container(id, config, behaviour)
+        self._sink.engine_acted("create", config, None)
+        return Done(container=id)
+
+    def _remove(self, id: str) -> Script:
+        yield REMOVE_TIME
+        container = self.containers.get(id)
+        if container is None:
+            return _no_such(id)
+        if container.running:
+            self._sink.engine_acted("kill", container.config, None)
+            self._die(container, KILLED)
+        del self.containers[id]
+        del self._by_name[container.config.name]
+        self._sink.engine_acted("remove", container.config, None)
+        return Done(container=id)
+
+    def _list(self) -> Script:
+        yield max(0, (self._available_at or 0) - self._env.now) + LOOKUP_TIME
+        return Done(containers=tuple(self.containers[id].info() for id in sorted(self.containers)))
+
+    def _start(self, operation: _Operation, id: str) -> Script:
+        container = self.containers.get(id)
+        if container is None:
+            yield LOOKUP_TIME
+            return _no_such(id)
+        if not container.ran:
+            container.behaviour = self._images.of(container.config.image)
+        start = container.behaviour.start
+        if container.ran or isinstance(start, CannotStart):
+            yield LOOKUP_TIME
+        else:
+            yield self._draw(start, f"{container.config.task}/start")
+        if not container.ran:
+            if isinstance(start, CannotStart):
+                container.fail_to_start(CANNOT_START)
+                return Failed(_CANNOT_START_TEXT, exit_code=CANNOT_START)
+            if self._images.runs_commands and container.start_error:
+                container.fail_to_start(CANNOT_START)
+                return Failed(container.start_error, exit_code=CANNOT_START)
+            self._on_started(container)
+        elif not container.running:
+            return _exited(container)
+        if operation.cancelled or container.healthy is not False:
+            return _running(container)
+        return None  # The health check will end it.
+
+    def _stop(self, operation: _Operation, id: str, grace: Duration) -> Script:
+        container = self.containers.get(id)
+        if container is None:
+            yield LOOKUP_TIME
+            return _no_such(id)
+        exit_code = 0
+        if not container.running:
+            yield LOOKUP_TIME
+        else:
+            container.sigterm_at = self._env.now
+            self._readers.printed(container)
+            duration = self._draw(container.behaviour.stop, f"{container.config.task}/stop")
+            exit_code = 0 if duration <= grace else KILLED
+            yield min(duration, grace)
+        if container.running:
+            if exit_code == KILLED:
+                self._sink.engine_acted("kill", container.config, None)
+            self._die(container, exit_code)
+            if operation.over:
+                return None  # The node has crashed when it got the report.
+            self._sink.engine_acted("stop", container.config, None)
+        return Done(container=id)
+
+    # ── running containers ───────────────────────────────────────────────────────────────────
+
+    def _on_started(self, container: Container) -> None:
+        """Mark a container as running, and schedule its exit and the result of its health check."""
+        container.start(self._env.now)
+        self._readers.printed(container)
+        self._sink.engine_acted("start", container.config, None)
+        behaviour, task = container.behaviour, container.config.task
+        container.listens_at = self._env.now + self._draw(behaviour.listen, f"{task}/listen")
+        config, fails = container.config, False
+        if self._images.runs_commands:
+            process = Shell.of(container.id, config).run(config.command + config.args)
+            self._resume((container, process))
+            if config.health is not None:
+                fails = always_fails(Shell.of(container.id, config), config.health.test)
+        else:
+            self._plan_exit(container)
+        if not container.is_checked:
+            return
+        ready = None
+        if not fails and not isinstance(behaviour.healthy, NeverHealthy):
+            ready = self._draw(behaviour.healthy, f"{task}/healthy")
+        delay, healthy = first_health_result(container.config.health, ready, self._rules)
+        if delay:
+            self._env.call_in(delay, self._on_healthy if healthy else self._on_unhealthy, container)
+        else:
+            self._set_health(container, healthy=healthy)
+
+    def _plan_exit(self, container: Container) -> None:
+        """Schedule the exit that the container's image declares."""
+        exit = container.behaviour.exit
+        if exit is not None:
+            delay = self._draw(exit.after, f"{container.config.task}/exit")
+            self._env.call_in(delay, self._on_exit, (container, exit.code))
+
+    def _resume(self, running: tuple[Container, Process]) -> None:
+        """Continue a container's command. Where it isn't understood, the image decides."""
+        container, process = running
+        if not container.running:
+            return
+        try:
+            self._env.call_in(container.resume(process, self._env.now), self._resume, running)
+        except StopIteration as end:
+            self._env.call_in(LOOKUP_TIME, self._on_exit, (container, end.value))
+        except UnknownCommand:
+            self._plan_exit(container)
+        self._readers.printed(container)
+
+    def _set_health(self, container: Container, *, healthy: bool) -> None:
+        """Set and report the result of the health check."""
+        container.set_health(self._env.now, healthy=healthy)
+        self._readers.printed(container)
+        self._sink.engine_health(container.config, healthy=healthy)
+
+    def _on_healthy(self, container: Container) -> None:
+        if container.running:
+            self._set_health(container, healthy=True)
+            waiting = self._starting(container)
+            if waiting is not None:
+                self._end(waiting, _running(container))
+
+    def _on_unhealthy(self, container: Container) -> None:
+        if not container.running:
+            return
+        self._set_health(container, healthy=False)
+        waiting = self._starting(container)
+        if waiting is not None:
+            self._end(waiting, Failed(_UNHEALTHY_TEXT))
+        elif self._is_available:
+            self._sink.engine_event(ContainerUnhealthy(container.id, container.config.task))
+
+    def _on_exit(self, ending: tuple[Container, int]) -> None:
+        container, exit_code = ending
+        if container.running:
+            self._die(container, exit_code)
+
+    def _starting(self, container: Container) -> _Operation | None:
+        """Return the running start command of this container, or None."""
+        queue = self._queues.get(container.config.task)
+        if queue and isinstance(queue[0].command, StartContainer):
+            return queue[0] if queue[0].command.container == container.id else None
+        return None
+
+    def _die(self, container: Container, exit_code: int) -> None:
+        container.end(exit_code, self._env.now)
+        self._readers.printed(container)
+        self._sink.engine_acted("die", container.config, exit_code)
+        occurrence = ContainerDied(container.id, container.config.task, exit_code)
+        waiting = self._starting(container)
+        if waiting is not None:
+            waiting.delayed_events.append(occurrence)
+            self._end(waiting, _exited(container))
+        elif self._is_available:
+            self._sink.engine_event(occurrence)
+
+    def exit(self, task: str, exit_code: int) -> bool:
+        """Let a task's container exit by itself; False if none is running."""
+        for container in self.containers.values():
+            if container.config.task == task and container.running:
+                self._die(container, exit_code)
+                return True
+        return False
+
+    # ── the node's crashes and boots ─────────────────────────────────────────────────────────
+
+    @property
+    def _is_available(self) -> bool:
+        return self._available_at is not None and self._available_at <= self._env.now
+
+    def crash(self, *, wipe: bool, fate: Fate = "die") -> None:
+        """Forget all commands of a node that went down; with `wipe`, images and containers too."""
+        for queue in self._queues.values():
+            for operation in queue:
+                operation.over = True
+        self._queues.clear()
+        self._operations.clear()
+        self._readers.clear()
+        self._pulling.clear()
+        self._available_at, self._fate = None, fate
+        for container in self.containers.values():
+            if container.running and fate == "die":
+                container.end(LOST, self._env.now)
+                self._sink.engine_acted("die", container.config, LOST)
+        if wipe:
+            self.containers.clear()
+            self._by_name.clear()
+            self._present.clear()
+
+    def boot(self) -> None:
+        """Start the engine again. If it has to stop containers first, it answers after that."""
+        self._available_at = self._env.now
+        if self._fate != "stop":
+            return
+        for container in self.containers.values():
+            if not container.running:
+                continue
+            duration = self._draw(container.behaviour.stop, f"{container.config.task}/stop")
+            container.sigterm_at = self._env.now
+            end = self._env.now + min(duration, RESTORE_GRACE)
+            exit_code = 0 if duration <= RESTORE_GRACE else KILLED
+            self._env.call_at(end, self._on_exit, (container, exit_code))
+            self._available_at = max(self._available_at, end + 1)
+
+    def _draw(self, distribution: Distribution, name: str) -> Duration:
+        """Draw a duration from a random stream of this name, which no other draw affects."""
+        source = sampler(distribution)
+        if source.constant:
+            return source.minimum
+        return source.at(Draws(self._entropy.fork(name)).next())
+
+
+def _queue_of(id: int, command: EngineCommand) -> str:
+    """Return the queue of a command: that of its task, or one of its own."""
+    match command:
+        case CreateContainer(config):
+            return config.task
+        case ListContainers():
+            return ""
+        case CallVolumePlugin() | CallSecretDriver():
+            return f"/plugin/{id}"
+        case _:
+            return command.task
+
+
+def _no_such(container: str) -> Failed:
+    return Failed(f"No such container: {container}", missing=True)
+
+
+def _running(container: Container) -> Done:
+    return Done(container=container.id, pid=1)
+
+
+def _exited(container: Container) -> Failed:
+    code = container.exit_code
+    return Failed(f"task: non-zero exit ({code})", exit_code=code)

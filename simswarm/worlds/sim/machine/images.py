@@ -1,0 +1,100 @@
+"""The behaviour of images: how long their containers take to start and stop, and how they fail.
+
+Every duration is a distribution, drawn for each container from the seed. An image without a
+description behaves like `ImageBehaviour()`.
+
+Source of the defaults: the scenario format (pull 2 s, start 500 ms, healthy at once, no exit); an
+image that stops on SIGTERM took 0.12 s in the median on Docker 20.10.24.
+Not here: the engine (`engine.py`).
+"""
+
+from __future__ import annotations
+
+from simswarm.swarm.base.engine import ContainerConfig
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
+from simswarm.swarm.base.values import Value, replace
+from simswarm.worlds.sim.distributions import Distribution, Fixed
+
+CREATE_TIME: Duration = 50 * MILLISECOND
+"""Source: Docker 20.10.24, shortest time recorded between events."""
+
+
+class Missing(Value, frozen=True, tag="missing"):
+    """The image doesn't exist: pulling it fails."""
+
+
+class CannotCreate(Value, frozen=True, tag="cannot-create"):
+    """The engine can't create containers: an invalid mount, an unknown option."""
+
+
+class CannotStart(Value, frozen=True, tag="cannot-start"):
+    """The command can't be run: starting fails, and the container exits with code 127."""
+
+
+class NeverHealthy(Value, frozen=True, tag="never-healthy"):
+    """The health check always fails."""
+
+
+class Exit(Value, frozen=True):
+    """The container exits by itself after this time, with this code."""
+
+    after: Distribution
+    code: int = 0
+
+
+class ImageBehaviour(Value, frozen=True):
+    """The behaviour of an image's containers."""
+
+    pull: Distribution | Missing = Fixed(2 * SECOND)
+    create: Distribution | CannotCreate = Fixed(CREATE_TIME)
+    start: Distribution | CannotStart = Fixed(500 * MILLISECOND)
+    healthy: Distribution | NeverHealthy = Fixed(0)
+    """Time from the start until the health check succeeds. Any value but the default means that
+    the image has a health check, even if the service specifies none.
+    """
+    stop: Distribution = Fixed(100 * MILLISECOND)
+    """Time from SIGTERM until it exits with code 0; if longer than the grace period, it gets
+    SIGKILL and exits with code 137.
+    """
+    exit: Exit | None = None
+    listen: Distribution = Fixed(0)
+    """Time from the start until it answers requests."""
+    entrypoint: tuple[str, ...] = ()
+    command: tuple[str, ...] = ()
+    """Its `ENTRYPOINT` and `CMD`; both are empty if they aren't known."""
+
+    def complete(self, config: ContainerConfig) -> ContainerConfig:
+        """Add the image's program to a container. Its own entrypoint also discards `CMD`."""
+        if config.command or not (self.entrypoint or self.command):
+            return config
+        return replace(config, command=self.entrypoint, args=config.args or self.command)
+
+
+class Images:
+    """The images of one world, by name; `default` is the behaviour of all others."""
+
+    def __init__(self, default: ImageBehaviour = ImageBehaviour()) -> None:  # noqa: B008 - frozen
+        self._default = default
+        self.runs_commands = False
+        """True if a container's command takes precedence, as far as `shell.py` understands it."""
+        self._behaviours: dict[str, ImageBehaviour] = {}
+
+    def set(self, name: str, behaviour: ImageBehaviour) -> None:
+        """Change an image's behaviour for the next pull, start, …, not for running containers."""
+        self._behaviours[name] = behaviour
+
+    def of(self, name: str) -> ImageBehaviour:
+        """Return an image's behaviour; `name`, `name:latest`, `name@sha256:…` are one image."""
+        found = self._behaviours.get(name)
+        if found is None and "@" in name:
+            return self.of(name.partition("@")[0])
+        if found is None:
+            found = self._behaviours.get(_other_name(name), self._default)
+        return found
+
+
+def _other_name(plain: str) -> str:
+    """Return the same image's name with or without the default tag."""
+    if plain.endswith(":latest"):
+        return plain.removesuffix(":latest")
+    return plain if ":" in plain.rpartition("/")[2] else f"{plain}:latest"

@@ -1,0 +1,141 @@
+"""A node's timers, with lazily updated deadlines in the kernel's queue.
+
+Postponing a timer (the election timeout, at every heartbeat) costs nothing: when its old queue
+entry is reached, the timer finds the later deadline and waits again. Only an earlier deadline needs
+a new entry; the old one is then ignored.
+
+    set(key, at) ─> deadline ─> [queue entry no later than the deadline] ─> due: fired
+                                                                          └─ not yet: again
+
+Invariants:
+    I1. A timer fires once for the last deadline set, never before it, and not after it was
+        cancelled, even if it had already fired while the node was too busy to take the input.
+    I2. At most one queue entry of a timer is in force.
+    I3. A machine with late timers fires each one later by a random time, never earlier; timers
+        without lateness take no draws.
+
+Source: lazy deadlines are about nine times cheaper than interrupting a SimPy process
+(`tools/benchmarks/kernel.py`). Not here: the reaction to a timer (`driver.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from simswarm.swarm.base.effects import TimerFired, TimerKey
+from simswarm.swarm.base.time import Duration, Instant
+from simswarm.worlds.sim.distributions import Draws, Sampler
+from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.machine.clock import Clock
+
+_NEVER = -1
+
+
+class Timer:
+    """One timer of the current boot."""
+
+    __slots__ = ("_late", "_timers", "armed", "deadline", "fired", "key", "waiting")
+
+    def __init__(self, timers: Timers, key: TimerKey) -> None:
+        self._timers = timers
+        self.armed = _NEVER
+        """The time of the queue entry in force."""
+        self.key = key
+        self.deadline = _NEVER
+        """On the node's monotonic clock."""
+        self.fired = TimerFired(key)
+        self.waiting = False
+        """It has fired, but the node hasn't processed that yet."""
+        self._late = False
+        """Its deadline has passed, but it fires late."""
+
+    def arm(self, at: Instant) -> None:
+        """Make sure that a queue entry comes no later than `at`."""
+        if self.armed == _NEVER or at < self.armed:
+            self.armed = at
+            self._timers.env.call_at(at, self._on_entry, at)
+
+    def disarm(self) -> None:
+        """Ignore the queue entry in force."""
+        self.armed = _NEVER
+
+    def _on_entry(self, at: Instant) -> None:
+        if self.armed != at:
+            return  # An earlier deadline has replaced it.
+        self.armed = _NEVER
+        timers = self._timers
+        if self.deadline == _NEVER:
+            timers.forget(self)
+            return
+        due = timers.clock.instant(self.deadline)
+        if due > at:
+            self._late = False
+            self.arm(due)
+        elif timers.lateness is not None and not self._late:
+            self._late = True
+            self.arm(at + timers.lateness_of_next())
+        else:
+            self._late = False
+            self.deadline = _NEVER
+            timers.on_fired(self)
+
+
+class Timers:
+    """The timers of a node since its last boot."""
+
+    def __init__(
+        self, env: SimEnvironment, clock: Clock, on_fired: Callable[[Timer], None]
+    ) -> None:
+        self.env = env
+        self.clock = clock
+        self.on_fired = on_fired
+        self._timers: dict[TimerKey, Timer] = {}
+        self.lateness: Sampler | None = None
+        """Distribution of the delay with which timers fire; None: on time."""
+        self._draws: Draws | None = None
+
+    def delay_timers(self, lateness: Sampler | None, draws: Draws) -> None:
+        """Let timers fire late by a random duration from now on; None: on time again."""
+        self.lateness, self._draws = lateness, draws
+
+    def lateness_of_next(self) -> Duration:
+        """Draw how late the next timer fires."""
+        assert self.lateness is not None, "timers are on time"
+        assert self._draws is not None, "lateness is drawn"
+        return self._draws.duration(self.lateness)
+
+    def set(self, key: TimerKey, at: Instant) -> None:
+        """Fire `key` when the monotonic clock shows `at`; replaces an earlier deadline."""
+        timer = self._timers.get(key)
+        if timer is None:
+            timer = self._timers[key] = Timer(self, key)
+        timer.deadline = max(at, 0)
+        timer.waiting = False
+        timer.arm(max(self.env.now, self.clock.instant(at)))
+
+    def cancel(self, key: TimerKey) -> None:
+        """Cancel a timer; ignored if it isn't set."""
+        timer = self._timers.get(key)
+        if timer is not None:
+            timer.deadline = _NEVER
+            timer.waiting = False
+            self.forget(timer)
+
+    def forget(self, timer: Timer) -> None:
+        """Remove a timer that is neither set nor queued."""
+        if timer.deadline == _NEVER == timer.armed and self._timers.get(timer.key) is timer:
+            del self._timers[timer.key]
+
+    def rearm(self) -> None:
+        """Recompute the times of all deadlines, because the clock's rate has changed."""
+        now = self.env.now
+        for timer in self._timers.values():
+            if timer.deadline != _NEVER:
+                timer.disarm()
+                timer.arm(max(now, self.clock.instant(timer.deadline)))
+
+    def drop(self) -> None:
+        """Remove all timers, because the node went down."""
+        for timer in self._timers.values():
+            timer.disarm()
+        self._timers.clear()

@@ -1,0 +1,99 @@
+"""Hold the records of a trace: the first 64 MB or so in memory, the rest in a temporary file.
+
+Not here: the trace in a bundle (`runner/results/bundle.py`).
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterator, Sequence
+from typing import overload
+
+import msgspec
+
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.worlds.sim.machine.spill_file import Records, SpillFile
+
+BLOCK = 4096
+"""The number of records that are written and read together."""
+BLOCKS_IN_MEMORY = 64
+"""A record takes about 250 bytes."""
+
+
+class TraceStore(Sequence[TraceRecord]):
+    """A list of records that only grows. Iterating holds one block at a time."""
+
+    def __init__(self) -> None:
+        self.blocks_in_memory = BLOCKS_IN_MEMORY
+        """May be lowered at any time."""
+        self._kept: list[list[TraceRecord]] = []
+        self._spilled = Records(SpillFile())
+        self._newest: list[TraceRecord] = []
+        self._last_read: tuple[int, list[TraceRecord]] = (-1, [])
+
+    def append(self, record: TraceRecord) -> None:
+        """Add a record."""
+        self._newest.append(record)
+        if len(self._newest) < BLOCK:
+            return
+        block, self._newest = self._newest, []
+        if len(self._kept) < self.blocks_in_memory:
+            self._kept.append(block)
+        else:
+            self._spilled.add([_pack(block)])
+
+    def __len__(self) -> int:
+        return BLOCK * (len(self._kept) + len(self._spilled)) + len(self._newest)
+
+    def __iter__(self) -> Iterator[TraceRecord]:
+        for number in range(len(self) // BLOCK + 1):
+            yield from self._block(number)
+
+    @overload
+    def __getitem__(self, index: int) -> TraceRecord: ...
+    @overload
+    def __getitem__(self, index: slice) -> list[TraceRecord]: ...
+    def __getitem__(self, index: int | slice) -> TraceRecord | list[TraceRecord]:
+        if isinstance(index, slice):
+            return [self[position] for position in range(len(self))[index]]
+        number, offset = divmod(range(len(self))[index], BLOCK)
+        return self._block(number)[offset]
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, list | TraceStore) and list(self) == list(other)
+
+    def _block(self, number: int) -> list[TraceRecord]:
+        spilled = number - len(self._kept)
+        if spilled < 0:
+            return self._kept[number]
+        if spilled == len(self._spilled):
+            return self._newest
+        if self._last_read[0] != spilled:
+            self._last_read = spilled, _unpack(self._spilled[spilled])
+        return self._last_read[1]
+
+
+def _pack(block: list[TraceRecord]) -> bytes:
+    """Encode records; equal tuples of names are written once."""
+    names: dict[tuple[str, ...], int] = {}
+    rows = [
+        (
+            record.t,
+            record.node,
+            record.kind,
+            names.setdefault(record.names, len(names)),
+            record.values,
+        )
+        for record in block
+    ]
+    return zlib.compress(msgspec.msgpack.encode((list(names), rows)), 1)
+
+
+def _unpack(packed: bytes) -> list[TraceRecord]:
+    lists, rows = msgspec.msgpack.decode(zlib.decompress(packed))
+    names = list(map(tuple, lists))
+    block = []
+    for t, node, kind, number, values in rows:
+        fields = [tuple(value) if type(value) is list else value for value in values]
+        block.append(TraceRecord(t, node, kind, names[number], tuple(fields)))
+    return block

@@ -1,0 +1,316 @@
+"""A simulated world: nodes on one kernel, with methods to control them and to inject faults.
+
+    world = World(seed=1)
+    world.add(config)            a machine, switched off
+    world.boot("m1")
+    world.run(until=…)           kernel time; t = 0 is wherever `mark_origin` is called
+    world.crash("m1", "unsynced")
+
+The swarm starts before t = 0: its trace records are buffered until `mark_origin`, and then get
+negative times.
+Kernel time begins at 0, when every clock shows 2026-01-01T00:00:00Z.
+
+Invariants:
+    I1. A run depends only on the seed and on the calls made here with their times. Running in
+        smaller slices, observers and the trace level change nothing.
+    I2. Every fault is recorded when it is injected, with the nodes that it affects.
+
+Not here: the schedule of events (`runner/timeline.py`), the start of a swarm
+(`scenario/`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from simswarm.swarm.base.effects import Field
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.node.credentials import IDENTITY_FILE
+from simswarm.swarm.node.node import Node
+from simswarm.swarm.wire import codec
+from simswarm.worlds.sim.base_world import BaseWorld
+from simswarm.worlds.sim.calls import Calls, ReadAnswer
+from simswarm.worlds.sim.digest import Digest, StepRecord
+from simswarm.worlds.sim.distributions import Distribution, in_words, sampler
+from simswarm.worlds.sim.driver import Boot, Host, Observer, WorldServices
+from simswarm.worlds.sim.external_cas import SimulatedCAs
+from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.log_tap import LogTap
+from simswarm.worlds.sim.machine.clock import WALL_EPOCH, ClockModel
+from simswarm.worlds.sim.machine.disk import DiskFault, Lose
+from simswarm.worlds.sim.machine.diskfaults import NO_FAULT
+from simswarm.worlds.sim.machine.engine import Fate
+from simswarm.worlds.sim.machine.images import ImageBehaviour
+from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
+from simswarm.worlds.sim.network.links import Link
+from simswarm.worlds.sim.network.network import Network
+from simswarm.worlds.sim.network.profiles import Profile, lan
+from simswarm.worlds.sim.network.tap import MessageTap
+from simswarm.worlds.sim.object_pool import ObjectPool
+from simswarm.worlds.sim.recorder import Level, Recorder
+
+
+class World(BaseWorld[Host]):
+    """Simulated nodes, their network, and its faults."""
+
+    def __init__(
+        self,
+        seed: int,
+        *,
+        profile: Profile | None = None,
+        level: Level = "normal",
+        boot: Boot | None = None,
+        record_steps: tuple[int, int] | None = None,
+        answers: ReadAnswer = codec.decode,
+        hashes: bool = True,
+    ) -> None:
+        """Create an empty world.
+
+        Args:
+            seed: Determines all random choices.
+            profile: The behaviour of the network and disks; by default a LAN.
+            level: `full` also records every message in the trace.
+            boot: Creates a node from its disk; by default a node of Swarm.
+            record_steps: The first and last step to describe in `recorded_steps`.
+            answers: Decodes the replies to calls.
+            hashes: False saves the time for the digest.
+        """
+        self.seed = seed
+        self.level = level
+        self.profile = profile or lan()
+        env, entropy = SimEnvironment(), Entropy(seed)
+        self.object_pool = ObjectPool()
+        """Switch it on to save memory in a large swarm."""
+        boot = boot or partial(Node.boot, share=self.object_pool.share)
+        shared = self._shared = WorldServices(env, entropy, boot)
+        self.observers: list[Observer] = shared.observers
+        """Append to this list before the first boot."""
+        self.images = shared.images
+        shared.digest = Digest(record_steps, hashes=hashes)
+        shared.recorder = Recorder(env, level, shared.observers)
+        shared.calls = calls = Calls(env, answers)
+        self.external_cas = shared.https_servers = SimulatedCAs(env, entropy)
+        """External certificate authorities."""
+        shared.network = Network(env, entropy, self.profile)
+        self.message_tap: MessageTap | None = None
+        """Records messages at level full."""
+        if level == "full":
+            self.message_tap = shared.network.tap = MessageTap(shared.recorder)
+            shared.observers.append(LogTap(shared.recorder))
+        super().__init__(env, shared.recorder, shared.network.faults, calls, shared.digest)
+
+    # ── time ─────────────────────────────────────────────────────────────────────────────────
+
+    @property
+    def wall_origin(self) -> Instant:
+        """The time of a correct wall clock at t = 0, in nanoseconds since 1970."""
+        return WALL_EPOCH + self.origin
+
+    def run(self, until: Instant) -> None:
+        """Run everything that is due before the kernel time `until`."""
+        if until > self.env.now:
+            self.env.run(until=until)
+
+    @property
+    def recorded_steps(self) -> list[StepRecord]:
+        """Descriptions of the steps in the window `record_steps`."""
+        return self._digest.records
+
+    def add_step(self, node: str, step: object) -> None:
+        """Add an immutable value to the digest that is no step of a node, such as a request."""
+        digest = self._digest
+        if digest.add((self.now, step)):
+            digest.records.append(StepRecord(digest.steps, self.now, node, repr(step), ()))
+
+    # ── nodes ────────────────────────────────────────────────────────────────────────────────
+
+    def add(
+        self,
+        config: NodeConfig,
+        *,
+        clock: ClockModel | None = None,
+        service_time: Duration = 0,
+        zone: str = "",
+        identity: bytes = b"",
+    ) -> Host:
+        """Add a machine that is switched off. Its node's name is its address.
+
+        `identity` is the record of the identity file, for a node that has its certificates already
+        (`node/credentials.py`).
+
+        Raises:
+            InvalidSpec: the name is taken, or differs from the address.
+        """
+        name = config.name
+        if name in self.hosts:
+            raise InvalidSpec(f"node {name} exists already")
+        if config.address != name:
+            raise InvalidSpec(f"the address of {name} must be its name in simulations")
+        host = Host(self._shared, config, self.profile, clock or ClockModel(), zone)
+        host.service_time = service_time
+        if identity:
+            host.disk.place(IDENTITY_FILE, identity)
+        self.hosts[name] = host
+        return host
+
+    def _use(self, config: NodeConfig) -> None:
+        self.host(config.name).config = config
+
+    def boot(self, name: str) -> bool:
+        """Switch a machine on; False if it is up already."""
+        host = self.host(name)
+        if host.up:
+            return False
+        kind = "process.restart" if host.boot_number else "process.boot"
+        self._fault(name, kind, boot=host.boot_number + 1)
+        host.boot()
+        return True
+
+    def crash(
+        self,
+        name: str,
+        lose: Lose = "nothing",
+        *,
+        silent: bool | None = None,
+        containers: Fate = "die",
+    ) -> bool:
+        """End a node at once. False: it is down already.
+
+        Args:
+            name: The node.
+            lose: What its disk loses. `nothing`: the process was killed; `unsynced`, `disk`: the
+                machine lost power.
+            silent: Whether peers see their connections closed (False) or not (True); by default
+                True for a power loss.
+            containers: `die` with the node; run on until the node returns and has to `stop` them (a
+                dead dockerd in Swarm mode); or `run` on.
+        """
+        host = self.host(name)
+        if not host.up:
+            return False
+        if silent is None:
+            silent = lose != "nothing"
+        more = {} if containers == "die" else {"containers": containers}
+        self._fault(name, "process.crash", lose=lose, reason="", **more)
+        host.crash(lose, silent=silent, fate=containers)
+        return True
+
+    def crash_at_effect(self, name: str, count: int, lose: Lose = "nothing") -> bool:
+        """End a node just before it performs its `count`-th effect from now on (1: the next).
+
+        Works like `crash` then. False: it is down already. An earlier crash cancels it.
+
+        Raises:
+            InvalidSpec: a count below 1.
+        """
+        if count < 1:
+            raise InvalidSpec("the count of effects must be at least 1")
+        host = self.host(name)
+        if host.up:
+            host.crash_at_effect(count, lose)
+        return host.up
+
+    def cancel_pending_crash(self, name: str) -> None:
+        """Cancel a crash that still waits for its effect."""
+        self.host(name).cancel_pending_crash()
+
+    def set_service_time(self, name: str, service_time: Duration) -> None:
+        """Set the time that each step of a node takes from now on."""
+        self.host(name).service_time = service_time
+        self.observe(name, "process.slow", targets=(name,), service_time=service_time)
+
+    def set_timer_lateness(self, name: str, lateness: Distribution | None) -> None:
+        """Let a node's timers fire late by random durations; None: on time again."""
+        self.host(name).delay_timers(lateness)
+        words = "" if lateness is None else in_words(lateness)
+        self.observe(name, "process.late", targets=(name,), lateness=words)
+
+    # ── containers and plugins ───────────────────────────────────────────────────────────────
+
+    def set_image(self, name: str, behaviour: ImageBehaviour) -> None:
+        """Change an image's behaviour from now on."""
+        self._shared.images.set(name, behaviour)
+
+    def install_volume_plugin(self, name: str, plugin: VolumePlugin) -> None:
+        """Install or change a plugin for cluster volumes on all machines."""
+        self._shared.plugins.volumes[name] = plugin
+
+    def install_secret_driver(self, name: str, driver: SecretDriver) -> None:
+        """Install or change a secret driver on all machines."""
+        self._shared.plugins.secrets[name] = driver
+
+    def exit_container(self, node: str, task: str, code: int) -> bool:
+        """Let a task's container exit by itself. False: none is running there."""
+        return self.host(node).engine.exit(task, code)
+
+    # ── network ──────────────────────────────────────────────────────────────────────────────
+
+    def use_profile(self, profile: Profile) -> None:
+        """Use another profile for the network and disks from now on."""
+        self.profile = profile
+        self._shared.network.use(profile)
+        for host in self.hosts.values():
+            host.disk.use(sampler(profile.fsync))
+
+    def reset_connections(self, one: str, other: str, *, half_open: bool = False) -> int:
+        """Break the connections between two nodes, with the frames under way; return their number.
+
+        Both ends notice it at once. With `half_open` only `other` loses the connections that `one`
+        had opened, and `one` notices it when it sends.
+        """
+        self._existing_names((one, other))
+        count = self._shared.network.reset(one, other, half_open=half_open)
+        targets = (one, other)
+        self.observe("", "network.reset", targets=targets, half_open=half_open, count=count)
+        return count
+
+    def drop_datagrams(self) -> None:
+        """Lose all datagrams that are under way."""
+        self._shared.network.drop_datagrams()
+
+    def overlay_link(self, source: str, target: str) -> Link:
+        """Return the link from one node to another for the requests of containers."""
+        ports = self.host(source).port, self.host(target).port
+        return self._shared.network.link(*ports, "overlay")
+
+    # ── disks and clocks ─────────────────────────────────────────────────────────────────────
+
+    def fault_disk(self, name: str, fault: DiskFault) -> None:
+        """Set the faults of a disk; `DiskFault()` ends them."""
+        self.host(name).disk.fault = fault
+        fields: dict[str, Field] = {"slow": fault.slow, "full": fault.full, "error": fault.error}
+        for field in fault.__struct_fields__[len(fields) :]:
+            value = getattr(fault, field)
+            if value != getattr(NO_FAULT, field):
+                fields[field] = in_words(value) if field == "slower" else value
+        self._fault(name, "disk.fault", **fields)
+
+    def damage_disk(self, name: str, share: int, folders: Sequence[str]) -> list[str]:
+        """Flip one bit in a share of a node's durable records, but in at least one.
+
+        `share` is in parts per million. Only records in these folders that another record follows
+        are hit: no crash explains such damage, so the node will refuse the file. Returns what was
+        hit.
+        """
+        hit = self.host(name).disk.damage(share, folders)
+        if hit:
+            self._fault(name, "disk.fault", corrupt="; ".join(hit))
+        return hit
+
+    def fault_clock(
+        self, name: str, *, skew: Duration = 0, drift: int | None = None, jump: Duration = 0
+    ) -> None:
+        """Change a node's clocks.
+
+        `skew` and `jump` set the wall clock forward (back, if negative). `drift` changes the rate
+        of the monotonic clock, in parts per billion (0: correct).
+        """
+        host = self.host(name)
+        host.clock.jump(skew + jump)
+        if drift is not None:
+            host.set_drift(drift)
+        self._fault(name, "clock.fault", skew=skew, drift=drift, jump=jump)

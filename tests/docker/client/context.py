@@ -1,0 +1,37 @@
+"""A context for tests: a clock that stands still, and files."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from simswarm.docker.client.local_networks import LocalNetworks
+from simswarm.swarm.base.errors import NotFound
+from simswarm.swarm.base.time import SECOND
+
+
+class FixedContext:
+    """The context of a command that is typed in a test."""
+
+    def __init__(
+        self,
+        files: Mapping[str, bytes] | None = None,
+        variables: Mapping[str, str] | None = None,
+    ) -> None:
+        self.variables = dict(variables or {})
+        self.now = 1_767_225_600 * SECOND
+        self.local_networks: LocalNetworks = {}
+        self.files = dict(files or {})
+
+    has_swarm = False
+
+    def token(self, role: str) -> str:
+        return ""
+
+    def read(self, *paths: str) -> bytes:
+        for path in paths:
+            if path not in self.files:
+                raise NotFound(f"open {path}: no such file or directory")
+        return b"\n".join(self.files[path] for path in paths)
+
+    def variable(self, name: str) -> str | None:
+        return self.variables.get(name)

@@ -1,0 +1,43 @@
+"""A stack with all that a Compose file may say: the services that docker made of it, and ours.
+
+`tests/data/docker-stack/specs.json`: what `docker service inspect` showed on docker 20.10.24.
+"""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import simswarm
+
+FOLDER = Path(__file__).parents[2] / "data" / "docker-stack"
+THEIRS = json.loads((FOLDER / "specs.json").read_text())
+
+
+@pytest.fixture(scope="module")
+def swarm() -> Any:
+    swarm = simswarm.Cluster(managers=1, workers=0, seed=1)
+    swarm.docker(f"stack deploy -c {FOLDER / 'shop.yml'} st")
+    return swarm
+
+
+def plain(spec: Any) -> Any:
+    """Without ids, and without the empty objects that docker shows here and not there."""
+    task = spec["TaskTemplate"]
+    task["ContainerSpec"].pop("Privileges", None)
+    task["Resources"] = {key: one for key, one in task["Resources"].items() if one}
+    for reference in task["ContainerSpec"].get("Secrets", []):
+        del reference["SecretID"]
+    for reference in task["ContainerSpec"].get("Configs", []):
+        del reference["ConfigID"]
+    task["Networks"] = sorted(one["Aliases"] for one in task["Networks"])
+    return spec
+
+
+@pytest.mark.parametrize("name", THEIRS)
+def test_a_service_of_a_stack_is_what_docker_makes_of_it(swarm: Any, name: str) -> None:
+    ours = json.loads(swarm.docker(f"service inspect st_{name} --format '{{{{json .Spec}}}}'"))
+    assert plain(ours) == plain(THEIRS[name])

@@ -1,0 +1,72 @@
+"""Inputs that change a verdict, and the values at which they do."""
+
+import json
+import shlex
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from simswarm.cli.app import run
+from simswarm.experiments import executor
+from simswarm.experiments.sweep.sensitivity import Effect, Sensitivity, format_time
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.swarm.base.errors import ScenarioError
+
+FILE = """
+simswarm: 1
+name: rollout
+cluster: {managers: 1, workers: 1, network: perfect}
+images: {"web:1": {pull: 1s, start: 500ms}}
+stack: {services: {web: {image: "web:1", deploy: {replicas: 2}}}}
+until: 12s
+expect:
+  - {name: up in time, converged: {within: 3s}}
+"""
+
+
+def effects(text: str) -> dict[str, Effect]:
+    with ThreadPoolExecutor(1) as pool:
+        found = Sensitivity(load_scenario(text, runnable=True), [1], pool).effects()
+    return {effect.input.path: effect for effect in found}
+
+
+@pytest.mark.slow
+def test_inputs_are_ranked_and_the_values_found_that_change_verdicts() -> None:
+    found = effects(FILE)
+    assert set(list(found)[:2]) == {'images["web:1"].pull', 'images["web:1"].start'}
+    [flip] = found['images["web:1"].start'].flips
+    assert (flip.expectation, flip.holds_now, flip.below) == ("up in time", True, True)
+    # 3 s less a pull of 1 s and what the managers take
+    assert 1.4e9 < flip.value < 2e9
+    assert found["cluster.dispatcher_heartbeat"].flips == ()
+    assert found["cluster.network.latency"].input.guessed
+
+
+@pytest.mark.slow
+def test_verdict_that_fails_now_says_when_it_would_hold() -> None:
+    found = effects(FILE.replace("pull: 1s", "pull: 4s"))
+    [flip] = found['images["web:1"].pull'].flips
+    assert (flip.holds_now, flip.below) == (False, True)
+    assert 1.9e9 < flip.value < 2.5e9
+
+
+def test_failed_seeds_are_named_with_commands_that_repeat_them(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    pool = executor.Workers(ThreadPoolExecutor(1), 1)
+    monkeypatch.setattr(executor, "open_workers", lambda *_, **__: pool)
+    (tmp_path / "rollout.yaml").write_text(FILE)
+    assert run(["sensitivity", "rollout.yaml", "--seeds", "2..2", "--format", "json"]) == 0
+    printed = capsys.readouterr()
+    failure = json.loads(printed.out)["failures"][0]
+    assert (failure["cell"], failure["seeds"]) == ('images["web:1"].pull="3s"', [2])
+    assert f"NOT PASSED  seed 2\n  again  {failure['again']}" in printed.err
+    assert run(shlex.split(failure["again"])[1:]) == 1
+
+
+def test_scenario_without_expectations_is_refused() -> None:
+    with pytest.raises(ScenarioError, match="no expectations"):
+        effects(FILE.partition("expect:")[0])
+
+
+def test_times_have_two_significant_digits() -> None:
+    assert [format_time(t) for t in (6_812_345_678, 250_000, 0)] == ["6.8 s", "250 us", "0 s"]

@@ -1,0 +1,342 @@
+"""Pages in a real browser. Every test also fails on a console error or a request to the network."""
+
+from __future__ import annotations
+
+import os
+import random
+import re
+import shutil
+from dataclasses import replace
+from statistics import median
+
+import msgspec
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import expect, sync_playwright
+
+import simswarm
+from simswarm.report.viewer import (
+    Heading,
+    NodeState,
+    Page,
+    Sent,
+    Step,
+    protocol_page,
+    raft_page,
+    swarm_page,
+)
+from simswarm.swarm.base.time import MILLISECOND, SECOND
+
+pytestmark = pytest.mark.slow
+expect.set_options(timeout=60_000)
+
+NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]  # an emulated one is much slower
+ATTACK = '"></script><script>window.attacked=1</script><img src=x><!--'
+REQUESTS = """\
+simswarm: 1
+name: requests
+until: 20s
+cluster: {managers: 1, workers: 1}
+stack: {services: {web: {image: "web:1", ports: ["80:80"], deploy: {replicas: 2}}}}
+traffic: [{to: web, rate: 20/s}]
+events: [{at: 10s, crash: w1}]
+"""
+ZONES = """\
+simswarm: 1
+name: zones
+until: 11s
+cluster: {managers: 3, workers: 9, zones: [a, b, c]}
+stack:
+  services:
+    web: {image: "web:1", deploy: {replicas: 6}}
+    gpu: {image: "gpu:1", deploy: {placement: {constraints: [node.labels.gpu==yes]}}}
+events: [{at: 10s, crash: zone=a}]
+"""
+LARGE = """\
+simswarm: 1
+name: large
+until: 25s
+cluster: {managers: 3, workers: 97}
+stack:
+  services: {web: {image: "web:1", deploy: {replicas: 1000, update_config: {parallelism: 250}}}}
+events:
+  - {at: 10s, update: {service: web, image: "web:2"}}
+  - {at: 16s, crash: w7}
+"""
+
+
+@pytest.fixture(scope="module")
+def browser():
+    path = next(
+        filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None
+    )
+    if path is None:
+        end = pytest.fail if os.environ.get("SIMSWARM_REQUIRE_BROWSER") else pytest.skip
+        end("no browser: install chromium")
+    with sync_playwright() as playwright:
+        chromium = playwright.chromium.launch(executable_path=path, args=NO_GPU)
+        window = chromium.new_context(viewport={"width": 1400, "height": 850})
+        window.new_page()  # keeps the window open: a new one costs more than most tests
+        yield window
+
+
+@pytest.fixture
+def errors():
+    found = []
+    yield found
+    assert found == []
+
+
+@pytest.fixture
+def visit(browser, errors, tmp_path):
+    tab = browser.new_page()
+    tab.set_default_timeout(120_000)
+    tab.on("console", lambda message: message.type == "error" and errors.append(message.text))
+    tab.on("pageerror", lambda error: errors.append(error))
+    tab.on("request", lambda sent: sent.url.endswith("/page.html") or errors.append(sent.url))
+
+    def load(page, link=""):
+        tab.goto("about:blank")
+        tab.goto(page.save(tmp_path / "page.html").as_uri() + link)
+        return tab
+
+    yield load
+    tab.close()
+
+
+def press(tab, *keys):
+    """Press keys, and return the link in the address."""
+    for key in keys:
+        tab.keyboard.press(key)
+    return tab.evaluate("location.hash")
+
+
+def serious_findings(tab):
+    violations = Axe().run(tab).response["violations"]
+    return [
+        (violation["id"], violation["nodes"][0]["html"])
+        for violation in violations
+        if violation["impact"] in ("serious", "critical")
+    ]
+
+
+def test_a_link_shows_belief_beside_truth_whatever_was_shown_before(visit, outage):
+    tab = visit(outage.view(), "#t=25")
+    assert re.search(r"no power\s+managers think: ready", tab.inner_text(".node.off"))
+    assert tab.locator(".node.off .gone").count() == 1
+    assert "Nobody leads. 3 tasks running, 1 waiting, 1 believed" in tab.inner_text(".moment")
+    assert "no suitable node" in tab.inner_text(".queue")
+    assert "believed to run, but gone" in tab.inner_text("footer")
+    text = tab.inner_text("body")
+    press(tab, "End")
+    assert {":1", ":2"} == set(tab.locator(".nodes .task b").all_inner_texts())
+    tab.evaluate("location.hash = '#t=25'")
+    expect(tab.locator(".clock")).to_contain_text("25.0 s")
+    assert tab.inner_text("body") == text
+
+
+def test_predicting_hides_every_answer(visit, outage):
+    term = outage.result["raft"]["term"]
+    answers = ["PASS", "A follower wins", "is leader", f"term {term}", "no leader for", "update of"]
+    tab = visit(outage.view(), "#t=25&predict")
+    text = tab.inner_text("body")
+    assert "Who takes over?" in text
+    assert [answer for answer in answers if answer in text] == []
+    assert press(tab, "h") == "#t=25"
+    text = tab.inner_text("body")
+    assert [answer for answer in answers if answer in text] == answers
+
+
+def test_the_keyboard_moves_through_a_run(visit, outage):
+    tab = visit(outage.view(at="25s"))
+    assert press(tab, "ArrowLeft") == "#t=20"
+    assert press(tab, ".", ".", ",") == "#t=21"
+    press(tab, "ArrowRight")
+    assert "is leader" in tab.inner_text(".sentence")
+    assert press(tab, "Home", "Tab", "Enter", "Tab", "Enter") != "#t=0"  # the expectation's link
+    assert "is leader" in tab.inner_text(".sentence")
+    assert press(tab, "End", ",") == "#t=84"
+    press(tab, "Space")
+    expect(tab.locator(".clock")).to_contain_text("85.0 s")
+    reached = set()
+    for _ in range(20):
+        press(tab, "Tab")
+        reached.add(tab.evaluate("document.activeElement.tagName"))
+    assert {"LI", "SECTION", "INPUT", "BUTTON"} <= reached
+
+
+def test_two_runs_open_where_they_part(visit, outage, later_outage):
+    tab = visit(outage.view(later_outage))
+    assert ["no power" in text for text in tab.locator(".run").all_inner_texts()] == [True, False]
+    assert press(tab, "End", "d") == "#t=20"
+    assert serious_findings(tab) == []
+
+
+def test_both_stories_fit_on_a_laptop_screen(visit, outage, later_outage):
+    tab = visit(outage.view(later_outage))
+    tab.set_viewport_size({"width": 1366, "height": 800})
+    footer = tab.locator("footer").bounding_box()
+    stories = [story.bounding_box() for story in tab.locator(".story").all()]
+    assert [round(box["y"] + box["height"] - footer["y"]) for box in stories] == [0, 0]
+    assert min(box["height"] for box in stories) > 100
+    assert round(footer["y"] + footer["height"]) == 800
+
+
+def test_failed_requests_are_counted_and_drawn(visit):
+    run = simswarm.run(REQUESTS)
+    tab = visit(run.view(at="20s"))
+    failed = run.result["traffic"][0]["failed"]
+    assert f"20/s to web; {failed} failed so far" in tab.inner_text(".services")
+    assert tab.locator("path.failures").bounding_box()["width"] > 100
+
+
+def test_a_laptop_shows_the_failure_of_a_zone_without_scrolling(visit):
+    tab = visit(simswarm.run(ZONES).view(at="11s"))
+    tab.set_viewport_size({"width": 1366, "height": 768})
+    assert re.search("m1 loses power; no leader.*and 2 more", tab.inner_text(".sentence"))
+    assert tab.locator(".node.off .zone").all_inner_texts() == ["zone a"] * 4
+    for part in (".nodes > li:last-child", ".queue"):
+        expect(tab.locator(part)).to_be_in_viewport(ratio=0.99)
+    assert "0 to 6" in tab.inner_text(".lane.tall")
+
+
+def test_the_keyboard_follows_a_vote_to_its_sender(visit, outage):
+    won = outage.result["raft"]["leader_changes"][-1]
+    tab = visit(outage.view(raft=True), f"#t={won['at']}")
+    selected = tab.locator("[aria-selected=true]")
+    assert re.search(r"granted\s+⇒ becomes leader", selected.inner_text())
+    assert won["leader"] in tab.inner_text(".state .leads")
+    assert re.search(r"last index \d+.*\s+earlier entries: 1–", tab.inner_text(".state .leads"))
+    link = press(tab, "m")
+    assert "sends RequestVoteReply" in selected.inner_text()
+    assert tab.locator(".arrows .current").count() == 1
+    assert tab.locator(".state .leads").count() == 0
+    assert press(tab, "ArrowUp", "ArrowDown") == link
+    press(tab, "r", "p", "n")
+    assert "becomes leader" in selected.inner_text()
+    assert "without a change" in tab.inner_text("tbody")
+    press(tab, "a")
+    assert "without a change" not in tab.inner_text("tbody")
+    visit(outage.view(raft=True), link)
+    assert "sends RequestVoteReply" in selected.inner_text()
+
+
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+def test_axe_finds_nothing_serious(visit, outage, scheme):
+    won = round(outage.result["raft"]["leader_changes"][-1]["at"] * SECOND)
+    election = raft_page(outage.recording(), between=(19 * SECOND, won), at=won)
+    for page in (outage.view(at="25s"), election):
+        tab = visit(page)
+        tab.emulate_media(color_scheme=scheme)
+        tab.click("summary")
+        assert serious_findings(tab) == []
+
+
+def test_markup_in_a_run_is_shown_as_text(visit, outage):
+    def attacked(record):
+        texts = ("service", "image", "message", "error", "text", "subject", "assigned")
+        values = tuple(v + ATTACK if v and name in texts else v for name, v in record.fields)
+        return msgspec.structs.replace(record, node=record.node + ATTACK, values=values)
+
+    texts = dict.fromkeys(("name", "title", "question", "look_for"), ATTACK)
+    run = replace(
+        outage.recording(),
+        scenario=outage.scenario.model_copy(update=texts),
+        result=outage.result | {"warnings": [ATTACK], "verdict": ATTACK},
+        records=[attacked(record) for record in outage.records],
+        command=ATTACK,
+    )
+    step = Step(0, ATTACK, ATTACK, NodeState(ATTACK), sent=(Sent(1, ATTACK, ATTACK, ATTACK),))
+    step = replace(step, details=(f"now {ATTACK}",))
+    for page, parts in (
+        (swarm_page(run, at=25 * SECOND), ("h1", ".command", ".node", ".queue p", ".story")),
+        (protocol_page(Heading(ATTACK), [ATTACK], [step]), ("h1", "thead", "tbody", ".effects")),
+    ):
+        tab = visit(page)
+        assert [part for part in parts if ATTACK not in tab.inner_text(part)] == []
+        assert tab.evaluate(
+            "[window.attacked, document.scripts.length, document.images.length]"
+        ) == [None, 2, 0]
+
+
+def test_the_policy_allows_only_the_pages_own_script_and_style(visit, errors, later_outage):
+    text = later_outage.view().html
+    assert re.search(r"default-src 'none'; script-src 'sha256-\S+'; style-src 'sha256-\S+';", text)
+    foreign = "<script>window.attacked=1</script><style>main{display:none}</style>"
+    tab = visit(Page(text.replace("</header>", f"</header>{foreign}")))
+    assert tab.evaluate("window.attacked") is None
+    assert tab.is_visible("main")
+    assert ["Content Security Policy" in errors.pop() for _ in range(2)] == [True, True]
+
+
+def test_a_page_works_in_the_frame_of_a_notebook(visit, later_outage):
+    tab = visit(Page("<meta charset=utf-8>" + later_outage.view(at="21s")._repr_html_()))
+    frame = tab.frame_locator("iframe")
+    frame.get_by_role("button", name="Next event").click()
+    expect(frame.locator(".sentence")).to_contain_text("m1 loses power")
+
+
+def median_seeks(tab, go, count):
+    """Return the median cost of a seek forwards and of one backwards, until its frame is drawn.
+
+    `go` is a script that seeks to a `share` of the run.
+    The unit is milliseconds of CPU time of the page's thread, which other processes don't change.
+    """
+    session = tab.context.new_cdp_session(tab)
+    session.send("Performance.enable")
+
+    def cpu_time():
+        metrics = session.send("Performance.getMetrics")["metrics"]
+        return next(metric["value"] for metric in metrics if metric["name"] == "ThreadTime") * 1000
+
+    # Rows that are added once a page has come to rest would be counted only on a busy machine.
+    tab.evaluate("() => { window.later = setTimeout; window.setTimeout = () => 0; }")
+    drawn = "await new Promise(done => requestAnimationFrame(() => later(done)))"
+    seek = f"async share => {{ {go}; {drawn} }}"
+    forwards, backwards, previous, before, draws = [], [], 0, cpu_time(), random.Random(1)
+    for _ in range(count):
+        tab.evaluate(seek, share := draws.random())
+        after = cpu_time()
+        (forwards if share > previous else backwards).append(after - before)
+        previous, before = share, after
+    tab.evaluate("() => { window.setTimeout = later; }")
+    print(f"median seek: {median(forwards):.1f} ms forwards, {median(backwards):.1f} ms backwards")
+    return median(forwards), median(backwards)
+
+
+def test_1000_tasks_on_100_nodes_are_a_small_and_fast_grid(visit):
+    run = simswarm.run(LARGE)
+    page = run.view(at="17s")
+    print(f"{len(run.records):,} records, {len(page.html.encode()):,} bytes")
+    assert len(run.records) >= 20_000
+    assert len(page.html.encode()) < 5_000_000
+    tab = visit(page)
+    assert tab.locator(".dense .nodes > li").count() == 100
+    tab.focus(".nodes .off")
+    assert re.search(r"w7.*no power.*web\.\d+", tab.inner_text(".pinned .node"), re.DOTALL)
+    assert serious_findings(tab) == []
+    drag = "const bar = document.querySelector('input'); bar.value = share * bar.max; bar.oninput()"
+    assert max(median_seeks(tab, drag, 100)) < 50
+
+
+def test_a_long_counterexample_opens_at_its_end_and_seeks_fast(visit):
+    nodes = ["a", "b", "c"]
+    steps = [
+        Step(
+            n * MILLISECOND,
+            nodes[n % 3],
+            f"ping {n}",
+            NodeState("follower", n // 6),
+            n - 1,
+            (Sent(n, nodes[(n + 1) % 3], "ping"),),
+        )
+        for n in range(20_100)
+    ]
+    tab = visit(protocol_page(Heading("long", verdict="fail"), nodes, steps))
+    expect(tab.locator("[aria-selected=true]", has_text="ping 20099")).to_be_in_viewport()
+    expect(tab.locator("tbody")).to_contain_text("ping 19998")
+    tab.locator(".steps").evaluate("panel => panel.scrollTo(0, 0)")  # draws earlier rows
+    expect(tab.locator("tbody")).to_contain_text("ping 19698")
+    assert "100 more steps" in tab.inner_text("footer")
+    link = "location.hash = `#t=${20 * share}`; await new Promise(done => onhashchange = done)"
+    assert max(median_seeks(tab, link, 40)) < 50

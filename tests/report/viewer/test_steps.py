@@ -1,0 +1,129 @@
+"""The trace has what a protocol page needs, and steps are read from it."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+import simswarm
+from simswarm.report.viewer import DOWN, NodeState, Sent, Step, key_steps, state_changes
+from simswarm.report.viewer.raft_trace import raft_steps
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.swarm.base.effects import Channel
+from simswarm.swarm.base.time import SECOND
+from simswarm.worlds.sim.network.streams import Datagrams
+from simswarm.worlds.sim.recorder import trace_digest
+
+DIVERGING = """\
+simswarm: 1
+name: diverging
+x-trace: full
+cluster: {managers: 3, workers: 0, raft: {log_entries_for_slow_followers: 1}}
+stack: {services: {web: {image: "web:1"}}}
+events:
+  - {at: 5s, partition: [[m1], [m2, m3]], for: 45s}
+  - {at: 6s, docker: --host m1 service scale -d web=2}
+  - {at: 70s, crash: m2, for: 2s}
+"""
+
+
+def formed(**settings):
+    runner = ScenarioRunner(simswarm.load_scenario(DIVERGING, settings))
+    runner.form()
+    return runner
+
+
+def test_followers_have_the_term_of_their_leader(outage):
+    terms = {record.node: record.get("term") for record in outage.trace.records("raft.role")}
+    assert terms == dict.fromkeys(("m1", "m2", "m3"), outage.result["raft"]["term"])
+
+
+def test_each_message_ends_once_under_the_id_with_which_it_was_sent(outage):
+    sent = {record.get("id"): record for record in outage.trace.records("net.sent")}
+    ended = outage.trace.records("net.d*")
+    assert set(Counter(record.get("id") for record in ended).values()) == {1}
+    for record in ended:
+        origin = sent[record.get("id")]
+        assert origin.values[:4] == record.values[:4]
+        assert origin.t <= record.t
+    summaries = {record.get("summary") for record in ended}
+    assert f"term {outage.result['raft']['term']}, granted" in summaries
+
+
+def test_equal_datagrams_keep_their_ids_when_reordered_and_duplicated():
+    world = formed().world
+    tap = world.message_tap
+    flow = Datagrams(world.env, world.host("m1").port, world.host("m2").port, Channel.DATAGRAM, tap)
+    first, second = bytes(bytearray(b"same")), bytes(bytearray(b"same"))
+    for frame in (first, second):
+        tap("net.sent", flow, frame, "")
+    for frame in (second, first, second):
+        tap("net.delivered", flow, frame, "")
+    a, b, *delivered = (record.get("id") for record in world.trace[-5:])
+    assert a != b
+    assert delivered == [b, a, b]
+
+
+@pytest.mark.parametrize(("interval", "change"), [(10_000, "deletes entr"), (5, "has a snapshot")])
+def test_logs_that_are_read_from_the_trace_are_those_of_the_members(interval, change):
+    runner = formed(**{"cluster.raft.snapshot_interval": interval})
+    for second in (10, 49, 69, 150):
+        runner.advance(second * SECOND)
+        steps = raft_steps(runner.world.trace)
+        states = {step.node: step.state for step in steps if step.state}
+        for name, host in runner.world.hosts.items():
+            raft = host.node.manager.replica.consensus.raw.raft
+            log, role = tuple(entry.term for entry in raft.log.entries()), raft.role.name.lower()
+            assert states[name] == NodeState(
+                role, raft.term, log, raft.commit, raft.log.compacted_index
+            )
+    assert any(change in words for words in state_changes(steps))
+
+
+@pytest.mark.parametrize(
+    ("after", "words"),
+    [
+        (NodeState("follower", 2, (1, 1, 2), 1), ""),
+        (NodeState(DOWN), ""),
+        (NodeState("leader", 3, (1, 1, 2, 3), 1), "becomes leader in term 3, appends entry 4"),
+        (
+            NodeState("follower", 3, (1, 3), 1),
+            "enters term 3, deletes entries 2–3, appends entry 2",
+        ),
+        (NodeState("follower", 2, (1, 1, 2), 0), "lowers its commit index from 1 to 0"),
+        (NodeState("follower", 2, (), 9, 9), "has a snapshot up to 9, commits up to 9"),
+    ],
+)
+def test_a_change_of_state_is_described(after, words):
+    steps = [Step(0, "a", "", NodeState("follower", 2, (1, 1, 2), 1)), Step(1, "a", "", after)]
+    assert state_changes(steps)[1] == words
+
+
+def test_steps_are_folded_unless_they_change_a_state_or_cause_a_change():
+    steps = [
+        Step(0, "b", "boots", NodeState("follower")),
+        Step(1, "a", "timer", sent=(Sent(0, "b", "vote"),)),
+        Step(2, "a", "timer", sent=(Sent(1, "b", "ping"),)),
+        Step(3, "b", "ping", NodeState("follower"), received=1),
+        Step(4, "b", "vote", NodeState("follower", 1), received=0),
+        Step(5, "", "partition", fault=True),
+        Step(6, "a", "timer"),
+        Step(7, "a", "timer"),
+    ]
+    assert key_steps(steps) == [0, 1, 4, 5, 7]
+
+
+def test_the_steps_of_a_hunt_include_faults_replays_and_answers_to_clients():
+    run = simswarm.run(
+        "simswarm: 1\ncluster: {workers: 0, network: perfect, raft: {tick: 50ms}}\n"
+        "events: [{at: 2s, crash: m2, for: 200ms},\n"
+        "  {at: 1s, replay: {share: 50%, delay: 100ms}, for: 1s}]\nx-hunt: {violated: ''}\n"
+    )
+    records = run.recording().records
+    assert trace_digest(records) == run.result["trace_digest"]
+    steps = raft_steps(records)
+    assert [step.node for step in steps if step.fault and step.state] == ["m2"]
+    deliveries = Counter(step.received for step in steps if step.received is not None)
+    assert max(deliveries.values()) == 2
+    assert any(step.text.startswith("answers client 1: ") for step in steps)

@@ -1,0 +1,113 @@
+"""The states that a swarm page shows agree with the simulator's own."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+from simswarm.report.viewer.tracks import Tracks
+from simswarm.runner.explain import explain_task
+from simswarm.runner.state.ground_truth import GroundTruth
+from simswarm.scenario.shipped import shipped_folder
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace import record_of
+
+
+def states(tracks, seconds=1e9):
+    past = {name: [s for t, s in track if t <= seconds * 1000] for name, track in tracks.items()}
+    return {name: known[-1] for name, known in past.items() if known and known[-1]}
+
+
+def test_a_dead_leader_is_still_believed_to_run_its_task(outage):
+    tracks = Tracks(outage.records)
+    assert states(tracks.nodes, 19.999)["m1"].role == "leader"
+    m1 = states(tracks.nodes, 20)["m1"]
+    assert (m1.outage, m1.role, m1.status) == ("no power", "", "ready")
+    placed = {task.node: task.status for task in states(tracks.tasks, 25).values()}
+    assert placed == {
+        "m1": "gone",
+        "m2": "running",
+        "m3": "running",
+        "w1": "running",
+        "": "waiting",
+    }
+
+
+def test_a_waiting_task_has_the_reason_that_explain_gives(outage):
+    (waiting,) = [
+        task for task in states(Tracks(outage.records).tasks, 5).values() if not task.node
+    ]
+    assert waiting.detail == explain_task(outage.scenario, "gpu.1", 5 * SECOND).error != ""
+
+
+def test_a_task_behind_a_partition_runs_although_it_was_given_up():
+    swarm = simswarm.Cluster(managers=1, workers=2)
+    swarm.docker("service create --name web --replicas 3 web:1")
+    swarm.advance("5s")
+    swarm.partition("w1", "w2", "m1")
+    swarm.act(heal=[["w2"], ["m1", "w1"]])
+    swarm.advance("40s")
+    tracks = Tracks(swarm.trace)
+    assert [task.status for task in states(tracks.tasks).values() if task.node == "w1"] == [
+        "stopping"
+    ]
+    links = {name: node.links for name, node in states(tracks.nodes).items()}
+    assert links == {"m1": "can't reach w1", "w1": "can't reach m1", "w2": ""}
+    swarm.heal("w1")
+    swarm.act(link={"from": "w2", "to": "m1", "loss": "5%", "oneway": True})
+    links = {name: node.links for name, node in states(Tracks(swarm.trace).nodes).items()}
+    assert links == {"m1": "", "w1": "", "w2": "bad links to m1"}
+
+
+def test_a_task_is_not_starting_while_its_node_has_no_power():
+    task = {"task": "a", "service": "web", "to": "assigned", "desired": "running", "assigned": "w1"}
+    records = [
+        record_of(SECOND, "m1", "task.state", tuple(task.items())),
+        record_of(2 * SECOND, "w1", "process.crash", (("lose", "unsynced"),)),
+        record_of(3 * SECOND, "w1", "process.restart", ()),
+    ]
+    views = [view for _, view in Tracks(records).tasks["a"]]
+    assert [view.status for view in views] == ["starting", "waiting", "starting"]
+    assert "no power" in views[1].detail
+
+
+def test_a_forced_new_cluster_forgets_what_only_the_others_knew():
+    task = {"task": "a", "service": "web", "to": "running", "desired": "running", "index": 9}
+    records = [
+        record_of(SECOND, "m1", "task.state", tuple(task.items())),
+        record_of(2 * SECOND, "m2", "raft.alone", (("index", 8),)),
+    ]
+    tasks = Tracks(records).tasks
+    assert (list(states(tasks, 1)), states(tasks, 2)) == (["a"], {})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "lesson", sorted(shipped_folder().glob("teaching/[0-9]*.yaml")), ids=lambda path: path.stem
+)
+def test_the_page_of_a_lesson_is_small_and_agrees_with_the_run(lesson):
+    run = simswarm.run(lesson)
+    size = len(run.view().html.encode())
+    print(f"{lesson.stem}: {size:,} bytes")
+    assert size < 300_000
+    tracks, truth, records = Tracks(run.records), GroundTruth(), list(reversed(run.records))
+    for view in run.views[1:]:
+        while records and records[-1].t <= view["t"] * SECOND:
+            truth.on_record(records.pop())
+        nodes, tasks = states(tracks.nodes, view["t"]), states(tracks.tasks, view["t"])
+        for name, node in view["nodes"].items():
+            assert (nodes[name].status, not nodes[name].outage) == (node["status"], node["up"])
+        alive = {
+            (task.node, id) for id, task in tasks.items() if task.status in ("running", "stopping")
+        }
+        healthy = {key for key, container in truth.containers.items() if container.healthy}
+        assert healthy <= alive <= set(truth.containers)
+
+
+def test_nodes_without_a_route_cannot_reach_each_other():
+    records = [
+        record_of(0, "w1", "process.boot", ()),
+        record_of(SECOND, "", "network.routes", (("groups", ("m1,m2", "w1")),)),
+        record_of(2 * SECOND, "", "network.routes", (("groups", ()),)),
+    ]
+    assert [node.links for _, node in Tracks(records).nodes["w1"]] == ["", "can't reach m1, m2", ""]

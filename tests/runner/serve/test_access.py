@@ -1,0 +1,103 @@
+"""Only the owner of a server can use it."""
+
+import http.client
+import resource
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+from contextlib import ExitStack, closing
+
+import pytest
+
+from simswarm.cli.app import run
+from simswarm.runner.serve.server import MAX_CONNECTIONS
+from tests.runner.serve.served import served
+
+
+@pytest.fixture(scope="module")
+def server():
+    with served("--tcp", ":0") as running:
+        yield running
+
+
+def status(connection, path="/_ping", **headers):
+    with closing(connection):
+        connection.request("GET", path, headers=headers)
+        with connection.getresponse() as response:
+            return response.status
+
+
+def test_sockets_are_for_their_owner_alone(server):
+    assert [path.stat().st_mode & 0o777 for path in server.folder.iterdir()] == [0o600] * 7
+
+
+@pytest.mark.parametrize("path", ["/_ping", "/v1.41/nodes", "/simswarm/save", "/nosuch"])
+def test_host_and_origin_are_checked_on_every_path(server, path):
+    for connect in (server.connect, lambda: http.client.HTTPConnection("127.0.0.1", server.port)):
+        assert status(connect(), path) == (404 if path == "/nosuch" else 200)
+        for host in ("evil.example", "localhost.evil.example:80", "127.0.0.1.evil.example"):
+            assert status(connect(), path, Host=host) == 403
+        for origin in ("http://evil.example", "null", "http://localhost:3000"):
+            assert status(connect(), path, Origin=origin) == 403
+
+
+@pytest.mark.parametrize(
+    ("options", "text"),
+    [
+        (["--tcp", "0.0.0.0:2375"], "only a loopback address"),
+        (["--tcp", "0.0.0.0:2375", "--tls-cert", "a", "--tls-key", "b"], "--tls-ca"),
+        (["--tcp", "nowhere"], "HOST:PORT"),
+        (["--speed", "nan"], "above 0"),
+    ],
+)
+def test_unsafe_and_wrong_options_are_refused(options, text, capsys):
+    assert run(["serve", *options]) == 2
+    assert text in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_the_socket_of_a_running_server_is_left_alone(server):
+    command = [sys.executable, "-m", "simswarm", "serve", "--socket", server.folder / "docker.sock"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120)
+    assert (done.returncode, "docker.sock: Address already in use" in done.stderr) == (2, True)
+    assert server.get("/_ping") == b"OK"
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("openssl"), reason="needs openssl")
+def test_tls_requires_a_certificate_of_the_client(tmp_path):
+    cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"
+    command = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=test -addext"
+    names = "subjectAltName=DNS:swarm.example,IP:127.0.0.1"
+    subprocess.run([*command.split(), names, "-out", cert, "-keyout", key], check=True)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(cert)
+    with served("--tcp", ":0", "--tls-cert", cert, "--tls-key", key, "--tls-ca", cert) as server:
+
+        def ask(host):
+            return status(
+                http.client.HTTPSConnection("127.0.0.1", server.port, context=context), Host=host
+            )
+
+        with pytest.raises((ssl.SSLError, ConnectionError)):
+            ask("swarm.example")
+        context.load_cert_chain(cert, key)
+        assert (ask("swarm.example"), ask("evil.example")) == (200, 403)
+
+
+@pytest.mark.slow
+def test_idle_connections_lock_nobody_out():
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with served("--tcp", ":0") as running, ExitStack() as cleanup:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+        cleanup.callback(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
+        owner = running.connect()
+        idle = [
+            cleanup.enter_context(socket.create_connection(("127.0.0.1", running.port), 60))
+            for _ in range(MAX_CONNECTIONS + 200)
+        ]
+        assert status(http.client.HTTPConnection("127.0.0.1", running.port)) == 200
+        assert idle[0].recv(1) == b""
+        assert status(owner) == 200

@@ -1,0 +1,61 @@
+"""`init --from-swarm` on the answers of a real engine 20.10.24, less tokens and certificates."""
+
+import json
+from copy import deepcopy
+from pathlib import Path
+
+import pytest
+import yaml
+
+import simswarm
+from simswarm.runner.serve.from_swarm import Snapshot, SwarmCopy
+from tests.runner.serve.served import served
+
+
+@pytest.fixture
+def folder(tmp_path):
+    """A copy of the recorded swarm, with its manager active and a worker in another subnet."""
+    snapshot = Snapshot(**json.loads(Path(__file__).with_name("real-swarm.json").read_text()))
+    snapshot.nodes[0]["Spec"]["Availability"] = "active"
+    worker = deepcopy(snapshot.nodes[0]) | {"ID": "other", "ManagerStatus": {}}
+    worker["Spec"]["Role"], worker["Status"]["Addr"] = "worker", "192.0.2.1"
+    worker["Description"]["Hostname"] = "other"
+    snapshot.nodes.append(worker)
+    for service in snapshot.services:
+        if service["Spec"]["Name"] == "ip":
+            service["Spec"]["Mode"] = {"Global": {}}
+    for name, content in SwarmCopy(snapshot, with_env=True, with_configs=False).files().items():
+        (tmp_path / name).write_bytes(content)
+    return tmp_path
+
+
+def test_constraints_select_the_same_nodes_and_all_network_drivers_work(folder):
+    services = simswarm.run(folder / "scenario.yaml").result["services"]
+    assert [task["node"] for task in services["ip"]["tasks"]] == ["m1"]
+    expected = {"gone": 0, "mac": 1, "brs": 1, "bridged": 1, "hostnet": 2, "full": 3}
+    assert {name: services[name]["running"] for name in expected} == expected
+
+
+@pytest.mark.parametrize(("pool", "is_kept"), [("10.0.0.0/8", False), ("10.40.0.0/16", True)])
+def test_a_subnet_is_kept_unless_it_is_from_the_pool(pool, is_kept):
+    snapshot = Snapshot(**json.loads(Path(__file__).with_name("real-swarm.json").read_text()))
+    snapshot.swarm.update(DefaultAddrPool=[pool], SubnetSize=24)
+    back = next(network for network in snapshot.networks if network["Name"] == "back")
+    back["IPAM"]["Config"] = [{"Subnet": "10.0.5.0/24"}]
+    files = SwarmCopy(snapshot, with_env=False, with_configs=False).files()
+    assert (b"10.0.5.0/24" in files["stack.yml"]) == is_kept
+
+
+def test_yaml_1_1_reads_the_same_words(folder):
+    service = yaml.safe_load((folder / "stack.yml").read_text())["services"]["full"]
+    assert service["command"][2] == service["environment"]["Y"] == "yes"
+    assert service["deploy"]["labels"]["on"] == "off"
+
+
+@pytest.mark.slow
+def test_a_served_copy_has_the_same_arguments_and_volume_names(folder):
+    with served(folder / "scenario.yaml") as server:
+        server.advance("30s")
+        container = server.get("/services/full")["Spec"]["TaskTemplate"]["ContainerSpec"]
+    assert container["Args"] == ["redis", "--appendonly", "yes", "$A"]
+    assert "v-{{.Task.Slot}}" in [mount.get("Source") for mount in container["Mounts"]]

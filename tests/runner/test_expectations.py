@@ -1,0 +1,581 @@
+"""Expectations, with a cluster controlled by hand: verdicts, what is measured, and margins."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.runner.expectations.checker import ExpectationChecker, ExpectationResult
+from simswarm.runner.expectations.checks import build_checkers, measure
+from simswarm.runner.expectations.monitor import ExpectationMonitor
+from simswarm.runner.state.events import Deployment
+from simswarm.runner.state.targets import Resolver
+from simswarm.runner.state.variables import snapshot
+from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.model.expect import Expectation, Spread
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace import record_of
+from simswarm.swarm.model.objects import (
+    Node,
+    NodeDescription,
+    NodeState,
+    NodeStatus,
+    Service,
+    Task,
+    TaskState,
+    TaskStatus,
+    UpdateState,
+    UpdateStatus,
+)
+from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, Replicated, ServiceSpec, TaskSpec
+from simswarm.swarm.store import Created, Updated
+
+
+class World:
+    """A world without faults, and what a monitor sees of it."""
+
+    hosts = dict.fromkeys(("m1", "m2", "m3", "w1", "w2"))
+    committed_lost = 0
+    cut: tuple[str, ...] = ()
+
+    def is_cut(self, a, b):
+        return (a in self.cut) != (b in self.cut)
+
+
+class Stage:
+    """A scene with one service `web`, and one expectation."""
+
+    image = "shop/web:1"
+
+    def __init__(self) -> None:
+        self.world = World()
+        self.view = ClusterView(self.world, ("m1", "m2", "m3"), self.world)
+        self.tasks: dict[int, Task] = {}
+        self.service: Service | None = None
+        self.told: list[ExpectationResult] = []
+        self.record("m1", "raft.role", role="leader", term=1, leader="m1")
+        for number in (1, 2):
+            spec = NodeSpec(labels=(("zone", "ab"[number - 1]),))
+            said = NodeDescription(f"w{number}")
+            node = Node(f"n{number}", spec, description=said, status=NodeStatus(NodeState.READY))
+            self.commit(Created(node))
+
+    def expect(self, **expectation) -> ExpectationChecker:
+        """Watch one expectation, given as in a scenario."""
+        resolver = Resolver(self.view, Entropy(1))
+        checkers = build_checkers([Expectation.model_validate(expectation)], self.view, resolver)
+        self.monitor = ExpectationMonitor(self.view, checkers, self.told.append)
+        return checkers[0]
+
+    def commit(self, *changes) -> None:
+        self.view.committed.commit(changes, self.view.now)
+
+    def deploy(self, replicas: int, **fields) -> None:
+        old = self.service
+        spec = ServiceSpec("web", TaskSpec(ContainerSpec(self.image)), Replicated(replicas))
+        self.service = Service("s1", spec, spec_version=1, **fields)
+        self.commit(Created(self.service) if old is None else Updated(self.service, old))
+
+    def task(self, number: int, state: TaskState, node: str = "n1") -> None:
+        spec = TaskSpec(ContainerSpec(self.image))
+        wanted = TaskState.RUNNING
+        task = Task(
+            f"t{number}", spec, "s1", "web", TaskStatus(state), wanted, number, node, spec_version=1
+        )
+        old = self.tasks.get(number)
+        self.tasks[number] = task
+        self.commit(Created(task) if old is None else Updated(task, old))
+
+    def record(self, node: str, kind: str, **fields) -> None:
+        self.view.truth.on_record(record_of(self.view.now, node, kind, tuple(fields.items())))
+
+    def start(self, number: int, node: str = "w1") -> None:
+        self.record(node, "engine.container", task=f"t{number}", service="web", action="start")
+
+    def die(self, number: int, node: str = "w1") -> None:
+        self.record(node, "engine.container", task=f"t{number}", service="web", action="die")
+
+    def up(self, number: int, place: int = 1) -> None:
+        self.start(number, f"w{place}")
+        self.task(number, TaskState.RUNNING, f"n{place}")
+
+    def at(self, seconds: float) -> None:
+        self.view.now = int(seconds * SECOND)
+
+    def look(self) -> None:
+        self.monitor.observe(self.view.now)
+
+    def wait(self, seconds: float) -> None:
+        """Let time pass, asking at every instant the judge wished for."""
+        end = int(seconds * SECOND)
+        while True:
+            wish = self.monitor.next_wakeup(self.view.now)
+            if wish is None or wish > end:
+                break
+            self.view.now = wish
+            self.look()
+        self.view.now = end
+
+    def end(self, seconds: float) -> ExpectationResult:
+        self.wait(seconds)
+        return self.monitor.finish(self.view.now)[0]
+
+
+@pytest.fixture
+def stage() -> Stage:
+    return Stage()
+
+
+def test_converged_is_dated_at_the_first_instant_of_the_stable_span(stage):
+    checker = stage.expect(
+        name="calm", converged={"service": "web", "after": "crash", "within": "30s"}
+    )
+    stage.deploy(2)
+    stage.up(1)
+    stage.at(10)
+    stage.view.event_times.fire("crash", stage.view.now)
+    stage.look()
+    stage.wait(18)
+    stage.up(2)
+    stage.look()
+    assert checker.verdict is None
+    assert stage.monitor.next_wakeup(stage.view.now) == 23 * SECOND
+    stage.wait(24)
+    assert checker.verdict == "pass"
+    outcome = checker.outcome()
+    assert (outcome.at, outcome.measured, outcome.margin) == (18 * SECOND, 8.0, 22.0)
+    assert outcome.message == "8.0 s (within 30 s, margin 22.0 s)"
+    assert [told.name for told in stage.told] == ["calm"]
+
+
+def test_a_span_that_breaks_before_its_time_does_not_count(stage):
+    checker = stage.expect(converged={"within": "60s"})
+    stage.deploy(1)
+    stage.up(1)
+    stage.look()
+    stage.wait(4)
+    stage.die(1)
+    stage.look()
+    stage.wait(9)
+    stage.start(1)
+    stage.look()
+    stage.wait(20)
+    assert checker.outcome().at == 9 * SECOND
+
+
+def test_containers_that_do_not_really_run_keep_a_service_from_converging(stage):
+    stage.expect(converged={"within": "20s"})
+    stage.deploy(1)
+    stage.task(1, TaskState.RUNNING)
+    stage.look()
+    outcome = stage.end(30)
+    assert outcome.verdict == "fail"
+    assert outcome.message == "not converged (web 0/1) within 20 s"
+    assert outcome.measured is None
+
+
+def test_a_span_that_begins_in_time_passes_though_it_is_confirmed_later(stage):
+    checker = stage.expect(converged={"within": "20s"})
+    stage.deploy(1)
+    stage.look()
+    stage.wait(18)
+    stage.up(1)
+    stage.look()
+    stage.wait(24)
+    assert checker.outcome().verdict == "pass"
+    assert checker.required_until() is None
+
+
+def test_one_that_comes_too_late_fails_and_still_says_how_late(stage):
+    checker = stage.expect(converged={"within": "20s"})
+    stage.deploy(1)
+    stage.look()
+    stage.wait(27)
+    assert checker.verdict == "fail"
+    stage.up(1)
+    stage.look()
+    outcome = stage.end(40)
+    assert (outcome.verdict, outcome.measured, outcome.margin) == ("fail", 27.0, -7.0)
+
+
+def test_an_expectation_after_an_event_that_never_fired_is_undecided(stage):
+    stage.expect(converged={"after": "crash", "within": "20s"})
+    outcome = stage.end(100)
+    assert (outcome.verdict, outcome.message) == ("undecided", "event 'crash' never fired")
+
+
+def test_a_run_cut_short_leaves_a_deadline_undecided(stage):
+    stage.expect(converged={"within": "20s"})
+    stage.deploy(1)
+    stage.look()
+    assert stage.end(15).verdict == "undecided"
+
+
+def test_a_swarm_without_a_leader_is_not_converged(stage):
+    stage.expect(converged={"within": "20s"})
+    stage.deploy(1)
+    stage.up(1)
+    stage.record("m1", "process.crash", lose="nothing")
+    stage.look()
+    assert stage.end(30).message == "not converged (there is no leader) within 20 s"
+
+
+def test_whoever_is_in_touch_with_the_leader_must_be_ready(stage):
+    stage.expect(converged={"within": "20s"})
+    said, down = NodeDescription("w2"), NodeStatus(NodeState.DOWN)
+    before = stage.view.committed.nodes["n2"].node
+    stage.commit(Updated(Node("n2", NodeSpec(), description=said, status=down), before))
+    stage.deploy(1)
+    stage.up(1)
+    stage.look()
+    outcome = stage.end(30)
+    lacking = "a node in touch with the leader is not ready yet"
+    assert outcome.message.startswith(f"not converged ({lacking})")
+
+
+@pytest.mark.parametrize(("has_rejoined", "verdict"), [(False, "pass"), (True, "fail")])
+def test_a_node_that_has_left_need_not_be_ready(stage, has_rejoined, verdict):
+    stage.expect(converged={"within": "20s"})
+    description, down = NodeDescription("w2"), NodeStatus(NodeState.DOWN)
+    before = stage.view.committed.nodes["n2"].node
+    stage.record("w2", "node.left")
+    if has_rejoined:
+        stage.record("m1", "node.state", subject="w2", to="unknown")
+    stage.commit(Updated(Node("n2", NodeSpec(), description=description, status=down), before))
+    stage.deploy(1)
+    stage.up(1)
+    stage.look()
+    assert stage.end(30).verdict == verdict
+
+
+def leads(stage: Stage, node: str, term: int) -> None:
+    stage.record(node, "raft.role", role="leader", term=term, leader=node)
+
+
+def test_a_new_leader_is_the_first_win_after_the_event(stage):
+    leads(stage, "m1", 2)
+    stage.expect(leader_elected={"after": "crash", "within": "25s"})
+    stage.at(20)
+    stage.view.event_times.fire("crash", stage.view.now)
+    stage.record("m1", "process.crash", lose="unsynced")
+    stage.look()
+    stage.wait(34.2)
+    leads(stage, "m3", 3)
+    stage.look()
+    outcome = stage.end(60)
+    assert (outcome.verdict, outcome.measured) == ("pass", 14.2)
+    assert outcome.message == "m3 leads term 3, 14.2 s (within 25 s, margin 10.8 s)"
+    assert outcome.margin == pytest.approx(10.8)
+
+
+def test_no_election_is_needed_where_a_leader_goes_on(stage):
+    leads(stage, "m1", 2)
+    checker = stage.expect(leader_elected={"after": "crash", "within": "25s"})
+    stage.at(20)
+    stage.view.event_times.fire("crash", stage.view.now)
+    stage.look()
+    assert checker.verdict is None
+    assert stage.end(60).message == "no election was needed, m1 leads"
+
+
+def test_a_leader_that_has_lost_its_quorum_is_none(stage):
+    leads(stage, "m1", 2)
+    stage.expect(leader_elected={"after": "crash", "within": "25s"})
+    stage.at(20)
+    stage.view.event_times.fire("crash", stage.view.now)
+    stage.world.cut = ("m1",)
+    stage.look()
+    assert stage.end(60).verdict == "fail"
+
+
+def test_running_over_a_window_says_how_low_when_and_for_how_long(stage):
+    stage.expect(running={"service": "web", "at_least": 2, "during": "drain..end"})
+    stage.deploy(3)
+    for number in (1, 2, 3):
+        stage.up(number)
+    stage.at(30)
+    stage.view.event_times.fire("drain", stage.view.now)
+    stage.look()
+    stage.wait(30.4)
+    stage.task(1, TaskState.SHUTDOWN)
+    stage.task(2, TaskState.SHUTDOWN)
+    stage.look()
+    stage.wait(36.5)
+    stage.task(4, TaskState.RUNNING)
+    stage.look()
+    outcome = stage.end(90)
+    assert outcome.verdict == "fail"
+    assert outcome.message == "3 -> 1 at 30.4 s for 6.1 s (at least 2, margin -1)"
+    assert (outcome.measured, outcome.margin, outcome.at) == (1, -1.0, 30_400_000_000)
+
+
+def test_what_happens_outside_the_window_does_not_matter(stage):
+    checker = stage.expect(running={"service": "web", "at_least": 1, "during": "noise"})
+    stage.deploy(1)
+    stage.look()
+    stage.at(10)
+    stage.up(1)
+    stage.view.event_times.fire("noise", stage.view.now)
+    stage.look()
+    stage.at(20)
+    stage.view.event_times.undo("noise", stage.view.now)
+    stage.look()
+    assert checker.verdict == "pass"
+    stage.at(30)
+    stage.task(1, TaskState.FAILED)
+    stage.look()
+    assert stage.end(40).message == "1 (at least 1, margin 0)"
+
+
+def test_at_the_end_only_the_last_instant_counts(stage):
+    stage.expect(running={"service": "web", "image": "shop/web:1", "exactly": 1})
+    stage.deploy(1)
+    stage.look()
+    stage.at(30)
+    stage.up(1)
+    stage.look()
+    outcome = stage.end(40)
+    assert (outcome.verdict, outcome.message) == ("pass", "1 (exactly 1, margin 0)")
+
+
+def test_an_image_without_a_tag_means_the_latest_one(stage):
+    stage.image = "web:latest"  # as docker names it for the service
+    stage.expect(running={"service": "web", "image": "web", "exactly": 1})
+    stage.deploy(1)
+    stage.up(1)
+    assert stage.end(1).verdict == "pass"
+
+
+def test_a_number_to_be_reached_in_time(stage):
+    timing = {"after": "crash", "within": "10s"}
+    checker = stage.expect(running={"service": "web", "exactly": 2, **timing})
+    stage.deploy(2)
+    stage.up(1)
+    stage.view.event_times.fire("crash", 0)
+    stage.look()
+    stage.wait(4)
+    stage.up(2)
+    stage.look()
+    assert checker.outcome().message == "2 after 4.0 s (within 10 s, margin 6.0 s)"
+
+
+def test_spread_counts_places_without_tasks(stage):
+    by_zone, by_node = (Spread(service="web", by=key) for key in ("zone", "node"))
+    stage.deploy(3)
+    for number in (1, 2, 3):
+        stage.up(number, 1)
+    assert measure(by_zone, stage.view, None) == 3
+    assert measure(by_node, stage.view, None) == 3
+    stage.task(3, TaskState.RUNNING, "n2")
+    assert measure(by_zone, stage.view, None) == 1
+
+
+def test_an_update_that_was_over_before_does_not_count(stage):
+    done = UpdateStatus(UpdateState.COMPLETED, started_at=5)
+    stage.deploy(1, update_status=done)
+    timing = {"after": "crash", "within": "60s"}
+    checker = stage.expect(update={"service": "web", "state": "completed", **timing})
+    stage.at(10)
+    stage.view.event_times.fire("crash", stage.view.now)
+    stage.look()
+    assert checker.verdict is None
+    stage.wait(20)
+    stage.deploy(1, update_status=UpdateStatus(UpdateState.UPDATING, started_at=20))
+    stage.look()
+    stage.wait(31)
+    stage.deploy(1, update_status=UpdateStatus(UpdateState.COMPLETED, started_at=20))
+    stage.look()
+    assert checker.outcome().message == "completed after 21.0 s (within 60 s, margin 39.0 s)"
+
+
+def test_an_update_that_ends_otherwise_fails_and_says_how(stage):
+    stage.expect(update={"service": "web", "state": "completed", "within": "30s"})
+    stage.deploy(1, update_status=UpdateStatus(UpdateState.PAUSED, started_at=1))
+    stage.look()
+    assert stage.end(40).message == "paused instead of completed within 30 s"
+
+
+def test_downtime_is_the_longest_span_without_a_healthy_container(stage):
+    stage.expect(availability={"service": "web", "min": "50%", "max_downtime": "10s"})
+    stage.deploy(2)
+    stage.up(1)
+    stage.up(2)
+    stage.look()
+    stage.at(20)
+    stage.die(1)
+    stage.look()
+    outcome = stage.end(30)
+    assert outcome.verdict == "pass"
+    assert outcome.message == (
+        "down for 0.0 s (at most 10 s, margin 10.0 s), 50% at 20.0 s (at least 50%, margin 0%)"
+    )
+    assert (outcome.measured, outcome.margin) == (50.0, 0.0)
+
+
+def test_a_downtime_fails_in_the_moment_it_gets_too_long(stage):
+    checker = stage.expect(availability={"service": "web", "max_downtime": "10s"})
+    stage.deploy(1)
+    stage.up(1)
+    stage.look()
+    stage.at(20)
+    stage.die(1)
+    stage.look()
+    stage.wait(35)
+    assert checker.verdict == "fail"
+    assert checker.at == 30 * SECOND + 1
+    stage.start(1)
+    stage.look()
+    outcome = stage.end(40)
+    assert (outcome.measured, outcome.margin) == (15.0, -5.0)
+
+
+def test_leader_changes_and_losses_are_maxima(stage):
+    stage.at(-1)
+    leads(stage, "m1", 2)
+    stage.at(10)
+    checker = stage.expect(raft={"leader_changes": 1, "committed_lost": 0})
+    stage.look()
+    leads(stage, "m2", 3)
+    stage.look()
+    assert checker.verdict is None
+    stage.world.committed_lost = 2
+    stage.look()
+    outcome = stage.end(20)
+    assert outcome.verdict == "fail"
+    assert outcome.message == (
+        "2 committed entries were lost (at most 0, margin -2), "
+        "1 leader change (at most 1, margin 0)"
+    )
+
+
+def test_conditions_over_windows(stage):
+    stage.deploy(1)
+    stage.up(1)
+
+    def outcome(**expectation) -> ExpectationResult:
+        stage.view.event_times.end = None
+        stage.expect(**expectation)
+        stage.look()
+        return stage.end(stage.view.now / SECOND + 1)
+
+    assert outcome(always="services.web.running == 1").verdict == "pass"
+    assert outcome(always="services.web.running == 2").verdict == "fail"
+    assert outcome(never="services.web.healthy == 0").verdict == "pass"
+    assert outcome(never="services.web.desired == 1").verdict == "fail"
+    assert outcome(at_end="nodes.w1.tasks == 1").verdict == "pass"
+    late = outcome(always="true", during="never-fires")
+    assert (late.verdict, late.message) == ("undecided", "event 'never-fires' never fired")
+
+
+def test_eventually_passes_at_the_first_instant(stage):
+    checker = stage.expect(eventually="services.web.running == 1", within="10s")
+    stage.look()
+    stage.deploy(1)
+    stage.wait(3)
+    stage.up(1)
+    stage.look()
+    assert checker.outcome().margin == 7.0
+
+
+def test_every_variable_of_the_format_has_a_value_of_its_type(stage):
+    from simswarm.scenario.grammar import variables
+
+    stage.deploy(1)
+    stage.up(1)
+    stage.record("w1", "call", target="w1", method="service ls", result="ok", error="")
+    tree = snapshot(stage.view)
+    for name, variable in variables.SERVICE.items():
+        assert type(tree["services"]["web"][name]) is type(variable.example), name
+    for name, variable in variables.NODE.items():
+        assert type(tree["nodes"]["w1"][name]) is type(variable.example), name
+    for name, variable in variables.RAFT.items():
+        assert type(tree["raft"][name]) is type(variable.example), name
+    for name, variable in variables.COMMAND.items():
+        assert type(tree["nodes"]["w1"]["last_command"][name]) is type(variable.example), name
+    assert tree["services"]["web"]["images"] == {"shop/web:1": 1}
+    assert "m9" not in tree["nodes"]
+
+
+@pytest.mark.parametrize(("seen_by", "verdict"), [("managers", "pass"), ("engines", "fail")])
+def test_running_goes_by_the_managers_or_by_the_engines(stage, seen_by, verdict):
+    """A container that died counts until the managers are told."""
+    stage.deploy(1)
+    stage.up(1)
+    stage.expect(running={"service": "web", "exactly": 1, "seen_by": seen_by})
+    stage.at(5)
+    stage.die(1)
+    stage.look()
+    outcome = stage.end(10)
+    assert (outcome.verdict, outcome.seen_by) == (verdict, seen_by)
+
+
+@pytest.mark.parametrize(("seen_by", "difference"), [("managers", 0), ("engines", 1)])
+def test_spread_goes_by_the_managers_or_by_the_engines(stage, seen_by, difference):
+    stage.deploy(2)
+    stage.up(1, 1)
+    stage.up(2, 2)
+    stage.die(2, "w2")
+    assert measure(Spread(service="web", seen_by=seen_by), stage.view, None) == difference
+
+
+@pytest.mark.parametrize(("settled", "verdict"), [(False, "undecided"), (True, "fail")])
+def test_what_fails_because_of_a_live_runs_machine_is_undecided(stage, settled, verdict):
+    stage.expect(converged={"within": "10s"})
+    stage.deploy(1)
+    stage.view.host_fault = stage.view.past_host_fault = "w1 died"
+    stage.wait(5)
+    if settled:
+        stage.view.host_fault = ""
+    outcome = stage.end(60)
+    assert outcome.verdict == verdict
+    assert ("perhaps because w1 died" in outcome.message) is not settled
+
+
+def test_a_failed_deploy_may_be_the_fault_of_the_machine(stage: Stage):
+    stage.expect(converged={})
+    shop = Deployment("the stack 'shop'", "shop", ())
+    stage.view.action_results.record_deployment(shop, "m1 does not answer")
+    stage.view.past_host_fault = "the disk was full"
+    outcome = stage.end(10)
+    assert outcome.verdict == "undecided"
+    assert outcome.message == (
+        "the stack 'shop' was not deployed: m1 does not answer, perhaps because the disk was full"
+    )
+
+
+@pytest.mark.parametrize(
+    ("expectation", "message"),
+    [
+        (
+            {"raft": {"leader_changes": 1, "during": "20s..30s"}},
+            "the run ended 20 s before the window did",
+        ),
+        (
+            {"running": {"service": "web", "at_least": 0, "during": "up..down"}},
+            "event 'down' never fired; partial result: 0 (at least 0, margin 0)",
+        ),
+    ],
+)
+def test_a_window_that_never_opens_or_ends_leaves_it_undecided(stage, expectation, message):
+    stage.view.event_times.fire("up", 0)
+    stage.expect(**expectation)
+    outcome = stage.end(10)
+    assert outcome.verdict == "undecided"
+    assert outcome.message == message
+
+
+@pytest.mark.parametrize(("ends", "verdict"), [(False, "undecided"), (True, "fail")])
+def test_a_window_is_whole_once_its_slowest_request_has_ended(stage, ends, verdict):
+    stage.expect(availability={"service": "web", "latency": {"p99": "1s"}, "during": "0s..10s"})
+    log = stage.view.requests["web"]
+    stage.look()
+    log.add(SECOND, 1000)
+    log.begin(9 * SECOND)
+    log.begin(11 * SECOND)
+    stage.wait(12)
+    assert stage.monitor.awaits_requests(stage.view.now)
+    if ends:
+        log.add(9 * SECOND, 3 * SECOND)
+    assert stage.monitor.awaits_requests(stage.view.now) is not ends
+    found = stage.end(13)
+    assert (found.verdict, found.partial) == (verdict, not ends)

@@ -1,0 +1,79 @@
+"""Random storms in which managers and workers come, go and change places, with faults in between.
+
+Goal: find what no hand-written scenario thinks of in roles, seats and the Raft group. Method: draw
+orders to a swarm of three managers and three workers, crash, cut off and freeze machines meanwhile;
+then all is healed and started. No invariant breaks; and if a majority of the members is there and
+has its disks, somebody leads in the end (two voters may split their votes for minutes).
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+
+import simswarm
+from simswarm.scenario.loading.load import load_scenario
+from tests.runner.storms import events
+
+CALM = 90
+NODES = ["m1", "m2", "m3", "w1", "w2", "w3"]
+NEW = ["n1", "n2", "n3"]
+ORDERS = st.one_of(
+    st.builds(lambda node: {"promote": node}, st.sampled_from([*NODES, "workers", *NEW])),
+    st.builds(lambda node: {"demote": node}, st.sampled_from([*NODES, "leader", "followers"])),
+    st.builds(
+        lambda node, role: {"join": {"node": node, "role": role}},
+        st.sampled_from([*NEW, "w1", "m2"]),
+        st.sampled_from(["manager", "worker"]),
+    ),
+    st.builds(lambda node: {"leave": node}, st.sampled_from(NODES)),
+    st.builds(
+        lambda via, node, force: {"docker": f"--host {via} node rm {force}{node}"},
+        st.sampled_from(["m1", "m3", "w1"]),
+        st.sampled_from([*NODES, *NEW]),
+        st.sampled_from(["", "--force "]),
+    ),
+    st.builds(
+        lambda via, count: {"docker": f"--host {via} service scale web={count}"},
+        st.sampled_from(["m1", "m2", "w1"]),
+        st.integers(1, 9),
+    ),
+)
+EVENTS = events(NODES, ORDERS, ["m3", "w2"], orders_until=80, faults_until=60, max_events=12)
+LEADS = "raft.leader != '' || raft.members_reachable * 2 <= raft.members"
+
+
+def storm(events: list[dict[str, Any]]) -> dict[str, Any]:
+    """A scenario with these events and a calm end."""
+    web = {"image": "shop/web:1", "deploy": {"replicas": 4}}
+    return {
+        "cluster": {"managers": 3, "workers": 3},
+        "stack": {"services": {"web": web}},
+        "events": [
+            *events,
+            {"at": f"{CALM}s", "heal": "all"},
+            {"at": f"{CALM}s", "restart": "all"},
+            {"id": "calm", "at": f"{CALM}s", "note": "all nodes are up and connected"},
+        ],
+        "expect": [
+            {"name": "somebody leads", "eventually": LEADS, "after": "calm", "within": "10m"}
+        ],
+    }
+
+
+def check(seed: int, events: list[dict[str, Any]]) -> None:
+    scenario = load_scenario("simswarm: 1\nname: storm\n", storm(events), runnable=True)
+    run = simswarm.run(scenario, seed=seed)
+    assert [one.name for one in run.invariants if not one.holds] == []
+    assert run.verdict == "pass", run.story()
+
+
+DRAWN = given(st.integers(0, 2**32), EVENTS)
+QUICK = settings(max_examples=8, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+LONG = settings(QUICK, max_examples=30)
+
+test_whoever_comes_and_goes_no_invariant_breaks = QUICK(DRAWN(check))
+test_whoever_comes_and_goes_no_invariant_breaks_at_length = pytest.mark.soak(LONG(DRAWN(check)))

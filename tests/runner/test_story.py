@@ -1,0 +1,352 @@
+"""The story: its sentences, one by one and as a whole."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+from simswarm.report.story import Story, span
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace import record_of
+
+UP = ("", "swarm.up", {"leader": "m1", "term": 1})
+
+
+def told(*records: tuple, start: float = 0.0) -> list[str]:
+    """Sentences about records (node, kind, fields[, seconds]) after the swarm is up."""
+    story = Story()
+    for record in (UP, *records):
+        node, kind, fields, *at = record
+        t = int((at[0] if at else start) * SECOND)
+        story.on_record(record_of(t, node, kind, tuple(fields.items())))
+    story.close()
+    return [f"{line.text}" + (f" [{line.remark}]" if line.remark else "") for line in story.lines][
+        1:
+    ]
+
+
+def task(number: int, state: str, desired: str = "running", **fields) -> tuple:
+    shape = {"task": f"t{number}", "service": "web", "slot": number, "assigned": "w1"}
+    return "m1", "task.state", shape | {"to": state, "desired": desired} | fields
+
+
+def event(id: str, action: str, text: str, **fields) -> tuple:
+    return "", "event", {"id": id, "action": action, "text": text} | fields
+
+
+def test_how_long_there_was_no_leader_is_told_where_it_was_lost():
+    lines = told(
+        event("crash", "crash", "crash m1"),
+        ("m1", "process.crash", {"lose": "unsynced"}, 0.0),
+        ("m3", "raft.role", {"role": "candidate", "term": 2}, 14.0),
+        ("m3", "raft.role", {"role": "leader", "term": 2}, 14.2),
+        ("m1", "process.restart", {}, 40.0),
+        ("m1", "raft.role", {"role": "follower", "term": 1}, 40.0),
+    )
+    assert lines == [
+        "m1 loses power [event crash]",
+        "no leader for 14.2 s: nothing can be scheduled, running tasks go on",
+        "m3 is leader, term 2",
+        "m1 is back, now follower",
+    ]
+
+
+def test_a_leader_that_is_not_replaced_is_told_of_at_the_end():
+    lines = told(("m1", "process.crash", {"lose": "nothing"}))
+    assert lines == ["m1 is killed", "no leader from here on: nothing can be scheduled"]
+
+
+@pytest.mark.parametrize(
+    ("record", "sentence"),
+    [
+        (("w1", "process.crash", {"lose": "disk"}), "w1 burns down, its disk is gone"),
+        (("w1", "process.crash", {"reason": "shutdown"}), "w1 is stopped by its user"),
+        (
+            ("w1", "process.crash", {"reason": "its process was killed by SIGKILL"}),
+            "w1 stops: its process was killed by SIGKILL",
+        ),
+        (
+            ("m2", "node.locked", {"message": "identity: this manager is locked"}),
+            "m2 stays away: it is locked and needs its unlock key",
+        ),
+        (
+            (
+                "w1",
+                "node.certificate",
+                {"action": "expired", "message": "the certificate has expired"},
+            ),
+            "w1 stays away: the certificate has expired",
+        ),
+        (("w1", "process.pause", {}), "w1 freezes"),
+        (("w1", "process.resume", {}), "w1 goes on"),
+        (("w1", "process.restart", {}), "w1 boots"),
+        (("", "network.partition", {"groups": ("m1,m2", "m3")}), "the network splits: m1 m2 | m3"),
+        (("", "network.heal", {"targets": ()}), "the network heals"),
+        (
+            ("", "network.link", {"sources": ("m1",), "targets": ("m2",), "loss": 1_000_000}),
+            "links are cut: m1 to m2",
+        ),
+        (
+            (
+                "",
+                "network.link",
+                {"sources": ("m1",), "targets": ("a", "b", "c", "d"), "loss": 50_000}
+                | {"latency": 80_000_000, "jitter": 20_000_000},
+            ),
+            "links get worse, m1 to 4 nodes: +80 ms ± 20 ms, 5% lost",
+        ),
+        (
+            ("m1", "node.state", {"subject": "w1", "from": "ready", "to": "down", "message": "x"}),
+            "w1 is down (x)",
+        ),
+        (
+            ("m1", "node.state", {"subject": "w1", "from": "down", "to": "ready"}),
+            "w1 is ready again",
+        ),
+        (
+            ("m1", "node.availability", {"subject": "w1", "from": "active", "to": "drain"}),
+            "w1 is drained",
+        ),
+        (
+            ("m1", "node.role", {"subject": "w1", "from": "worker", "to": "manager"}),
+            "w1 is a manager now",
+        ),
+        (
+            ("m3", "raft.alone", {"index": 9, "term": 2, "dropped": 0}),
+            "m3 goes on alone, with what it knows to be agreed",
+        ),
+        (
+            ("m1", "store.wedged", {"successor": None}),
+            "m1's store has stood still for 30 s: nobody can take over",
+        ),
+        (
+            ("m1", "clock.fault", {"targets": ("m1",), "skew": 5_000_000_000}),
+            "clock of m1 is set forward by 5.0 s",
+        ),
+        (
+            ("m1", "call", {"method": "service scale web=3", "error": "Error: No\nmore"}),
+            "service scale web=3: Error: No",
+        ),
+        (event("", "note", "look here"), "look here"),
+        (event("", "restart", "restart w1", remark="w1 is up"), "w1 is up"),
+        (
+            (
+                "m1",
+                "service.spec",
+                {"service": "a", "action": "create", "replicas": 2, "image": "i"},
+            ),
+            "a is deployed: 2 tasks of i",
+        ),
+        (("m1", "service.spec", {"service": "a", "action": "remove"}), "a is removed"),
+        (
+            ("w1", "secret.delivered", {"secret": "pw", "service": "db"}),
+            "secret pw is handed to w1, for db",
+        ),
+        (
+            ("w1", "secret.removed", {"secret": "pw", "service": "db"}),
+            "secret pw is taken back from w1",
+        ),
+        (
+            ("m1", "service.update", {"service": "a", "to": "paused", "message": "why"}),
+            "update of a is paused: why",
+        ),
+        (
+            ("m1", "task.message", {"service": "a", "error": "no suitable node"}),
+            "a has tasks that wait: no suitable node",
+        ),
+        (
+            ("", "invariant", {"name": "election safety", "message": "two leaders"}),
+            "election safety is violated: two leaders",
+        ),
+    ],
+)
+def test_the_vocabulary(record, sentence):
+    assert told(record) == [sentence]
+
+
+def test_many_tasks_make_one_sentence():
+    lines = told(
+        ("m1", "service.spec", {"service": "web", "action": "create", "replicas": 3, "image": "i"}),
+        *[(*task(n, "new"), 0.1) for n in (1, 2, 3)],
+        *[(*task(n, "running"), 2.0 + n / 10) for n in (1, 2, 3)],
+        *[(*task(n, "new"), 20.0) for n in (4, 5)],
+        *[(*task(n, "running"), 25.0) for n in (4, 5)],
+    )
+    assert lines == [
+        "web is deployed: 3 tasks of i",
+        "all 3 web tasks run",
+        "web 3 -> 5 tasks",
+        "all 5 web tasks run",
+    ]
+
+
+def test_a_secret_of_several_services_is_told_with_all_of_them():
+    def handed(node: str, service: str) -> tuple:
+        return node, "secret.delivered", {"secret": "pw", "service": service}
+
+    lines = told(handed("w1", "db"), handed("w2", "app"), handed("w3", "app"))
+    assert lines == ["secret pw is handed to w1, w2, w3, for db, app"]
+
+
+def test_a_task_that_fails_again_and_again_is_told_only_so_often():
+    failures = [(*task(n, "failed", exit_code=1), float(n)) for n in range(1, 20)]
+    lines = told(*failures)
+    assert len(lines) == 5
+    assert lines[0] == "web.1 fails on w1: exit 1"
+    assert lines[-1] == "web.5 fails on w1: exit 1; more of these are not told"
+
+
+def test_the_end_of_a_task_that_was_replaced_is_no_new_failure():
+    lost = task(1, "failed", "shutdown", error="task: non-zero exit (255)")
+    assert told((*lost, 9.0)) == ["the old web.1 on w1 has ended: task: non-zero exit (255)"]
+
+
+def test_the_error_of_a_command_is_remarked_with_the_event_that_gave_it():
+    lines = told(
+        event("first", "update", "service update a"),
+        event("second", "drain", "node update --availability drain w1"),
+        ("m1", "call", {"method": "service update a", "error": "no a", "event": "first"}),
+        ("m1", "call", {"method": "stack deploy", "error": "no b", "event": None}),
+        ("", "node.availability", {"subject": "w1", "from": "active", "to": "drain"}),
+    )
+    assert lines == [
+        "service update a: no a [event first]",
+        "stack deploy: no b",
+        "w1 is drained [event second]",
+    ]
+
+
+def test_no_event_is_named_where_two_commands_of_one_instant_may_be_the_cause():
+    lines = told(
+        event("first", "drain", "node update --availability drain w1"),
+        event("second", "drain", "node update --availability drain w2"),
+        ("", "node.availability", {"subject": "w1", "from": "active", "to": "drain"}),
+        ("", "node.availability", {"subject": "w2", "from": "active", "to": "drain"}),
+    )
+    assert lines == ["w1 is drained", "w2 is drained"]
+
+
+def test_what_follows_an_event_at_once_is_remarked_to_be_its_doing():
+    lines = told(
+        event("out", "drain", "node update --availability drain w1"),
+        ("m1", "node.availability", {"subject": "w1", "from": "active", "to": "drain"}, 0.2),
+        ("m1", "node.availability", {"subject": "w2", "from": "active", "to": "drain"}, 0.3),
+    )
+    assert lines == ["w1 is drained [event out]", "w2 is drained"]
+
+
+@pytest.mark.parametrize(
+    ("length", "words"),
+    [(300_000_000, "300 ms"), (14_200_000_000, "14.2 s"), (125 * SECOND, "2m05s")],
+)
+def test_spans_are_written_as_people_say_them(length, words):
+    assert span(length) == words
+
+
+def test_the_story_of_the_demo():
+    story = simswarm.run("leader-crash").story()
+    assert story[0] == "    0.0s  swarm is up, leader m1, term 1"
+    assert "   20.3s  m1 loses power" in story
+    sentences = [line.split("s  ", 1)[1] for line in story]
+    assert "web 6 -> 12 tasks" in sentences
+    assert "all 12 web tasks run" in sentences
+    assert "m1 is back, now follower" in sentences
+    assert any(sentence.startswith("no leader for ") for sentence in sentences)
+    assert len(story) < 25
+
+
+def on(node: str, **fields: object) -> tuple:
+    return "m1", "node.availability", {"subject": node} | fields
+
+
+def test_drain_says_how_many_tasks_must_leave():
+    lines = told(
+        task(1, "running"),
+        task(2, "running"),
+        task(3, "running", assigned="w2"),
+        (*on("w1", **{"from": "active", "to": "drain"}), 5.0),
+        (*on("w2", **{"from": "active", "to": "pause"}), 6.0),
+        (*on("w1", **{"from": "drain", "to": "active"}), 7.0),
+    )
+    assert [line for line in lines if line.startswith("w")][-3:] == [
+        "w1 is drained: its 2 tasks must leave at once",
+        "w2 gets no new tasks and keeps its task",
+        "w1 takes tasks again; what moved away stays there",
+    ]
+
+
+def test_what_ends_for_good_is_told_when_that_is_certain():
+    """At first it may still be restarted: the line is put in at the end, in its place."""
+    lines = told(
+        task(1, "running"),
+        (*task(1, "failed", "shutdown", exit_code=1, error="", **{"from": "running"}), 10.0),
+        (*on("w2", **{"from": "active", "to": "drain"}), 60.0),
+    )
+    assert lines[-2:] == ["web 1 -> 0 tasks: the one that ended is not restarted", "w2 is drained"]
+    again = told(
+        task(1, "running"),
+        (*task(1, "failed", "shutdown", exit_code=1, error="", **{"from": "running"}), 10.0),
+        (*task(1, "running", task="t2"), 15.0),
+        (*on("w2", **{"from": "active", "to": "drain"}), 60.0),
+    )
+    assert not any("not restarted" in line for line in again)
+
+
+def test_tasks_have_names_in_messages_of_updates():
+    lines = told(
+        task(1, "running"),
+        ("m1", "service.update", {"service": "web", "to": "paused", "message": "because of t1"}),
+    )
+    assert "update of web is paused: because of web.1" in lines
+
+
+def waits(number: int, error: str, service: str = "web") -> tuple:
+    return "m1", "task.message", {"task": f"t{number}", "service": service, "error": error}
+
+
+def test_a_reason_to_wait_is_told_if_it_lasts():
+    lines = told(
+        (*task(1, "pending"), 1.0),
+        (*waits(1, "6 nodes not available"), 1.0),
+        (*waits(1, "5 nodes not available"), 4.0),
+        (*waits(1, "no label"), 5.0),
+        (*task(2, "pending"), 6.0),
+        (*waits(2, "just a moment"), 6.0),
+        (*task(2, "assigned"), 7.0),
+        ("", "event", {"id": "x", "action": "note", "text": "later"}, 11.0),
+    )
+    assert [line for line in lines if "wait" in line] == ["web has tasks that wait: no label"]
+
+
+def test_a_refusal_is_told_without_the_names_of_its_protocol():
+    reason = "name conflicts with an existing object: service web already exists"
+    error = f"Error response from daemon: rpc error: code = AlreadyExists desc = {reason}"
+    call = {"method": "service create --name web nginx", "error": error}
+    assert told(("m1", "call", call)) == [f"service create --name web nginx: {reason}"]
+
+
+@pytest.mark.parametrize("ending", ["complete", "failed"])
+def test_a_task_that_its_health_check_has_stopped_is_told_as_unhealthy(ending):
+    check = "w1", "engine.health", {"task": "t1", "healthy": False}
+    lines = told(task(1, "starting"), check, task(1, ending))
+    assert "web.1 is unhealthy on w1: it fails its health check and is stopped" in lines
+
+
+def test_requests_succeed_again_from_the_first_one_that_does():
+    done = simswarm.run("""
+simswarm: 1
+cluster: {managers: 1, workers: 1}
+stack:
+  services:
+    web:
+      image: "x:1"
+      ports: ["80:80"]
+      deploy: {placement: {constraints: [node.role==worker]}}
+traffic: [{to: web, rate: 2/s, entry: m1}]
+events: [{at: 20s, for: 10s, link: {from: m1, to: w1, loss: 100%, only: overlay}}]
+until: 45s
+""")
+    last = done.trace.records("request.failed")[-1]
+    next_sent = last.t / SECOND + 0.5
+    line = [one for one in Story().tell(done.records) if "succeed again" in one.text][-1]
+    assert line.t / SECOND == pytest.approx(next_sent)

@@ -1,0 +1,91 @@
+"""Agents publish the logs of their containers to the log broker."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.swarm.agent.logs import LogPublisher
+from simswarm.swarm.base.engine import ContainerPrinted, LogLine, ReadLog
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.objects import ContainerStatus, Task, TaskState
+from simswarm.swarm.wire.logs import LogOptions, LogSelector, PublishLogs, Subscription
+from tests.swarm.agent.bench import Desk, a_task
+
+WEB = LogSelector(services=("svc",))
+HELLO = (LogLine(5, "hello"),)
+
+
+class Session:
+    """As much of a session as a publisher needs."""
+
+    id, target = "s1", "m1"
+
+
+@pytest.fixture
+def desk() -> Desk:
+    return Desk()
+
+
+@pytest.fixture
+def publisher(desk: Desk) -> LogPublisher:
+    return LogPublisher(desk.out, "n1", Session())
+
+
+def with_container(id: str, **fields) -> Task:
+    task = a_task(id, TaskState.RUNNING, **fields)
+    return replace(task, status=replace(task.status, container=ContainerStatus(f"c-{id}", 1)))
+
+
+def wanted(selector: LogSelector = WEB, **options) -> Subscription:
+    return Subscription("s1", 7, selector, LogOptions(**options))
+
+
+def test_agt11_a_node_reads_the_containers_of_matching_tasks(desk, publisher):
+    tasks = [with_container("t1"), with_container("t2"), a_task("t3")]
+    publisher.subscribe(wanted(LogSelector(tasks=("t2", "t3")), tail=4, since=9), tasks)
+    desk.drain()
+    assert list(desk.commands.values()) == [ReadLog("c-t2", "t2", 7, 4, 9, False)]
+
+
+def test_agt11_lines_are_published_and_the_end_after_the_last_of_them(desk, publisher):
+    publisher.subscribe(wanted(), [with_container("t1"), with_container("t2")])
+    desk.drain()
+    one, other = desk.commands
+    publisher.on_printed(ContainerPrinted("c-t1", "t1", 7, HELLO))
+    publisher.on_result(one)
+    desk.drain()
+    assert desk.take() == [PublishLogs("n1", "s1", 7, "t1", HELLO)]
+    publisher.on_result(other)
+    desk.drain()
+    assert desk.take() == [PublishLogs("n1", "s1", 7)]
+
+
+def test_a_node_without_matching_containers_says_so_at_once(desk, publisher):
+    publisher.subscribe(wanted(), [a_task("t1")])
+    desk.drain()
+    assert desk.take() == [PublishLogs("n1", "s1", 7)]
+
+
+def test_a_followed_task_is_read_once_it_has_a_container(desk, publisher):
+    publisher.subscribe(wanted(follow=True), [a_task("t1")])
+    publisher.on_task(a_task("t1", TaskState.PREPARING))
+    publisher.on_task(with_container("t1"))
+    publisher.on_task(with_container("t1"))
+    desk.drain()
+    assert [command.task for command in desk.commands.values()] == ["t1"]
+    assert desk.take() == []
+
+
+@pytest.mark.parametrize("end", ["unsubscribe", "session_lost"])
+def test_without_subscribers_nothing_is_read(desk, publisher, end):
+    publisher.subscribe(wanted(follow=True), [with_container("t1")])
+    desk.drain()
+    (command,) = desk.commands
+    publisher.unsubscribe(7) if end == "unsubscribe" else publisher.session_lost()
+    desk.drain()
+    assert [cancelled.task for cancelled in desk.cancelled] == ["t1"]
+    assert not publisher.follows
+    publisher.on_result(command)
+    publisher.on_printed(ContainerPrinted("c-t1", "t1", 7, HELLO))
+    desk.drain()
+    assert desk.take() == []

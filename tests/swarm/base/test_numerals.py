@@ -1,0 +1,18 @@
+"""Numbers in texts are read up to a limit, however long the text is."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.swarm.base.numerals import whole_number
+
+
+@pytest.mark.parametrize(
+    ("text", "number"),
+    [
+        *(("0", 0), ("007", 7), ("24", 24), ("25", None), ("100", None), ("0" * 5_000 + "24", 24)),
+        *(("9" * 5_000, None), ("", None), ("-1", None), ("+1", None), ("1.0", None), ("٣", None)),
+    ],
+)
+def test_digits_within_the_limit_are_a_number(text, number):
+    assert whole_number(text, 24) == number

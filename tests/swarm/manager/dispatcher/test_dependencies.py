@@ -1,0 +1,152 @@
+"""A node gets a secret with the first task that needs it, and loses it after the last one."""
+
+from __future__ import annotations
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.manager.dispatcher.sessions import AssignmentStream
+from simswarm.swarm.model.objects import Config, Secret, TaskState
+from simswarm.swarm.model.secrets_configs import Reference, SecretOrConfigSpec
+from simswarm.swarm.store.tables import Tables
+from simswarm.swarm.wire.dispatcher import (
+    Assignments,
+    AssignSecretOrConfig,
+    AssignTask,
+    ReleaseSecretOrConfig,
+    RemoveTask,
+)
+from tests.swarm.manager.dispatcher.bench import Bench, a_node, a_task
+
+SECRETS = {id: Secret(id, SecretOrConfigSpec(f"n{id}", b"x")) for id in ("s1", "s2", "s3")}
+
+
+def a_user(id, state, *secrets, configs=()):
+    task = a_task(id, "w1", state)
+    container = replace(
+        task.spec.container,
+        secrets=tuple(Reference(one, f"n{one}", one) for one in secrets),
+        configs=tuple(Reference(one, f"n{one}", one) for one in configs),
+    )
+    return replace(task, spec=replace(task.spec, container=container))
+
+
+def a_stream(*more):
+    tables = Tables()
+    for item in (*SECRETS.values(), *more):
+        tables.table(type(item)).put(item)
+    return AssignmentStream("s", tables, "id-w1")
+
+
+def test_dis09_secrets_and_configs_come_before_the_task_that_needs_them():
+    config = Config("c1", SecretOrConfigSpec("nc1", b"y"))
+    stream = a_stream(config)
+    task = a_user("t1", TaskState.ASSIGNED, "s1", configs=("c1",))
+    assert stream.put(task)
+    assert stream.message().changes == (
+        AssignSecretOrConfig(SECRETS["s1"]),
+        AssignSecretOrConfig(config),
+        AssignTask(task),
+    )
+
+
+def test_a_secret_that_is_not_there_is_left_out():
+    stream = a_stream()
+    task = a_user("t1", TaskState.ASSIGNED, "nosuch")
+    stream.put(task)
+    assert stream.message().changes == (AssignTask(task),)
+
+
+def test_dis11_the_last_user_that_ends_takes_the_secret_along():
+    stream = a_stream()
+    stream.put(a_user("t1", TaskState.RUNNING, "s1"))
+    stream.put(a_user("t2", TaskState.RUNNING, "s1"))
+    stream.message()
+    assert not stream.put(a_user("t1", TaskState.FAILED, "s1"))
+    assert stream.put(a_user("t2", TaskState.FAILED, "s1"))
+    assert stream.message().changes == (ReleaseSecretOrConfig("secret", "s1"),)
+
+
+def test_dis10_a_further_task_brings_only_what_was_not_sent_before():
+    stream = a_stream()
+    stream.put(a_user("t1", TaskState.ASSIGNED, "s1"))
+    stream.message()
+    second = a_user("t2", TaskState.ASSIGNED, "s1", "s2")
+    stream.put(second)
+    assert stream.message().changes == (AssignSecretOrConfig(SECRETS["s2"]), AssignTask(second))
+
+
+def test_dis11_a_secret_that_is_changed_or_deleted_is_not_sent_again():
+    secret = SECRETS["s1"]
+    bench = Bench(a_node("w1"), secret, a_user("t1", TaskState.RUNNING, "s1"))
+    session = bench.register("w1")
+    bench.open_assignments("w1", session)
+    bench.take()
+    bench.put(replace(secret, spec=replace(secret.spec, labels=(("a", "b"),))))
+    bench.store.update(Gone("s1"))
+    bench.drain()
+    bench.run(SECOND)
+    assert bench.take(Assignments) == []
+
+
+class Gone(Value, frozen=True):
+    """A write that deletes a secret."""
+
+    id: str
+
+    @property
+    def name(self) -> str:
+        return "test.gone"
+
+    def __call__(self, tx) -> None:
+        tx.delete(Secret, self.id)
+
+
+def test_dis09_what_has_ended_already_brings_nothing():
+    stream = a_stream()
+    task = a_user("t1", TaskState.FAILED, "s1")
+    stream.put(task)
+    assert stream.message().changes == (AssignTask(task),)
+
+
+STATES = [state for state in TaskState if state >= TaskState.ASSIGNED]
+
+
+@given(
+    st.lists(
+        st.tuples(
+            st.sampled_from(["t1", "t2", "t3"]),
+            st.sampled_from([*STATES, None]),
+            st.booleans(),
+        ),
+        max_size=40,
+    )
+)
+def test_after_every_message_a_node_holds_what_its_live_tasks_need(steps):
+    """Model: what a node has after all messages, against the tasks that it was sent."""
+    wants = {"t1": ("s1", "s2"), "t2": ("s2",), "t3": ("s3", "s1")}
+    stream = a_stream()
+    store: dict[str, TaskState] = {}
+    held: dict[str, Secret] = {}
+    stream.message()
+    for id, state, send in steps:
+        if state is None:
+            if store.pop(id, None) is not None:
+                stream.remove(id)
+        elif store.get(id, TaskState.NEW) <= state:
+            store[id] = state
+            stream.put(a_user(id, state, *wants[id]))
+        if not send:
+            continue
+        for change in stream.message().changes:
+            match change:
+                case AssignSecretOrConfig(item):
+                    held[item.id] = item
+                case ReleaseSecretOrConfig(_, gone):
+                    held.pop(gone, None)
+                case AssignTask() | RemoveTask():
+                    pass
+        live = [one for one, its in store.items() if its <= TaskState.RUNNING]
+        assert sorted(held) == sorted({secret for one in live for secret in wants[one]})

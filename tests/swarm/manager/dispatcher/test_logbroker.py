@@ -1,0 +1,201 @@
+"""The log broker: who is asked for logs, what reaches the client, and how it ends.
+
+A client of this manager is `CallerRef(1)`, one that reads through m2 is `CallerRef(1, "m2")`.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.swarm.base.engine import LogLine
+from simswarm.swarm.base.errors import InvalidSpec, NotLeader
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.manager.routing import CallerRef
+from simswarm.swarm.model.objects import TaskState
+from simswarm.swarm.wire.control import CallFailed, Result
+from simswarm.swarm.wire.dispatcher import OpenSession
+from simswarm.swarm.wire.logs import (
+    LogLines,
+    LogOptions,
+    LogSelector,
+    LogsEnded,
+    PublishLogs,
+    SubscribeLogs,
+    Subscription,
+    Unsubscribe,
+)
+from tests.swarm.manager.dispatcher.bench import Bench, a_node, a_task, describe
+
+WEB = LogSelector(services=("svc",))
+FOLLOW = LogOptions(follow=True)
+READER = CallerRef(1)
+HELLO = (LogLine(5, "hello"),)
+
+
+class Swarm(Bench):
+    """A dispatcher whose nodes w1, w2 and w3 have sessions, and a client that reads."""
+
+    def __init__(self, *tasks) -> None:
+        super().__init__(*[a_node(name) for name in ("w1", "w2", "w3")], *tasks)
+        self.sessions = {name: self.register(name) for name in ("w1", "w2", "w3")}
+        self.read: list[Result] = []
+        self.end: Result | None = None
+        self.take()
+
+    def answer(self, ticket: CallerRef, result: Result) -> None:
+        assert self.end is None, "an answer after the last"
+        self.end = result
+
+    def send_part(self, ticket: CallerRef, part: Result) -> None:
+        assert self.end is None, "a part after the last"
+        self.read.append(part)
+
+    def subscribe(
+        self,
+        selector: LogSelector = WEB,
+        options: LogOptions = LogOptions(),  # noqa: B008  a frozen value
+        ticket: CallerRef = READER,
+    ) -> dict[str, Subscription]:
+        """Ask for logs; who is asked for them then, and what."""
+        self.dispatcher.logs.subscribe(ticket, SubscribeLogs(selector, options), self)
+        return self.asked()
+
+    def asked(self) -> dict[str, Subscription]:
+        """Return the subscriptions sent since the last call, by node."""
+        self.drain()
+        sent, self.sent = self.sent, []
+        return {to: message for to, message in sent if isinstance(message, Subscription)}
+
+    def publish(self, name: str, subscription: int, task: str = "", lines=()) -> None:
+        """A node says something in its session."""
+        session = self.sessions[name]
+        self.receive(name, PublishLogs(f"id-{name}", session, subscription, task, lines))
+
+
+def running(id: str, node: str):
+    return a_task(id, node, TaskState.RUNNING)
+
+
+def test_agt11_only_nodes_with_tasks_of_the_service_are_asked_for_logs():
+    swarm = Swarm(running("t1", "w1"), running("t2", "w2"), running("t3", "w2"))
+    asked = swarm.subscribe(options=LogOptions(tail=3, since=7))
+    assert list(asked) == ["w1", "w2"]
+    assert asked["w2"].selector == WEB
+    assert asked["w2"].options == LogOptions(tail=3, since=7)
+    assert swarm.read == [LogLines()], "the subscription stands"
+
+
+def test_agt11_logs_end_when_every_node_has_said_all():
+    swarm = Swarm(running("t1", "w1"), running("t2", "w2"))
+    id = swarm.subscribe()["w1"].id
+    swarm.publish("w1", id, "t1", HELLO)
+    swarm.publish("w1", id)
+    assert swarm.end is None
+    swarm.publish("w2", id, "t2", HELLO)
+    swarm.publish("w2", id)
+    assert swarm.end == LogsEnded()
+    assert swarm.read[1:] == [
+        LogLines("id-w1", "svc", "t1", 1, HELLO),
+        LogLines("id-w2", "svc", "t2", 1, HELLO),
+    ]
+
+
+def test_logs_of_nothing_end_at_once():
+    swarm = Swarm(a_task("t1", "w1", TaskState.STARTING))
+    assert swarm.subscribe() == {}
+    assert swarm.end == LogsEnded()
+
+
+def test_agt11_a_task_without_a_node_is_named_at_the_end():
+    swarm = Swarm(a_task("t1", "", TaskState.PENDING))
+    swarm.subscribe(LogSelector(tasks=("t1",)))
+    assert isinstance(swarm.end, CallFailed)
+    assert swarm.end.message == (
+        "warning: incomplete log stream. some logs could not be retrieved for the following "
+        "reasons: task t1 has not been scheduled"
+    )
+
+
+def test_agt11_nodes_that_are_away_or_go_are_named_at_the_end():
+    swarm = Swarm(a_node("w4"), running("t1", "w1"), running("t2", "w4"))
+    id = swarm.subscribe()["w1"].id
+    swarm.publish("w1", id, "t1", HELLO)
+    swarm.dispatcher.peer_lost("w1")
+    assert isinstance(swarm.end, CallFailed)
+    assert swarm.end.message.endswith(
+        "reasons: node id-w4 is not available, node id-w1 disconnected unexpectedly"
+    )
+
+
+def test_agt11_whoever_gets_a_followed_task_later_is_asked_then():
+    swarm = Swarm(running("t1", "w1"), a_task("t2", "", TaskState.PENDING))
+    id = swarm.subscribe(options=FOLLOW)["w1"].id
+    swarm.put(a_task("t2", "w2"))
+    assert swarm.asked()["w2"].id == id
+    swarm.put(a_task("t3", "w2"))
+    assert swarm.asked() == {}, "asked once for all its tasks"
+    swarm.publish("w1", id)
+    assert swarm.end is None, "following never ends by itself"
+
+
+def test_agt11_nobody_is_asked_for_logs_that_nobody_reads():
+    swarm = Swarm(running("t1", "w1"))
+    swarm.subscribe(options=FOLLOW)
+    assert len(swarm.store.watchers) == 2
+    swarm.dispatcher.logs.forget(READER)
+    swarm.drain()
+    assert swarm.take(Unsubscribe, "w1") != []
+    assert len(swarm.store.watchers) == 1
+    swarm.put(running("t2", "w2"))
+    assert swarm.asked() == {}
+
+
+def test_who_comes_back_is_asked_for_what_it_has_printed_since():
+    swarm = Swarm(running("t1", "w1"))
+    id = swarm.subscribe(options=LogOptions(follow=True, tail=10))["w1"].id
+    swarm.publish("w1", id, "t1", HELLO)
+    swarm.dispatcher.peer_lost("w1")
+    swarm.run(SECOND)
+    swarm.receive("w1", OpenSession("id-w1", "", describe("w1")))
+    swarm.run(SECOND)
+    again = swarm.asked()["w1"]
+    assert again.options == LogOptions(follow=True, tail=None, since=HELLO[-1].at + 1)
+
+
+def test_a_node_says_nothing_in_the_name_of_another():
+    swarm = Swarm(running("t1", "w1"), running("t2", "w2"))
+    id = swarm.subscribe()["w1"].id
+    swarm.publish("w1", id, "t2", HELLO)
+    swarm.publish("w3", id, "t1", HELLO)
+    swarm.publish("w3", id)
+    assert swarm.read == [LogLines()]
+    assert swarm.end is None
+
+
+@pytest.mark.parametrize("at", [-1, 2**64 - 1])
+def test_lines_of_impossible_moments_go_nowhere(at):
+    swarm = Swarm(running("t1", "w1"))
+    id = swarm.subscribe(options=FOLLOW)["w1"].id
+    swarm.publish("w1", id, "t1", (LogLine(at, "hello"),))
+    assert swarm.read == [LogLines()]
+
+
+def test_logs_end_with_the_leadership():
+    swarm = Swarm(running("t1", "w1"))
+    swarm.subscribe(options=FOLLOW)
+    swarm.lose_leadership(NotLeader("lost"))
+    assert swarm.end == CallFailed("canceled", "context canceled")
+
+
+def test_who_reads_through_a_manager_that_is_gone_is_forgotten():
+    swarm = Swarm(running("t1", "w1"))
+    swarm.subscribe(options=FOLLOW, ticket=CallerRef(1, "m2"))
+    swarm.dispatcher.peer_lost("m2")
+    swarm.drain()
+    assert swarm.take(Unsubscribe, "w1") != []
+    assert swarm.end is None, "nobody is there to be told"
+
+
+def test_logs_of_nobody_are_refused():
+    with pytest.raises(InvalidSpec, match="log selector must not be empty"):
+        Swarm().subscribe(LogSelector())

@@ -1,0 +1,90 @@
+"""Cluster volumes that nodes are sent, and let go of."""
+
+from __future__ import annotations
+
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.networks import Driver
+from simswarm.swarm.model.objects import Secret, Volume
+from simswarm.swarm.model.secrets_configs import SecretOrConfigSpec
+from simswarm.swarm.model.volumes import (
+    AccessMode,
+    Publication,
+    PublishState,
+    VolumeInfo,
+    VolumeSecret,
+    VolumeSpec,
+)
+from simswarm.swarm.wire.dispatcher import (
+    Assignments,
+    AssignSecretOrConfig,
+    AssignVolume,
+    ReleaseSecretOrConfig,
+    ReleaseVolume,
+    VolumesReleased,
+)
+from tests.swarm.manager.dispatcher.bench import Bench, a_node
+
+PENDING, PUBLISHED, TO_RELEASE, RELEASED = PublishState
+SECRET = Secret("s1", SecretOrConfigSpec("key", b"x"))
+HERE, GOING = (kind("v1", "ebs", "data") for kind in (AssignVolume, ReleaseVolume))
+
+
+def volume(state: PublishState, node: str = "w1", *secrets: str) -> Volume:
+    own = tuple(VolumeSecret(f"k{id}", id) for id in secrets)
+    spec = VolumeSpec("data", Driver("ebs"), access=AccessMode("mount"), secrets=own)
+    publications = (Publication(f"id-{node}", state),)
+    return Volume("v1", spec, info=VolumeInfo("data"), publications=publications)
+
+
+def opened(*items) -> tuple[Bench, str]:
+    bench = Bench(a_node("w1"), SECRET, *items)
+    session = bench.register("w1")
+    bench.open_assignments("w1", session)
+    return bench, session
+
+
+def changes(bench: Bench) -> list:
+    bench.run(SECOND)
+    return [change for message in bench.take(Assignments) for change in message.changes]
+
+
+def test_dis15_a_volume_is_sent_once_it_is_published_there():
+    bench, _ = opened(volume(PENDING))
+    assert changes(bench) == []
+    bench.put(volume(PUBLISHED, "w2"))
+    assert changes(bench) == []
+    bench.put(volume(PUBLISHED))
+    assert changes(bench) == [HERE]
+    bench.put(replace(volume(PUBLISHED), pending_delete=True))
+    assert changes(bench) == [], "nothing changes for the node"
+    bench.put(volume(TO_RELEASE))
+    assert changes(bench) == [GOING]
+
+
+def test_dis15_a_node_that_comes_back_is_told_of_its_volumes_again():
+    assert changes(opened(volume(PUBLISHED))[0]) == [HERE]
+    assert changes(opened(volume(TO_RELEASE))[0]) == [GOING]
+    assert changes(opened(volume(RELEASED))[0]) == []
+
+
+def test_dis16_a_volumes_secrets_travel_with_it():
+    bench, _ = opened(volume(PUBLISHED, "w1", "s1"))
+    (secret, sent) = changes(bench)
+    assert isinstance(secret, AssignSecretOrConfig)
+    assert (secret.item.id, sent) == ("s1", HERE)
+    bench.put(volume(TO_RELEASE, "w1", "s1"))
+    assert changes(bench) == [GOING], "its plugin may need them until it is let go"
+    bench.put(volume(RELEASED, "w1", "s1"))
+    assert changes(bench) == [ReleaseSecretOrConfig("secret", "s1")]
+
+
+def test_a_node_that_has_let_go_is_believed_once():
+    bench, session = opened(volume(TO_RELEASE))
+    for state, after in ((TO_RELEASE, RELEASED), (PENDING, PENDING)):
+        bench.put(volume(state))
+        bench.receive("w1", VolumesReleased("id-w1", session, ("v1", "gone")))
+        bench.run(SECOND)
+        stored = bench.store.get(Volume, "v1")
+        assert stored is not None
+        assert stored.publications == (Publication("id-w1", after),)

@@ -1,0 +1,167 @@
+"""Agents' messages reach the leader through any manager, and its answers come back."""
+
+from __future__ import annotations
+
+from simswarm.swarm.base.effects import Channel, Outbox
+from simswarm.swarm.base.time import Now
+from simswarm.swarm.manager.forwarding import AGENT_LOST_TEXT, LEADER_LOST_TEXT, NO_LEADER_TEXT
+from simswarm.swarm.manager.routing import Route, send_to_agent
+from simswarm.swarm.model.objects import NodeDescription
+from simswarm.swarm.wire import codec
+from simswarm.swarm.wire.ca import CertificateRefused, GetRoot, RootCertificate
+from simswarm.swarm.wire.dispatcher import Heartbeat, HeartbeatReply, OpenSession, SessionRefused
+from simswarm.swarm.wire.forward import FromLeader, NotLeading, ToLeader
+from tests.swarm.manager.trio import Trio, identity
+
+OPEN = OpenSession("id-w1", "", NodeDescription("w1"))
+BEAT = Heartbeat("id-w1", "session-1")
+ASK = GetRoot()
+
+
+def to_agent(trio: Trio, agent: str = "w1") -> list:
+    return [
+        (name, codec.decode(send.frame), send.channel)
+        for name, send in trio.sent
+        if send.target == agent
+    ]
+
+
+def test_the_leader_takes_an_agents_message_directly():
+    trio = Trio()
+    trio.message("w1", "m1", OPEN)
+    assert trio["m1"].loops[-1].received == [(Route("w1"), OPEN)]
+
+
+def test_a_follower_passes_it_on_with_its_origin():
+    trio = Trio()
+    trio.message("w1", "m2", OPEN)
+    trio.message("w1", "m2", BEAT)
+    assert trio["m1"].loops[-1].received == [(Route("w1", "m2"), OPEN), (Route("w1", "m2"), BEAT)]
+
+
+def test_heartbeats_keep_their_own_stream_both_ways():
+    trio = Trio()
+    trio.message("w1", "m2", BEAT)
+    relayed = [send for name, send in trio.sent if isinstance(codec.decode(send.frame), ToLeader)]
+    assert [send.channel for send in relayed] == [Channel.HEARTBEAT]
+    out = Outbox(codec.encode, Now(0, 0))
+    send_to_agent(out, Route("w1", "m2"), HeartbeatReply("session-1", 5), Channel.HEARTBEAT)
+    (reply,) = out.drain()
+    assert reply.channel is Channel.HEARTBEAT
+    trio.message("m1", "m2", codec.decode(reply.frame))
+    assert to_agent(trio) == [("m2", HeartbeatReply("session-1", 5), Channel.HEARTBEAT)]
+
+
+def test_an_answer_comes_back_unopened():
+    trio = Trio()
+    frame = codec.encode(SessionRefused("s", "aborted", "dispatcher is stopped"))
+    trio.message("m1", "m2", FromLeader("w1", frame))
+    assert [(name, send.frame) for name, send in trio.sent if send.target == "w1"] == [
+        ("m2", frame)
+    ]
+
+
+def test_a_session_without_a_leader_is_refused():
+    trio = Trio(campaign=False)
+    trio.message("w1", "m2", BEAT)
+    trio.message("w2", "m2", ASK)
+    assert to_agent(trio) == [
+        ("m2", SessionRefused("session-1", "unavailable", NO_LEADER_TEXT), Channel.CONTROL)
+    ]
+    assert to_agent(trio, "w2") == [
+        ("m2", CertificateRefused("unavailable", NO_LEADER_TEXT), Channel.CONTROL)
+    ]
+
+
+def test_when_the_leader_is_lost_its_agents_are_told_once():
+    trio = Trio()
+    trio.message("w1", "m2", OPEN)
+    trio.message("w1", "m2", BEAT)
+    trio.message("w2", "m2", ASK)
+    trio.message("m1", "m2", FromLeader("w2", codec.encode(RootCertificate(b""))))
+    trio.message("w3", "m3", Heartbeat("id-w3", "session-3"))
+    trio.crash("m1")
+    trio.settle()
+    assert to_agent(trio) == [
+        ("m2", SessionRefused("session-1", "unavailable", LEADER_LOST_TEXT), Channel.CONTROL)
+    ]
+    assert to_agent(trio, "w3") == [
+        ("m3", SessionRefused("session-3", "unavailable", LEADER_LOST_TEXT), Channel.CONTROL)
+    ]
+    # w2 has its answer already
+    assert [type(message) for _, message, _ in to_agent(trio, "w2")] == [RootCertificate]
+
+
+def test_when_the_leader_is_lost_before_it_answered_a_joiner_it_is_told():
+    trio = Trio()
+    trio.message("w2", "m2", ASK)
+    trio.crash("m1")
+    assert [message for _, message, _ in to_agent(trio, "w2")] == [
+        CertificateRefused("unavailable", LEADER_LOST_TEXT)
+    ]
+
+
+def test_an_agent_that_has_moved_on_is_not_disturbed_by_another_managers_loss():
+    trio = Trio()
+    trio.message("w1", "m2", BEAT)
+    trio.step("m2", lambda m: m.peer_lost("m3", Channel.CONTROL))
+    assert to_agent(trio) == []
+
+
+def test_a_manager_that_does_not_lead_says_so_and_the_agent_is_told():
+    trio = Trio()
+    trio.message("w1", "m2", BEAT)
+    trio.message("m1", "m2", NotLeading(origin="w1"))
+    trio.message("m1", "m2", NotLeading(origin="w1"))
+    assert [message for _, message, _ in to_agent(trio)] == [
+        SessionRefused("session-1", "unavailable", NO_LEADER_TEXT)
+    ]
+
+
+def test_a_follower_answers_what_was_passed_to_it_with_not_leading():
+    trio = Trio()
+    beat = ToLeader("w1", identity("w1"), codec.encode(BEAT))
+    trio.sent.clear()
+    trio.message("m3", "m2", beat)
+    assert [(s.target, codec.decode(s.frame)) for name, s in trio.sent if name == "m2"] == [
+        ("m3", NotLeading(origin="w1"))
+    ]
+
+
+def test_relays_are_taken_from_managers_only():
+    trio = Trio()
+    trio.message("w9", "m1", ToLeader("w1", identity("w1"), codec.encode(BEAT)))
+    assert trio["m1"].loops[-1].received == []
+    trio.message("w9", "m2", FromLeader("w1", codec.encode(BEAT)))
+    assert to_agent(trio) == []
+
+
+def test_nonsense_inside_a_relay_is_dropped():
+    trio = Trio()
+    trio.message("m2", "m1", ToLeader("w1", identity("w1"), b"\x01\x01\xff"))
+    trio.message("m2", "m1", ToLeader("w1", identity("w1"), codec.encode(NotLeading())))
+    assert trio["m1"].loops[-1].received == []
+
+
+def test_messages_for_the_agent_half_are_left_to_it():
+    trio = Trio()
+    message = HeartbeatReply("s", 5)
+    frame = codec.encode(message)
+    taken = []
+    trio.step("m1", lambda m: taken.append(m.deliver("m2", identity("m2"), message, frame)))
+    assert taken == [False]
+
+
+def test_an_agent_to_whom_the_stream_broke_must_open_its_session_anew():
+    trio = Trio()
+    trio.message("w1", "m2", OPEN)
+    trio.message("w1", "m2", BEAT)
+    trio.step("m2", lambda m: m.peer_lost("w1", Channel.CONTROL))
+    assert to_agent(trio) == []  # there is no way to tell it
+    for _ in range(2):  # a refusal may be lost as well
+        trio.message("w1", "m2", BEAT)
+    refusal = SessionRefused("session-1", "unavailable", AGENT_LOST_TEXT)
+    assert to_agent(trio) == [("m2", refusal, Channel.CONTROL)] * 2
+    trio.message("w1", "m2", OPEN)
+    trio.message("w1", "m2", BEAT)
+    assert [message for _, message in trio["m1"].loops[-1].received] == [OPEN, BEAT, OPEN, BEAT]

@@ -1,0 +1,35 @@
+"""Rules that changed between versions."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from simswarm.runner.results.result import NOT_MODELLED
+from simswarm.swarm.model.versions import SINCE, Rules, rules_of, version
+
+CARD = Path(__file__).resolve().parents[3] / "docs" / "model-card.md"
+
+
+def test_rules_follow_the_version_of_the_engine() -> None:
+    assert rules_of("20.10") == rules_of("20.10.24") == Rules()
+    assert rules_of("23.0.1") == Rules(cluster_volumes=True)
+    assert rules_of("23").remove_tasks_of_removed_jobs, "23 is the newest 23"
+    assert not rules_of("25.0.3").accept_larger_counts
+    assert rules_of("25.0.4").accept_larger_counts
+    assert all(getattr(rules_of("29.8.0"), rule) for rule in SINCE)
+
+
+@pytest.mark.parametrize("text", ["", "newest", "20..10", "1.2.3.4"])
+def test_what_is_no_version_is_none(text: str) -> None:
+    assert version(text) is None
+
+
+def test_the_model_card_has_what_results_say_is_not_modelled() -> None:
+    card = " ".join(CARD.read_text().split())
+    assert [one for one in NOT_MODELLED if f"- {one}" not in card] == []
+
+
+def test_the_model_card_tells_of_every_change() -> None:
+    versions = re.findall(r"^\| ([0-9.]+) \| .+ \| .+ \|$", CARD.read_text(), re.MULTILINE)
+    assert versions == [".".join(map(str, since)) for since in SINCE.values()]

@@ -1,0 +1,290 @@
+"""A swarm gets a new root while it runs; its keys and tokens change; managers lock."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import HOUR, SECOND
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.manager.ca.rotation import SUBSYSTEMS
+from simswarm.swarm.model.objects import Issuance, Node, NodeState
+from simswarm.swarm.node.refusals import (
+    IN_A_SWARM_TEXT,
+    LOCKED_LEAVES_TEXT,
+    LOCKED_TEXT,
+    NO_SWARM_TEXT,
+    NOT_A_MANAGER_TEXT,
+    NOT_IN_A_SWARM_TEXT,
+)
+from simswarm.swarm.pki.certificates import create_root
+from simswarm.swarm.pki.datakeys import human_key
+from simswarm.swarm.pki.keys import key_pem
+from simswarm.swarm.pki.verify import verify
+from simswarm.swarm.wire.control import (
+    CallFailed,
+    ForceNewCluster,
+    GetCluster,
+    GetUnlockKey,
+    Info,
+    InitSwarm,
+    LeaveSwarm,
+    Left,
+    ListNodes,
+    NodeList,
+    Rotate,
+    Unlocked,
+    UnlockSwarm,
+    UpdateCluster,
+)
+from simswarm.worlds.sim.machine.clock import WALL_EPOCH
+from tests.swarm.node.test_enrolment import add, cluster, founded, own, run
+
+
+def ask(world, request, name="m1"):
+    answers: list = []
+    world.call(name, request, answers.append, 20 * SECOND)
+    run(world, 1 * SECOND)
+    return answers[0]
+
+
+def update(world, *rotate, **spec):
+    found = ask(world, GetCluster()).cluster
+    request = UpdateCluster(found.id, found.meta.version, replace(found.spec, **spec), rotate)
+    return ask(world, request)
+
+
+def ready(world) -> set[str]:
+    nodes = world.host("m1").node.manager.store.find(Node)
+    return {node.name for node in nodes if node.status.state is NodeState.READY}
+
+
+def swarm(workers: int = 2):
+    world = founded()
+    for number in range(workers):
+        add(world, f"w{number}")
+    run(world, 2 * SECOND)
+    return world
+
+
+def test_agt13_crt19_crt33_crt34_every_node_moves_to_the_new_root_and_none_is_cut_off():
+    world = swarm()
+    before = cluster(world).root_ca
+    update(world, force_rotation=1)
+    assert cluster(world).root_ca.rotation is not None
+    for _ in range(20):
+        run(world, 1 * SECOND)
+        assert ready(world) == {"m1", "w0", "w1"}
+    after = cluster(world).root_ca
+    assert after.rotation is None
+    assert after.certificate != before.certificate
+    assert {after.worker_token, after.manager_token}.isdisjoint(
+        {before.worker_token, before.manager_token}
+    )
+    for name in ("m1", "w0", "w1"):
+        credentials = own(world, name)
+        assert credentials.trust == after.certificate
+        assert verify(credentials.chain, after.certificate, world.now + WALL_EPOCH)
+    add(world, "w9")
+    run(world, 2 * SECOND)
+    assert "w9" in ready(world)
+
+
+def test_a_node_that_is_away_holds_the_end_up_until_it_has_moved():
+    world = swarm()
+    world.partition([["w0"], ["m1", "w1"]])
+    update(world, force_rotation=1)
+    run(world, 60 * SECOND)
+    assert cluster(world).root_ca.rotation is not None
+    add(world, "w9")
+    run(world, 2 * SECOND)
+    assert "w9" in ready(world), "joining goes on meanwhile"
+    world.heal()
+    run(world, 60 * SECOND)
+    assert cluster(world).root_ca.rotation is None
+    assert ready(world) == {"m1", "w0", "w1", "w9"}
+
+
+def test_api17_an_operators_own_root_is_taken_if_it_can_be_one():
+    world = swarm(1)
+    mine = create_root(Entropy(9), WALL_EPOCH)
+    wrong = update(world, signing_certificate=mine.certificate, signing_key=b"")
+    assert isinstance(wrong, CallFailed)
+    update(world, signing_certificate=mine.certificate, signing_key=key_pem(mine.key))
+    run(world, 30 * SECOND)
+    assert cluster(world).root_ca.certificate == mine.certificate
+    spec = ask(world, GetCluster()).cluster.spec
+    assert (spec.signing_certificate, spec.signing_key) == (b"", b"")
+    assert not isinstance(update(world, task_history_limit=3), CallFailed)
+    assert cluster(world).root_ca.rotation is None
+
+
+def test_api16_tokens_rotate_one_by_one_and_keep_the_root():
+    world = founded()
+    before = ask(world, GetCluster()).cluster.root_ca
+    after = update(world, Rotate.WORKER_TOKEN).cluster.root_ca
+    assert after.worker_token != before.worker_token
+    assert after.worker_token[:-25] == before.worker_token[:-25]
+    assert after.manager_token == before.manager_token
+    assert (before.key, after.key) == (b"", b""), "nobody is told the root's key"
+
+
+def test_too_short_a_life_of_certificates_is_refused():
+    answer = update(founded(), certificate_lifetime=HOUR - 1)
+    assert answer == CallFailed("invalid argument", "minimum certificate expiry time is: 1h0m0s")
+
+
+# ── locked managers ──────────────────────────────────────────────────────────────────────────────
+
+
+@pytest.mark.parametrize("from_the_start", [True, False])
+def test_crt32_a_manager_that_restarts_is_locked_until_it_gets_its_key(from_the_start):
+    world = founded(autolock=from_the_start)
+    if not from_the_start:
+        assert ask(world, GetUnlockKey()).key == ""
+        assert not isinstance(update(world, autolock=True), CallFailed)
+    run(world, 2 * SECOND)
+    key = ask(world, GetUnlockKey()).key
+    assert key.startswith("SWMKEY-1-")
+    world.crash("m1")
+    world.boot("m1")
+    run(world, 2 * SECOND)
+    assert ask(world, ListNodes()) == CallFailed("unavailable", LOCKED_TEXT)
+    wrong = ask(world, UnlockSwarm(human_key(bytes(32))))
+    assert wrong.message == "swarm could not be unlocked: invalid key provided"
+    assert ask(world, UnlockSwarm("garbage")).message == "invalid key string"
+    assert ask(world, UnlockSwarm(key)) == Unlocked()
+    run(world, 20 * SECOND)
+    assert isinstance(ask(world, ListNodes()), NodeList)
+    assert ask(world, UnlockSwarm(key)).message == "swarm is not locked"
+
+
+def test_a_locked_manager_can_only_be_unlocked_or_leave_by_force():
+    world = founded(autolock=True)
+    world.crash("m1")
+    world.boot("m1")
+    assert ask(world, InitSwarm()) == CallFailed("unavailable", IN_A_SWARM_TEXT)
+    assert ask(world, ForceNewCluster()) == CallFailed("unavailable", NOT_A_MANAGER_TEXT)
+    assert ask(world, LeaveSwarm(force=False)) == CallFailed("unavailable", LOCKED_LEAVES_TEXT)
+    assert ask(world, LeaveSwarm(force=True)) == Left()
+    assert ask(world, ListNodes()) == CallFailed("unavailable", NO_SWARM_TEXT)
+    assert isinstance(ask(world, InitSwarm()), Info)
+
+
+def test_a_manager_with_a_locked_disk_does_not_go_on_alone_and_is_locked_after_a_restart():
+    world = founded(autolock=True)
+    key = ask(world, GetUnlockKey()).key
+    for _ in range(2):
+        assert ask(world, ForceNewCluster()) == CallFailed("unavailable", LOCKED_TEXT)
+        assert ask(world, ListNodes()) == CallFailed("unavailable", NO_SWARM_TEXT)
+        assert ask(world, LeaveSwarm(force=True)) == CallFailed("unavailable", NOT_IN_A_SWARM_TEXT)
+    world.crash("m1")
+    world.boot("m1")
+    assert ask(world, ListNodes()) == CallFailed("unavailable", LOCKED_TEXT)
+    assert ask(world, UnlockSwarm(key)) == Unlocked()
+    run(world, 20 * SECOND)
+    assert isinstance(ask(world, ListNodes()), NodeList)
+
+
+def test_what_a_manager_left_locked_is_deleted_by_the_next_attempt_to_begin_a_swarm():
+    world = founded(autolock=True)
+    before = own(world, "m1")
+    ask(world, ForceNewCluster())
+    assert ask(world, InitSwarm()) == CallFailed("unavailable", LOCKED_TEXT)
+    assert isinstance(ask(world, InitSwarm()), Info)
+    assert own(world, "m1").cluster_id != before.cluster_id
+
+
+def test_api16_a_rotated_unlock_key_replaces_the_old_one():
+    world = founded(autolock=True)
+    old = ask(world, GetUnlockKey()).key
+    update(world, Rotate.UNLOCK_KEY)
+    new = ask(world, GetUnlockKey()).key
+    assert new != old
+    world.crash("m1")
+    world.boot("m1")
+    assert isinstance(ask(world, UnlockSwarm(old)), CallFailed)
+    assert ask(world, UnlockSwarm(new)) == Unlocked()
+
+
+def test_mgr23_a_manager_that_gets_locked_gets_another_key_for_its_certificate():
+    world = founded()
+    before = own(world, "m1")
+    update(world, autolock=True)
+    run(world, 5 * SECOND)
+    after = own(world, "m1")
+    assert after.node_id == before.node_id
+    assert after.key != before.key, "the old one was on the disk in clear"
+    disk = world.host("m1").disk.load()
+    assert not [file for file in disk if before.key in disk[file] or after.key in disk[file]]
+
+
+def test_what_is_unlocked_for_good_needs_no_key():
+    world = founded(autolock=True)
+    update(world, autolock=False)
+    run(world, 1 * SECOND)
+    world.crash("m1")
+    world.boot("m1")
+    run(world, 20 * SECOND)
+    assert isinstance(ask(world, ListNodes()), NodeList)
+
+
+# ── keys of the network ──────────────────────────────────────────────────────────────────────────
+
+
+@pytest.mark.slow
+def test_mgr25_network_keys_change_every_twelve_hours():
+    world = swarm(1)
+    first = cluster(world).network_keys
+    assert [key.subsystem for key in first] == [one for one in SUBSYSTEMS for _ in range(3)]
+    times = [key.lamport for key in first]
+    assert times == list(range(times[0], times[0] + 6))
+    run(world, 12 * HOUR)
+    second = cluster(world).network_keys
+    assert (second[:2], second[3:5]) == (first[1:3], first[4:6])
+    assert {second[2].lamport, second[5].lamport} == {times[-1] + 1, times[-1] + 2}
+    assert ask(world, GetCluster()).cluster.network_keys == ()
+
+
+def test_api19_no_answer_shows_the_clusters_keys():
+    world = founded()
+    stored = cluster(world)
+    assert stored.root_ca.key
+    answer = ask(world, GetCluster()).cluster
+    assert answer.root_ca.key == answer.unlock_key == b""
+    assert answer.network_keys == ()
+    assert answer.root_ca.worker_token == stored.root_ca.worker_token
+
+
+def test_crt36_of_two_new_roots_the_last_one_counts():
+    world = swarm()
+    update(world, force_rotation=1)
+    first = cluster(world).root_ca.rotation.certificate
+    update(world, force_rotation=2)
+    last = cluster(world).root_ca.rotation.certificate
+    assert last != first
+    run(world, 60 * SECOND)
+    assert cluster(world).root_ca.certificate == last
+    assert ready(world) == {"m1", "w0", "w1"}
+
+
+class Marked:
+    """Records the largest number of nodes that are told to renew at the same time."""
+
+    def __init__(self, store):
+        self.store, self.most = store, 0
+        store.watch(self)
+
+    def on_changes(self, changes, index):
+        told = [node.certificate for node in self.store.find(Node)]
+        count = sum(one is not None and one.state is Issuance.ROTATE for one in told)
+        self.most = max(self.most, count)
+
+
+def test_crt37_no_more_than_thirty_nodes_renew_at_a_time():
+    world = swarm(40)
+    marked = Marked(world.host("m1").node.manager.store)
+    update(world, force_rotation=1)
+    run(world, 60 * SECOND)
+    assert cluster(world).root_ca.rotation is None
+    assert 1 < marked.most <= 30

@@ -1,0 +1,111 @@
+"""Files, functions, tests and examples that `simswarm/swarm/raft/README.md` names exist."""
+
+from __future__ import annotations
+
+import importlib
+import inspect
+import re
+from pathlib import Path
+from types import ModuleType
+
+import pytest
+
+import simswarm.swarm.raft
+from tests.swarm.raft.conversation import Conversation
+
+PACKAGE = Path(simswarm.swarm.raft.__file__).parent
+TESTS = Path(__file__).parent
+README = (PACKAGE / "README.md").read_text()
+MODULES = sorted(path.stem for path in PACKAGE.glob("*.py") if path.stem != "__init__")
+
+
+def section(title: str) -> str:
+    return README.split(f"## {title}\n")[1].split("\n## ")[0]
+
+
+def rows(title: str) -> list[list[str]]:
+    lines = [line for line in section(title).splitlines() if line.startswith("|")]
+    return [[cell.strip() for cell in line.strip("|").split("|")] for line in lines[2:]]
+
+
+def quoted(text: str) -> list[str]:
+    return re.findall(r"`([^`]+)`", text)
+
+
+PAPER = rows("Paper to code to test")
+NAMES = [name for _, code, _ in PAPER for name in quoted(code)]
+FILES = [name for _, _, tests in PAPER for name in quoted(tests)]
+
+
+def modules() -> dict[str, ModuleType]:
+    return {name: importlib.import_module(f"simswarm.swarm.raft.{name}") for name in MODULES}
+
+
+def knows(name: str) -> bool:
+    """Return True if the package has `module.function`, `module.Class` or `Class.member`."""
+    owner, _, member = name.partition(".")
+    if owner in modules():
+        return hasattr(modules()[owner], member)
+    classes = [
+        one
+        for module in modules().values()
+        for label, one in vars(module).items()
+        if label == owner and inspect.isclass(one)
+    ]
+    return any(
+        hasattr(one, member) or f"self.{member}:" in inspect.getsource(one) for one in classes
+    )
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_every_function_in_the_table_is_in_the_code(name):
+    assert knows(name)
+
+
+@pytest.mark.parametrize("name", ["leader.nothing", "Raft.nothing", "Nobody.member", "nothing"])
+def test_a_name_that_is_nowhere_is_noticed(name):
+    assert not knows(name)
+
+
+@pytest.mark.parametrize("name", FILES)
+def test_every_test_in_the_table_is_there(name):
+    if name.startswith("test_figure"):
+        texts = [path.read_text() for path in TESTS.glob("test_raft_*.py")]
+        assert any(f"def {name.rstrip('…')}" in text for text in texts)
+    else:
+        assert (TESTS / name).is_file()
+
+
+def test_the_table_has_a_row_for_most_of_the_paper():
+    assert len(PAPER) >= 25
+    assert all(quoted(tests) for _, _, tests in PAPER)
+
+
+def test_the_reading_order_names_every_module_once():
+    named = [name for row in rows("Reading order") for name in quoted(row[0])]
+    assert sorted(named) == [f"{name}.py" for name in MODULES]
+
+
+def test_every_conversation_is_listed_once():
+    named = [name for row in rows("Recorded message exchanges") for name in quoted(row[1])]
+    assert sorted(named) == sorted(path.stem for path in (TESTS / "golden").glob("*.txt"))
+
+
+@pytest.mark.parametrize(
+    "path", sorted((TESTS / "golden").glob("*.txt")), ids=lambda path: path.stem
+)
+def test_every_conversation_opens_with_sentences_to_read_out(path):
+    opening = []
+    for line in path.read_text().splitlines():
+        if not line.startswith("# "):
+            break
+        opening.append(line.removeprefix("# "))
+    sentences = re.findall(r"[.!?](?= |$)", " ".join(opening))
+    assert 1 <= len(sentences) <= 4
+    assert len(opening) <= 5
+
+
+def test_every_command_is_explained():
+    commands = [name.removeprefix("do_") for name in vars(Conversation) if name.startswith("do_")]
+    explained = inspect.getdoc(inspect.getmodule(Conversation))
+    assert [name for name in commands if not re.search(rf"\b{name}\b", explained)] == []

@@ -1,0 +1,247 @@
+"""Every setting of a task reaches the engine or is reported; privileges need a flag."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Iterator
+from operator import attrgetter
+from pathlib import Path
+from typing import Any
+
+import docker
+import pytest
+
+from simswarm.cli.app import run as simswarm
+from simswarm.docker.spec_fields import edit_field
+from simswarm.runner.live.support import check_live
+from simswarm.scenario.loading.load import read
+from simswarm.swarm.agent.container import container_config
+from simswarm.swarm.base.engine import CreateContainer, Done, Failed, HealthCheck, Ulimit
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.objects import NodeDescription, Task, TaskState, TaskStatus
+from simswarm.swarm.model.specs import ContainerSpec, TaskSpec
+from simswarm.worlds.live.container_settings import CARRIED_OUT_BY_NODES, LEFT_OUT, PASSED_ON
+from simswarm.worlds.live.docker import DockerEngine
+from simswarm.worlds.live.supervisor.state import StateFolder
+
+PLAIN = TaskSpec(ContainerSpec("plain"))
+LISTED = [*PASSED_ON, *CARRIED_OUT_BY_NODES, *LEFT_OUT]
+EXAMPLES: dict[Any, Any] = {str: "x", bool: True, int: 10**7, tuple: ("x",)}
+EXAMPLES |= {
+    "health": HealthCheck(("CMD", "true")),
+    "init": True,
+    "labels": (("a", "b"),),
+    "hosts": ("10.0.0.1 db",),
+    "sysctls": (("net.core.somaxconn", "77"),),
+    "ulimits": (Ulimit("nofile", 1, 2),),
+}
+
+
+def fields_of(value: Value, prefix: str = "") -> Iterator[str]:
+    for name in value.__struct_fields__:
+        inner = getattr(value, name)
+        if isinstance(inner, Value) and prefix + name not in LISTED:
+            yield from fields_of(inner, f"{prefix}{name}.")
+        else:
+            yield prefix + name
+
+
+def test_every_field_of_a_task_is_passed_on_or_reported() -> None:
+    assert sorted(fields_of(PLAIN)) == sorted(LISTED)
+
+
+class RecordingClient(docker.APIClient):
+    """Keeps the request for a container instead of sending it."""
+
+    body: Any = None
+
+    def create_container_from_config(self, config: Any, *args: Any) -> dict[str, str]:
+        self.body = config
+        return {"Id": "id"}
+
+
+def create(spec: TaskSpec, *, allowed: bool) -> tuple[Any, Any]:
+    """Return the outcome of creating a task's container, and the request to the engine."""
+    task = Task("t", spec, "s", "web", TaskStatus(TaskState.NEW), TaskState.RUNNING)
+    command = CreateContainer(container_config(task, NodeDescription("m1")))
+
+    async def created(client: RecordingClient) -> Any:
+        engine = DockerEngine(client, "swarm", "m1")
+        engine._cpus = 1
+        if allowed:
+            engine.allow_privileges(allowed=True)
+        try:
+            return await engine.run(command)
+        finally:
+            await engine.close()
+
+    with RecordingClient(version="1.41") as client:
+        return asyncio.run(created(client)), client.body
+
+
+def changed(field: str, value: Any = None) -> TaskSpec:
+    if value is None:
+        name = field.rpartition(".")[2]
+        value = EXAMPLES.get(name) or EXAMPLES[type(attrgetter(field)(PLAIN))]
+    return edit_field(PLAIN, field, lambda old, new: new, value)
+
+
+@pytest.mark.parametrize("field", PASSED_ON)
+def test_a_field_that_is_passed_on_reaches_the_engine(field: str) -> None:
+    outcome, request = create(changed(field), allowed=True)
+    assert isinstance(outcome, Done)
+    assert request != create(PLAIN, allowed=True)[1]
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        changed("container.options.capabilities_add"),
+        changed("container.options.sysctls"),
+        changed("container.options.ulimits", (Ulimit("rtprio", 99, 99),)),
+    ],
+)
+def test_the_engine_is_not_asked_for_privileges_without_permission(spec: TaskSpec) -> None:
+    outcome, request = create(spec, allowed=False)
+    assert isinstance(outcome, Failed)
+    assert "--allow-privileges" in outcome.error
+    assert request is None
+
+
+def problems(text: str, folder: Path, **options: Any) -> list[tuple[str, str]]:
+    (folder / "x.yaml").write_text(f"simswarm: 1\nname: x\n{text}\n")
+    reading, wrong = read(folder / "x.yaml", {})
+    assert reading is not None, wrong
+    found = check_live(reading, lambda image: image == "there", **options)
+    return [(problem.code, problem.message) for problem in found]
+
+
+SERVICES = "{services: {db: {image: gone, cap_add: [SYS_ADMIN], volumes: ['/:/host']}}}"
+MOUNT = "type=bind,src=/,dst=/host"
+WEB = "stack: {services: {web: {image: there}}}\n"
+SPELLINGS = [
+    f"stack: {SERVICES}",
+    "stack: stack.yml",
+    "events: [{at: 1s, deploy: stack.yml}]",
+    "events: [{at: 1s, docker: stack deploy -c stack.yml shop}]",
+    f"events: [{{at: 1s, docker: 'service create --cap-add sys_admin --mount {MOUNT} gone'}}]",
+    WEB + "events: [{at: 1s, docker: '--host m1 service update --image gone --cap-add SYS_ADMIN "
+    f"--generic-resource-rm gpu --mount-add {MOUNT} web'}}]",
+]
+
+
+@pytest.mark.parametrize("text", SPELLINGS)
+def test_images_privileges_and_mounts_are_found_in_every_spelling(
+    text: str, tmp_path: Path
+) -> None:
+    (tmp_path / "stack.yml").write_text(SERVICES)
+    found = dict(problems(text, tmp_path))
+    assert found["E403"] == "the engine has no image gone"
+    assert found["E404"].endswith("capability CAP_SYS_ADMIN")
+    assert "without its mounts" in found["W402"]
+    assert "E404" not in dict(problems(text, tmp_path, allow_privileges=True))
+
+
+@pytest.mark.parametrize(
+    ("setting", "words"),
+    [
+        ("tmpfs: /run", "'tmpfs'"),
+        ("privileged: true", "'privileged'"),
+        ("network_mode: host", "'network_mode'"),
+        ("dns: 10.0.0.1", "its DNS servers"),
+        ("logging: {driver: syslog}", "its log driver"),
+    ],
+)
+def test_a_setting_without_effect_is_reported(setting: str, words: str, tmp_path: Path) -> None:
+    found = problems(f"stack: {{services: {{web: {{image: there, {setting}}}}}}}", tmp_path)
+    assert found == [("W402", f"service 'web' runs live without {words}")]
+
+
+def test_an_env_file_is_not_reported_as_left_out(tmp_path: Path) -> None:
+    (tmp_path / "web.env").write_text("MODE=prod\n")
+    assert problems("stack: {services: {web: {image: there, env_file: web.env}}}", tmp_path) == []
+
+
+@pytest.mark.parametrize(
+    ("command", "codes"),
+    [
+        ("service logs web", ["W403"]),
+        ("--host m1 service inspect --pretty web", ["W403"]),
+        ("stack config -c stack.yml", ["W403"]),
+        ("node inspect m1", []),
+        ("service ps web", []),
+    ],
+)
+def test_a_command_that_can_print_real_passwords_is_reported(
+    command: str, codes: list[str], tmp_path: Path
+) -> None:
+    (tmp_path / "stack.yml").write_text("services: {web: {image: there}}")
+    found = problems(f"{WEB}events: [{{at: 1s, docker: {command}}}]", tmp_path)
+    assert [code for code, _ in found] == codes
+
+
+def test_ordinary_settings_and_a_plain_crash_are_not_reported(tmp_path: Path) -> None:
+    service = "{image: there, cap_drop: [ALL], ulimits: {nofile: 99}, stop_signal: SIGINT}"
+    text = f"stack: {{services: {{web: {service}}}}}\nevents: [{{at: 1s, crash: w1}}]"
+    assert problems(text, tmp_path) == []
+
+
+def test_a_swarm_with_real_containers_is_not_used_with_engine_none(
+    tmp_path: Path, capsys: Any
+) -> None:
+    StateFolder("default", tmp_path).create("docker")
+    (tmp_path / "x.yaml").write_text(f"simswarm: 1\nname: x\nstack: {SERVICES}")
+    words = ["live", "run", str(tmp_path / "x.yaml"), "--engine", "none", "--dir", str(tmp_path)]
+    assert simswarm(words) == 6
+    assert "pass --engine docker" in capsys.readouterr().err
+
+
+REAL = """simswarm: 1
+name: real
+cluster: {managers: 1, workers: 0}
+stack:
+  services:
+    web:
+      image: shop/web:1
+      cap_add: [NET_ADMIN]
+      sysctls: {net.core.somaxconn: 77}
+      extra_hosts: ["db:10.1.2.3"]
+      stop_signal: SIGINT
+      volumes: ["data:/data"]
+      networks: [back]
+  networks: {back: {}}
+  volumes: {data: {}}
+expect: [{converged: {within: 60s}}]
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_a_real_container_gets_its_settings_and_the_result_names_the_rest(
+    tmp_path: Path, monkeypatch: Any, engine: Any, images: dict[str, str], capsys: Any
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("x.yaml").write_text(REAL + f"x-live: {{images: {{'shop/web:1': '{images['web']}'}}}}")
+    assert simswarm(["live", "run", "x.yaml"]) == 6
+    assert "refused: 1 part of this scenario" in capsys.readouterr().err
+    assert simswarm(["live", "up", "--managers", "1", "--workers", "0"]) == 0
+    capsys.readouterr()
+    try:
+        assert simswarm(["live", "run", "x.yaml", "--allow-privileges", "--format", "json"]) == 0
+        out, said = capsys.readouterr()
+        result = json.loads(out)
+        (found,) = engine.containers(filters={"label": f"simswarm.swarm={result['live']['swarm']}"})
+        script = "cat /proc/sys/net/core/somaxconn /etc/hosts"
+        inside = engine.exec_start(engine.exec_create(found, ["/bin/busybox", *script.split()]))
+        details = engine.inspect_container(found)
+    finally:
+        assert simswarm(["live", "down"]) == 0
+    assert inside.startswith(b"77\n")
+    assert b"10.1.2.3\tdb" in inside
+    assert details["Config"]["StopSignal"] == "SIGINT"
+    assert details["HostConfig"]["CapAdd"] == ["NET_ADMIN"]
+    assert any("'web' runs live without its mounts" in text for text in result["warnings"])
+    assert "without its mounts" in said
+    assert "ran live for" in said
+    assert "nothing travels" not in said

@@ -1,0 +1,317 @@
+"""Framed TCP between two transports, and what faults do to it."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from typing import Any
+
+import pytest
+
+from simswarm.swarm.base.effects import STREAM_QUEUE_LIMIT, Address, Channel
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.node.credentials import Credentials, create_swarm_of
+from simswarm.worlds.live import link
+from simswarm.worlds.live.framing import MAX_FRAME_BYTES, framed, hello
+from simswarm.worlds.live.transport import Transport
+from simswarm.worlds.sim.network.faults import LinkFault
+
+CONSENSUS, HEARTBEAT = Channel.CONSENSUS, Channel.HEARTBEAT
+BULK, DATAGRAM = Channel.BULK, Channel.DATAGRAM
+
+
+class Peer:
+    """A transport and everything it reports."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.log: list[tuple[Any, ...]] = []
+        self.chains: list[bytes] = []
+        self.drops: list[tuple[str, bytes, str]] = []
+        self._changed = asyncio.Event()
+        self.transport = Transport(name, self, Entropy(1))
+
+    def be(self, own: Credentials) -> None:
+        self.own = own
+        self.transport.use_certificate(own.chain, own.key, own.trust)
+
+    def arrived(self, source: Address, channel: Channel, frame: bytes, chain: bytes) -> None:
+        self.chains.append(chain)
+        self._note("arrived", source, channel, frame)
+
+    def lost(self, target: Address, channel: Channel) -> None:
+        self._note("lost", target, channel)
+
+    def dropped(self, target: Address, frame: bytes, why: str) -> None:
+        self.drops.append((target, frame, why))
+
+    def _note(self, *entry: Any) -> None:
+        self.log.append(entry)
+        self._changed.set()
+
+    def frames(self, channel: Channel | None = None) -> list[bytes]:
+        return [
+            entry[3] for entry in self.log if entry[0] == "arrived" and channel in (None, entry[2])
+        ]
+
+    def sources(self) -> list[Address]:
+        return [entry[1] for entry in self.log if entry[0] == "arrived"]
+
+    async def until(self, count: int, channel: Channel | None = None) -> list[bytes]:
+        while len(self.frames(channel)) < count:
+            self._changed.clear()
+            await asyncio.wait_for(self._changed.wait(), 20)
+        return self.frames(channel)
+
+    async def told(self, *entry: Any) -> None:
+        while entry not in self.log:
+            self._changed.clear()
+            await asyncio.wait_for(self._changed.wait(), 20)
+
+    def send(self, target: str, frame: bytes, channel: Channel = CONSENSUS) -> None:
+        self.transport.send(target, frame, channel)
+
+
+@asynccontextmanager
+async def peers(*names: str) -> AsyncIterator[list[Peer]]:
+    made = [Peer(name) for name in names]
+    endpoints = {peer.name: await peer.transport.open() for peer in made}
+    own = create_swarm_of(names, Entropy(1), time.time_ns())
+    for peer in made:
+        peer.be(own[peer.name])
+        peer.transport.update_endpoints(endpoints)
+    yield made
+    for peer in made:
+        await peer.transport.close()
+
+
+def test_frames_arrive_in_order_with_their_sender(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            sent = [b"%d" % n for n in range(500)]
+            for frame in sent:
+                a.send("b", frame)
+            assert await b.until(500) == sent
+            assert {entry[1] for entry in b.log} == {"a"}
+            b.send("a", b"back")
+            assert await a.until(1) == [b"back"]
+
+    run(script())
+
+
+def test_a_node_reaches_itself(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a") as (a,):
+            a.send("a", b"1")
+            assert a.log == []
+            a.send("a", b"2")
+            assert await a.until(2) == [b"1", b"2"]
+
+    run(script())
+
+
+def test_a_big_message_does_not_delay_a_heartbeat(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            for _ in range(3):
+                a.send("b", bytes(MAX_FRAME_BYTES // 2), BULK)
+            a.send("b", b"beat", HEARTBEAT)
+            await b.until(1, HEARTBEAT)
+            assert len(b.frames(BULK)) < 3
+            await b.until(3, BULK)
+
+    run(script())
+
+
+def test_a_full_queue_that_empties_has_room_again_and_one_frame_more_breaks_it(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            cut = (("b", LinkFault(loss=1_000_000)),)
+            a.transport.apply_faults(cut)
+            for _ in range(STREAM_QUEUE_LIMIT):
+                a.send("b", b"x")
+            assert a.log == []
+            a.transport.apply_faults(())
+            await b.until(STREAM_QUEUE_LIMIT)
+            assert a.log == []
+            a.transport.apply_faults(cut)
+            for _ in range(STREAM_QUEUE_LIMIT + 1):
+                a.send("b", b"y")
+            assert a.log == [("lost", "b", CONSENSUS)]
+            whys = [why for _, _, why in a.drops]
+            assert whys == ["queue full"] + STREAM_QUEUE_LIMIT * ["stream broke"]
+            a.transport.apply_faults(())
+            a.send("b", b"fresh")
+            assert (await b.until(STREAM_QUEUE_LIMIT + 1))[-1] == b"fresh"
+
+    run(script())
+
+
+def test_a_peer_that_is_not_there_is_lost_and_found_again_when_it_listens(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            a.send("nobody", b"x")
+            await a.told("lost", "nobody", CONSENSUS)
+            a.send("b", b"1")
+            await b.until(1)
+            await b.transport.close()
+            await a.told("lost", "b", CONSENSUS)
+            a.log.clear()
+            a.send("b", b"2")
+            await a.told("lost", "b", CONSENSUS)
+            again = Peer("b")
+            again.be(b.own)
+            a.transport.update_endpoints({"b": await again.transport.open()})
+            a.send("b", b"3")
+            assert await again.until(1) == [b"3"]
+            await again.transport.close()
+
+    run(script())
+
+
+def test_the_end_of_an_incoming_stream_is_told(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            a.send("b", b"1", HEARTBEAT)
+            await b.until(1)
+            await a.transport.close()
+            await b.told("lost", "a", HEARTBEAT)
+
+    run(script())
+
+
+def test_a_cut_link_holds_frames_until_it_heals(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            a.transport.apply_faults((("b", LinkFault(loss=1_000_000)),))
+            a.send("b", b"1")
+            b.send("a", b"back")  # the fault is one-way
+            await a.until(1)
+            await asyncio.sleep(0.05)
+            assert b.frames() == []
+            a.transport.apply_faults(())
+            assert await b.until(1) == [b"1"]
+
+    run(script())
+
+
+def test_a_link_that_stays_cut_breaks(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(link.STREAM_TIMEOUT, CONSENSUS, 100 * MILLISECOND)
+
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            a.transport.apply_faults((("b", LinkFault(loss=1_000_000)),))
+            a.send("b", b"1")
+            await a.told("lost", "b", CONSENSUS)
+            a.transport.apply_faults(())
+            a.send("b", b"2")
+            assert await b.until(1) == [b"2"]
+
+    run(script())
+
+
+def test_a_cut_link_drops_calls_one_by_one(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(link.STREAM_TIMEOUT, Channel.CALLS, 100 * MILLISECOND)
+
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            a.transport.apply_faults((("b", LinkFault(loss=1_000_000)),))
+            a.send("b", b"1", Channel.CALLS)
+            while not a.drops:
+                await asyncio.sleep(0.01)
+            a.transport.apply_faults(())
+            a.send("b", b"2", Channel.CALLS)
+            assert await b.until(1) == [b"2"]
+            assert a.drops == [("b", b"1", "too late")]
+            assert ("lost", "b", Channel.CALLS) not in a.log
+
+    run(script())
+
+
+def test_latency_delays_every_frame_alike_and_keeps_the_order(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            rule = LinkFault(latency=100 * MILLISECOND, jitter=50 * MILLISECOND)
+            a.transport.apply_faults((("b", rule),))
+            loop = asyncio.get_running_loop()
+            start = loop.time()
+            sent = [b"%d" % n for n in range(50)]
+            for frame in sent:
+                a.send("b", frame)
+            assert await b.until(50) == sent
+            assert 0.05 <= loop.time() - start < 1.5  # not one latency after another
+
+    run(script())
+
+
+def test_loss_on_a_stream_is_delay_and_on_datagrams_is_loss(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            a.transport.apply_faults((("b", LinkFault(loss=300_000)),))
+            for n in range(5):
+                a.send("b", b"%d" % n)
+            assert await b.until(5) == [b"%d" % n for n in range(5)]
+            for _ in range(200):
+                a.transport.send_datagram("b", b"d")
+            await asyncio.sleep(0.2)
+            assert 80 < len(b.frames(DATAGRAM)) < 190
+
+    run(script())
+
+
+def test_datagrams_can_be_doubled(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            a.transport.apply_faults((("b", LinkFault(duplicate=1_000_000)),))
+            a.transport.send_datagram("b", b"d")
+            assert await b.until(2) == [b"d", b"d"]
+
+    run(script())
+
+
+@pytest.mark.parametrize(
+    "garbage",
+    [
+        b"",
+        b"GET / HTTP/1.1\r\n\r\n",
+        b"\xff\xff\xff\xff",
+        framed(b""),
+        framed(b"\xc1garbage"),
+        framed(hello("c", CONSENSUS)[:-1]),
+        framed(hello("c", CONSENSUS).replace(b"\x01", b"\x09", 1)),
+        framed(hello("c", CONSENSUS)) + b"\xff\xff\xff\xff",
+    ],
+)
+@pytest.mark.parametrize("by_a_member", [True, False])
+def test_a_peer_that_is_no_node_is_disconnected_without_harm(
+    run: Any, garbage: bytes, by_a_member: bool
+) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            client = a.transport.tls.client if by_a_member else None
+            reader, writer = await asyncio.open_connection(*b.transport.endpoints["b"], ssl=client)
+            writer.write(garbage)
+            with suppress(OSError):
+                if not by_a_member:
+                    writer.write_eof()
+                    await reader.read()
+            writer.close()
+            a.send("b", b"fine")
+            assert await b.until(1) == [b"fine"]
+
+    run(script())
+
+
+def test_garbage_datagrams_are_dropped(run: Any) -> None:
+    async def script() -> None:
+        async with peers("a", "b") as (a, b):
+            endpoint = b.transport.endpoints["b"]
+            for data in (b"", b"x", b"\x00\x05hello", b"\xff\xff"):
+                a.transport._emit(data, endpoint)
+            a.transport.send_datagram("b", b"fine")
+            assert await b.until(1) == [b"fine"]
+
+    run(script())

@@ -1,0 +1,75 @@
+"""Commands of containers, compared with a real shell and run in a swarm."""
+
+import subprocess
+
+import pytest
+
+import simswarm
+from simswarm.worlds.sim.machine.shell import Output, Shell, UnknownCommand
+
+
+def interpret(script):
+    process, streams = Shell({"A": "x"}).run(["/bin/sh", "-c", script]), [b"", b""]
+    while True:
+        try:
+            step = next(process)
+        except StopIteration as end:
+            return end.value, *streams
+        if isinstance(step, Output):
+            streams[step.is_error] += step.data
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "echo a   'b  $A' \"c $A\"${A}d; echo oops >&2; exit 259",
+        "false && echo no || echo yes; true || echo no && echo too",
+        "false; exit",
+        "sh -c 'exit 3' ||\n echo inner",
+        "exec false; echo never",
+        "i=0; while [ $i -lt 3 ]; do echo $i; i=$((i+1)); done",
+        "trap 'exit 0' TERM; sleep 0.01 & wait",
+    ],
+)
+def test_a_script_gives_the_output_and_code_of_a_real_shell(script):
+    real = subprocess.run(["/bin/sh", "-c", script], env={"A": "x"}, capture_output=True)
+    assert interpret(script) == (real.returncode, real.stdout, real.stderr)
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        *("nginx", "echo a | wc", "echo a > f", "echo $(date)", 'echo "$(date)"', "echo 'open"),
+        *("cat /etc/hosts", "while true; do :; done", "while :; do A=$A$A; done", "while " * 99),
+    ],
+)
+def test_anything_else_is_unknown_rather_than_guessed(script):
+    with pytest.raises(UnknownCommand):
+        interpret(script)
+
+
+@pytest.mark.parametrize(
+    ("commands", "words", "error"),
+    [
+        (True, "app true", ""),
+        (True, "app sh -c 'sleep 9; exit 3'", "exit (3)"),
+        (True, "app sh -c 'echo starting; nginx'", "exit (7)"),
+        (False, "app true", "exit (7)"),
+    ],
+)
+def test_the_image_decides_where_the_command_does_not(commands, words, error):
+    images = {"app": {"exit": {"after": "5s", "code": 7}}}
+    swarm = simswarm.Cluster(1, 0, commands=commands, images=images)
+    swarm.docker(f"service create --restart-condition none {words}")
+    swarm.advance("20s")
+    (task,) = swarm.tasks()
+    assert task.status.state.name == ("FAILED" if error else "COMPLETE")
+    assert error in task.status.error
+
+
+@pytest.mark.parametrize(("check", "healthy"), [("exit 1", False), ("curl web || exit 1", True)])
+def test_a_health_check_fails_only_if_its_command_is_known_to(check, healthy):
+    swarm = simswarm.Cluster(1, 0, commands=True)
+    swarm.docker(f"service create --name web --health-cmd '{check}' --health-interval 1s app")
+    swarm.advance("20s")
+    assert swarm.services["web"]["running"] == healthy

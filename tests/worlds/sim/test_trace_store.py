@@ -1,0 +1,33 @@
+"""A long trace leaves the memory, and reads as before."""
+
+from __future__ import annotations
+
+import tracemalloc
+
+import simswarm
+from simswarm.swarm.base.trace import record_of
+from simswarm.worlds.sim import trace_store
+
+
+def test_a_run_with_a_spilled_trace_has_the_same_records(monkeypatch):
+    whole = simswarm.run("leader-crash")
+    records = list(whole.records)
+    monkeypatch.setattr(trace_store, "BLOCK", 7)
+    monkeypatch.setattr(trace_store, "BLOCKS_IN_MEMORY", 2)
+    spilled = simswarm.run("leader-crash")
+    assert list(spilled.records) == records
+    assert spilled.result["trace_digest"] == whole.result["trace_digest"]
+    for index in (0, 14, -1, slice(10, 40, 3), slice(-9, None)):
+        assert spilled.records[index] == records[index]
+
+
+def test_memory_does_not_grow_beyond_the_limit(monkeypatch):
+    monkeypatch.setattr(trace_store, "BLOCKS_IN_MEMORY", 1)
+    store, used = trace_store.TraceStore(), []
+    tracemalloc.start()
+    for _ in range(6):
+        for t in range(trace_store.BLOCK):
+            store.append(record_of(t, "m1", "note", (("text", f"number {t}"),)))
+        used.append(tracemalloc.get_traced_memory()[0])
+    tracemalloc.stop()
+    assert used[-1] < 2 * used[0]

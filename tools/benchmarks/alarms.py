@@ -1,0 +1,126 @@
+"""Hunts the correct code many times: every violation is a false alarm or an unknown bug.
+
+    python -m tools.benchmarks.alarms control-plane --hunts 10000
+    python -m tools.benchmarks.alarms consensus --hunts 100000
+    python -m tools.benchmarks.alarms gossip --hunts 10000
+
+It uses two processes (`-j`) and prints its progress every 30 s. A journal for each version of the
+code records finished hunts, so the same command continues after Ctrl-C. Every alarm is printed at
+once, with the command that reduces it. The exit code is 1 if there was an alarm. With `--first`,
+several machines can share the seeds.
+
+Not here: how fast planted bugs are found (`detection`).
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from collections.abc import Callable
+from hashlib import sha256
+from pathlib import Path
+
+from simswarm.experiments.executor import Workers, process_pool
+from simswarm.experiments.hunt.search import Search, Totals
+from simswarm.experiments.hunt.target import Target
+from tools.benchmarks.catalogues import CONTROLS
+from tools.benchmarks.running import ROOT
+
+TARGETS: dict[str, tuple[str, str]] = {
+    "control-plane": (
+        "control-plane",
+        "simswarm hunt control-plane --seeds {0}..{0} --between 0s..75s",
+    ),
+    "gossip": ("gossip", "simswarm hunt gossip --seeds {0}..{0}"),
+    "consensus": ("swarm", "simswarm hunt --seeds {0}..{0}"),
+}
+"""The target's name in its catalogue, and the command that hunts one seed again."""
+PERIOD = 30.0
+"""Seconds between two lines of progress."""
+Log = Callable[[str], None]
+
+
+class Progress:
+    """Prints the progress and every alarm."""
+
+    def __init__(self, name: str, search: Search, log: Log) -> None:
+        self._name, self._search, self._log = name, search, log
+        self._before = search.totals.runs
+        self._reported = 0
+        self._began = self._last = time.monotonic()
+
+    def add(self, totals: Totals) -> None:
+        """Add finished hunts."""
+        for seed, invariant, message in totals.failed[self._reported :]:
+            again = TARGETS[self._name][1].format(seed)
+            self._log(f"ALARM  seed {seed}: {invariant}: {message}\n       {again}")
+        self._reported = len(totals.failed)
+        now = time.monotonic()
+        if now - self._last < PERIOD:
+            return
+        self._last = now
+        wanted = self._search.last - self._search.first + 1
+        rate = (totals.runs - self._before) / (now - self._began)
+        left = (wanted - totals.runs) / rate / 60 if rate else 0.0
+        self._log(f"{self.summary()}, about {left:.0f} min left")
+
+    def summary(self) -> str:
+        """Return the progress in one line."""
+        totals, search = self._search.totals, self._search
+        cost = totals.cpu_seconds / max(1, totals.runs)
+        return (
+            f"{self._name}: {totals.runs:,} of {search.last - search.first + 1:,} hunts, "
+            f"{len(totals.failed)} alarms, {cost:.3f} CPU s a hunt"
+        )
+
+
+def hunt(name: str, count: int, folder: Path, workers: Workers, log: Log, first: int = 1) -> int:
+    """Hunt the correct code; return the number of alarms, including those of earlier calls."""
+    target: Target = CONTROLS[TARGETS[name][0]].control[TARGETS[name][0]]
+    search = Search(target, first, first + count - 1, keep_going=True, folder=folder)
+    progress = Progress(name, search, log)
+    search.run(workers, workers.count, progress.add)
+    log(progress.summary())
+    return len(search.totals.failed)
+
+
+def code_hash() -> str:
+    """Return a short hash of the simulator and the scenarios that are hunted."""
+    digest = sha256()
+    hunted = (ROOT / "scenarios" / "hunting").glob("*.yaml")
+    for path in sorted([*(ROOT / "simswarm").rglob("*.py"), *hunted]):
+        digest.update(path.read_bytes())
+    return digest.hexdigest()[:8]
+
+
+def main() -> int:
+    """Run the command."""
+    parser = argparse.ArgumentParser(
+        prog="python -m tools.benchmarks.alarms",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("target", choices=tuple(TARGETS))
+    parser.add_argument("--hunts", type=int, default=1000, metavar="N", help="number of seeds")
+    parser.add_argument("--first", type=int, default=1, metavar="SEED", help="the first seed")
+    parser.add_argument("-j", "--jobs", type=int, default=2, help="processes")
+    parser.add_argument("--journal", type=Path, default=ROOT / ".simswarm" / "alarms")
+    args = parser.parse_args()
+    workers = process_pool(args.jobs)
+    try:
+        folder = args.journal / code_hash()
+        return 1 if hunt(args.target, args.hunts, folder, workers, _log, args.first) else 0
+    except KeyboardInterrupt:
+        _log("stopped; the same command continues")
+        return 130
+    finally:
+        workers.shutdown(wait=False, cancel_futures=True)
+
+
+def _log(line: str) -> None:
+    print(line, file=sys.stderr, flush=True)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

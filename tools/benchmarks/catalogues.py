@@ -1,0 +1,100 @@
+"""The catalogues of planted bugs, and the targets that are hunted to find them.
+
+    Catalogue = bugs  +  a target for each kind of search  +  targets without a bug, as control
+
+To add a catalogue, add an entry to `CATALOGUES`; searches, journal and pages need no change.
+
+Not here: the bugs (`simswarm/experiments/hunt/mutants/`), the searches (`detection`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from simswarm.experiments.hunt.mutants import CONTROL_PLANE_MUTANTS, GOSSIP_MUTANTS, MUTANTS, Mutant
+from simswarm.experiments.hunt.raft.draw import PROFILES
+from simswarm.experiments.hunt.swarm.target import Swarm
+from simswarm.experiments.hunt.target import Managers, Target
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.write import lock
+from simswarm.scenario.shipped import find_scenario
+from simswarm.swarm.base.time import SECOND
+from tools.benchmarks.situations import FAULT_KINDS, PROBES
+
+PARTS = ("main", "uniform", "client")
+"""Kinds of searches: the normal hunt; the same with uniform random faults; the same with checks of
+clients' answers only."""
+
+
+@dataclass(frozen=True)
+class Catalogue:
+    """Planted bugs that are hunted in the same way."""
+
+    name: str
+    bugs: Mapping[str, Mutant]
+    """Bugs by id; ids are unique over all catalogues."""
+    targets: Mapping[str, Callable[[str], Target]]
+    """For each kind of search, a function from a bug's id to the target; without a bug if the id is
+    empty. Kinds that make no sense are left out."""
+    control: Mapping[str, Target]
+    """The targets without a bug, by a name for the page."""
+    faults: tuple[str, ...]
+    """Names of counters for kinds of faults; each must occur in the control hunts."""
+    probes: tuple[str, ...]
+    """Names of counters for situations that must occur sometimes."""
+
+    @property
+    def slug(self) -> str:
+        """The name in options and file names."""
+        return self.name.replace(" ", "-")
+
+
+CONSENSUS = Catalogue(
+    "consensus",
+    MUTANTS,
+    {
+        "main": lambda bug: Managers("swarm", bug),
+        "uniform": lambda bug: Managers("uniform", bug),
+        "client": lambda bug: Managers("swarm", bug, "client"),
+    },
+    {profile: Managers(profile) for profile in PROFILES},
+    FAULT_KINDS,
+    PROBES,
+)
+
+
+FAULTS = (0, 75 * SECOND)
+"""The time window for faults. The swarm's last event comes later, because Swarm itself needs it."""
+
+
+def _swarm(bug: str) -> Target:
+    """Return the swarm in which bugs of the control plane are hunted."""
+    scenario = load_scenario(find_scenario("control-plane"), {"x-mutant": bug} if bug else {})
+    return Swarm(lock(scenario), window=FAULTS)
+
+
+CONTROL_PLANE = Catalogue(
+    "control plane",
+    CONTROL_PLANE_MUTANTS,
+    {"main": _swarm},
+    {"control-plane": _swarm("")},
+    (),
+    (),
+)
+
+
+def _gossip(bug: str) -> Target:
+    """Return the swarm in which bugs of gossip are hunted."""
+    return Swarm(lock(load_scenario(find_scenario("gossip"), {"x-mutant": bug} if bug else {})))
+
+
+GOSSIP = Catalogue("gossip", GOSSIP_MUTANTS, {"main": _gossip}, {"gossip": _gossip("")}, (), ())
+CATALOGUES = (CONSENSUS, CONTROL_PLANE, GOSSIP)
+
+BUGS = {id: catalogue for catalogue in CATALOGUES for id in catalogue.bugs}
+"""Bug id → its catalogue."""
+CONTROLS = {name: catalogue for catalogue in CATALOGUES for name in catalogue.control}
+"""Control target → its catalogue."""
+assert len(BUGS) == sum(len(catalogue.bugs) for catalogue in CATALOGUES)
+assert len(CONTROLS) == sum(len(catalogue.control) for catalogue in CATALOGUES)

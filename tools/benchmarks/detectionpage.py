@@ -1,0 +1,382 @@
+"""Writes the pages on detection power from the journal: results/detection-power.{md,csv,png}.
+
+Each catalogue of planted bugs has a chapter; the table and the picture contain all of them.
+
+Not here: the measurements (`detection`), estimates (`survival`).
+"""
+
+from __future__ import annotations
+
+import csv
+import math
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from io import StringIO
+from pathlib import Path
+
+from simswarm.experiments.hunt.mutants import Mutant
+from simswarm.report.sample import ecdf
+from tools.benchmarks.catalogues import CATALOGUES, Catalogue
+from tools.benchmarks.controlpage import Control
+from tools.benchmarks.journal import Journal, Searched
+from tools.benchmarks.machine import describe
+from tools.benchmarks.survival import Mean, Search, found_by, mean, median, sample, share_interval
+
+NAME = "detection-power"
+BUDGETS = (1, 10, 60)
+HUNTS = 60
+"""A budget in hunts, which doesn't depend on the machine."""
+PARTS = {
+    "main": "the hunter",
+    "uniform": "uniform random faults",
+    "client": "clients' answers alone",
+}
+COLUMNS = (
+    *("id", "catalogue", "kind", "rare", "part", "searches", "found", "hunts", "cpu_seconds"),
+    *("mean_cpu", "mean_cpu_low", "mean_cpu_high"),
+    *("mean_hunts", "mean_hunts_low", "mean_hunts_high", "median_cpu"),
+    *("invariants", "faults", "shrunk", "necessary"),
+    *("seam", "rule", "instance", "mutation", "equivalent"),
+)
+
+
+@dataclass(frozen=True)
+class Row:
+    """One planted bug and all searches for it."""
+
+    catalogue: str
+    mutant: Mutant
+    parts: dict[str, list[Searched]]
+    small: dict[str, object] | None
+
+    @staticmethod
+    def all_of(journal: Journal, catalogue: Catalogue) -> list[Row]:
+        """Read the rows of a catalogue from the journal."""
+        return [
+            Row(
+                catalogue.name,
+                mutant,
+                {part: journal.searches(part, mutant.id) for part in PARTS},
+                journal.small(mutant.id),
+            )
+            for mutant in catalogue.bugs.values()
+        ]
+
+    def cpu(self, part: str) -> list[Search]:
+        """Return the bug's searches with their CPU seconds."""
+        return [Search(done.cpu, done.found) for done in self.parts[part]]
+
+    def hunts(self, part: str) -> list[Search]:
+        """Return the bug's searches with their number of hunts."""
+        return [Search(done.runs, done.found) for done in self.parts[part]]
+
+    def found(self, part: str) -> int:
+        """Return the number of searches that found the bug."""
+        return sum(done.found for done in self.parts[part])
+
+    @property
+    def counts(self) -> bool:
+        """True if the bug can be found and was searched for."""
+        return bool(self.parts["main"]) and not self.mutant.equivalent
+
+
+def write_pages(journal: Journal, folder: Path, only: Catalogue | None = None) -> list[str]:
+    """Write all three files; return the problems in the results.
+
+    With `only`, the files are about that catalogue, and their names end in its name.
+    """
+    folder.mkdir(parents=True, exist_ok=True)
+    name = NAME if only is None else f"{NAME}-{only.slug}"
+    chapters = [
+        (Row.all_of(journal, catalogue), Control.of(journal, catalogue))
+        for catalogue in (CATALOGUES if only is None else (only,))
+    ]
+    rows = [row for own, _ in chapters for row in own]
+    page = _head(name)
+    for own, control in chapters:
+        page += _chapter(own, control)
+    (folder / f"{name}.md").write_text("\n".join(page).rstrip() + "\n")
+    (folder / f"{name}.csv").write_text(_csv(rows))
+    _picture(rows, folder / f"{name}.png")
+    return [problem for _, control in chapters for problem in control.problems()]
+
+
+def _picture(rows: Sequence[Row], path: Path) -> None:
+    curves = {}
+    for catalogue in dict.fromkeys(row.catalogue for row in rows):
+        own = [row for row in _safety(rows) if row.catalogue == catalogue]
+        for part, title in PARTS.items():
+            pooled = sample(_pooled(own, part))
+            if pooled.reached:
+                curves[f"{catalogue}: {title}"] = pooled
+    if not curves:
+        return
+    drawing = ecdf("Planted safety bugs found", "CPU-seconds", curves)
+    axes = drawing.figure.axes[0]
+    axes.set_xscale("log")
+    axes.set_ylabel("share of searches")
+    for budget in BUDGETS:
+        axes.axvline(budget, color="0.8", linewidth=0.8, zorder=0)
+    drawing.figure.savefig(path, dpi=144, metadata={"Software": None})
+
+
+def _safety(rows: Sequence[Row]) -> list[Row]:
+    """Return the safety bugs, to which the published target applies: those that are always wrong,
+    and those that are wrong sometimes."""
+    return [row for row in rows if row.counts and row.mutant.is_safety and not row.mutant.is_rare]
+
+
+def _pooled(rows: Sequence[Row], part: str) -> list[Search]:
+    return [search for row in rows for search in row.cpu(part)]
+
+
+# ── Markdown ─────────────────────────────────────────────────────────────────────────────────
+
+
+def _head(name: str) -> list[str]:
+    machine = describe()
+    return [
+        "# Detection power",
+        "",
+        "How well `simswarm hunt` finds bugs that are planted one at a time "
+        "(`simswarm/experiments/hunt/mutants/`), and how many false alarms it "
+        "gives for the correct code. "
+        "Written by `python -m tools.benchmarks.detection` and, for the correct code, "
+        "`python -m tools.benchmarks.detection --control 100000`; "
+        f"{machine['cpu']}, one core, {machine['python']}.",
+        "",
+        "We wrote both these bugs and the checks that find them, so the shares say little about "
+        "the next, unknown bug.",
+        "",
+        f"![Share of searches that have found their bug, by CPU-seconds]({name}.png)",
+        "",
+    ]
+
+
+def _chapter(rows: Sequence[Row], control: Control) -> list[str]:
+    counted = [row for row in rows if row.counts]
+    return [
+        f"## {control.catalogue.name.capitalize()}",
+        "",
+        *_summary(rows, control),
+        "",
+        *_budgets(rows),
+        "### Each planted bug",
+        "",
+        "Each row shows the number of searches that found the bug, and the violated invariant; the "
+        "mean CPU-seconds and hunts until then with their 95 % interval, including searches that "
+        "found nothing; the findings with checks of clients' answers alone, and with uniform "
+        "faults; and for the first failure the number of faults before and after it was reduced, "
+        "and how many of the remaining ones are necessary.",
+        "",
+        *_table([row for row in counted if not row.mutant.is_rare]),
+        "### Wrong one time in a hundred",
+        "",
+        "The same bugs, but only about one call in a hundred is wrong.",
+        "",
+        *_table([row for row in counted if row.mutant.is_rare]),
+        *_missed(counted),
+        *_equivalent(rows),
+        *control.page(),
+    ]
+
+
+def _summary(rows: Sequence[Row], control: Control) -> list[str]:
+    safety = _safety(rows)
+    searched = [row for row in rows if row.counts]
+    lines = []
+    for title, some in (
+        ("safety bugs", safety),
+        ("all bugs that can be found, rare ones included", searched),
+    ):
+        if not some:
+            continue
+        found = [row for row in some if median(row.cpu("main")) <= BUDGETS[-1]]
+        low, high = share_interval(len(found), len(some))
+        middle = sorted(median(row.cpu("main")) for row in some)[(len(some) - 1) // 2]
+        lines.append(
+            f"- {title}: **{len(found)} of {len(some)}** ({len(found) / len(some):.0%}; 95 % "
+            f"interval {low:.0%} to {high:.0%}) are found within {BUDGETS[-1]} CPU-seconds by "
+            f"half of the searches or more; the median bug in **{_number(middle)} CPU-seconds**."
+            + _cut_short([row for row in some if row not in found])
+        )
+    quick = [row for row in searched if median(row.hunts("main")) <= HUNTS]
+    lines.append(
+        f"- **{len(quick)} of {len(searched)}** are found within {HUNTS} hunts by half of the "
+        "searches or more."
+    )
+    ever = [row for row in searched if row.found("main")]
+    spent = sum(search.cpu for row in searched for search in row.parts["main"])
+    lines.append(
+        f"- {len(ever)} of {len(searched)} are found by at least one search; all main searches "
+        f"together took {spent / 60:,.0f} CPU-minutes."
+    )
+    return [*lines, *control.summary()]
+
+
+def _cut_short(rows: Sequence[Row]) -> str:
+    """Describe the searches that were stopped before the target's time."""
+    spent = [sum(search.cpu for search in row.parts["main"]) for row in rows]
+    early = [cpu for cpu in spent if cpu < BUDGETS[-1]]
+    if not early:
+        return ""
+    return (
+        f" Of the others {len(early)} were not looked for that long: the search was stopped after "
+        f"{_number(min(early))} to {_number(max(early))} CPU-seconds."
+    )
+
+
+def _budgets(rows: Sequence[Row]) -> list[str]:
+    lines = [
+        "### By budget",
+        "",
+        "Share of searches for safety bugs that have found theirs (Kaplan-Meier, 95 % interval).",
+        "",
+        "| | searches | " + " | ".join(f"{budget} s" for budget in BUDGETS) + " |",
+        "| --- | ---: |" + " ---: |" * len(BUDGETS),
+    ]
+    for part, title in PARTS.items():
+        searches = _pooled(_safety(rows), part)
+        if not searches:
+            continue
+        # after the last search has ended without a finding, the curve is unknown
+        known = min((search.spent for search in searches if not search.found), default=BUDGETS[-1])
+        cells = []
+        for budget in BUDGETS:
+            share, low, high = found_by(searches, budget)
+            cells.append("-" if budget > known else f"{share:.0%} ({low:.0%}–{high:.0%})")
+        lines.append(f"| {title} | {len(searches)} | {' | '.join(cells)} |")
+    return [*lines, ""]
+
+
+def _table(rows: Sequence[Row]) -> list[str]:
+    lines = [
+        "| id | planted bug | found by | found | CPU-seconds | hunts | clients alone | uniform "
+        "| faults | necessary |",
+        "| --- | --- | --- | ---: | ---: | ---: | ---: | ---: | --- | --- |",
+    ]
+    for row in rows:
+        main = row.parts["main"]
+        small = row.small
+        cells = [
+            row.mutant.id,
+            row.mutant.mutation,
+            ", ".join(_invariants(main)) or "**not found**",
+            f"{row.found('main')} of {len(main)}",
+            _interval(mean(row.cpu("main"))),
+            _interval(mean(row.hunts("main"))),
+            _brief(row, "client"),
+            _brief(row, "uniform"),
+            f"{small['before']} to {small['after']}" if small else "",
+            f"{small['necessary']} of {small['after']}" if small else "",
+        ]
+        lines.append("| " + " | ".join(cells) + " |")
+    return [*lines, ""]
+
+
+def _brief(row: Row, part: str) -> str:
+    searches = row.cpu(part)
+    if not searches:
+        return ""
+    if not row.found(part):
+        return f"> {_number(mean(searches).low)}"
+    return _number(mean(searches).value)
+
+
+def _missed(rows: Iterable[Row]) -> list[str]:
+    missed = [row for row in rows if row.found("main") < len(row.parts["main"])]
+    lines = ["### Missed", ""]
+    if not missed:
+        return [*lines, "Nothing: every search found its bug.", ""]
+    lines += ["Searches that ended without a finding, and what they spent.", ""]
+    for row in missed:
+        failed = [search for search in row.parts["main"] if not search.found]
+        spent = ", ".join(f"{search.cpu:.0f} s ({search.runs:,} hunts)" for search in failed)
+        lines.append(f"- {row.mutant.id}, {row.mutant.mutation}: {spent}.")
+    return [*lines, ""]
+
+
+def _equivalent(rows: Iterable[Row]) -> list[str]:
+    lines = [
+        "### Equivalent",
+        "",
+        "No run can distinguish these from the correct code, for these reasons.",
+        "",
+    ]
+    for row in rows:
+        if row.mutant.equivalent:
+            runs = sum(search.runs for search in row.parts["main"])
+            looked = f" Looked for all the same in {runs:,} hunts." if runs else ""
+            if row.found("main"):
+                looked += " **Found: the argument is wrong.**"
+            lines.append(
+                f"- {row.mutant.id}, {row.mutant.mutation}: {row.mutant.equivalent}.{looked}"
+            )
+    return [*lines, ""]
+
+
+def _invariants(searches: Iterable[Searched]) -> list[str]:
+    return list(dict.fromkeys(search.invariant for search in searches if search.found))
+
+
+def _interval(estimate: Mean) -> str:
+    if math.isinf(estimate.value):
+        return f"> {_number(estimate.low)}"
+    return f"{_number(estimate.value)} ({_number(estimate.low)}–{_number(estimate.high)})"
+
+
+def _number(value: float) -> str:
+    if math.isinf(value):
+        return "∞"
+    return f"{value:,.0f}" if value >= 100 else f"{value:.2g}"
+
+
+# ── CSV ──────────────────────────────────────────────────────────────────────────────────────
+
+
+def _csv(rows: Iterable[Row]) -> str:
+    out = StringIO()
+    table = csv.DictWriter(out, COLUMNS, lineterminator="\n")
+    table.writeheader()
+    for row in rows:
+        for part in PARTS:
+            if row.parts[part] or part == "main":
+                table.writerow(_cells(row, part))
+    return out.getvalue()
+
+
+def _cells(row: Row, part: str) -> dict[str, object]:
+    mutant, searches = row.mutant, row.parts[part]
+    cells: dict[str, object] = {
+        "id": mutant.id,
+        "catalogue": row.catalogue,
+        "kind": "safety" if mutant.is_safety else "liveness",
+        "rare": mutant.is_rare,
+        "part": part,
+        "searches": len(searches),
+        "found": row.found(part),
+        "hunts": sum(search.runs for search in searches),
+        "cpu_seconds": round(sum(search.cpu for search in searches), 3),
+        "invariants": "; ".join(_invariants(searches)),
+        "seam": mutant.changes,
+        "rule": mutant.rule,
+        "instance": mutant.report,
+        "mutation": mutant.mutation,
+        "equivalent": mutant.equivalent,
+    }
+    if searches:
+        for name, some in (("cpu", row.cpu(part)), ("hunts", row.hunts(part))):
+            found = mean(some)
+            cells |= {
+                f"mean_{name}": f"{found.value:.4g}",
+                f"mean_{name}_low": f"{found.low:.4g}",
+                f"mean_{name}_high": f"{found.high:.4g}",
+            }
+        cells["median_cpu"] = f"{median(row.cpu(part)):.4g}"
+    if part == "main" and row.small:
+        cells |= {
+            "faults": row.small["before"],
+            "shrunk": row.small["after"],
+            "necessary": row.small["necessary"],
+        }
+    return cells
