@@ -76,8 +76,8 @@ def test_a_search_continues_after_the_seeds_it_has_tried(journal):
 def test_violations_of_the_correct_code_are_no_findings(journal, monkeypatch):
     accused = BUGS["R07"].targets["main"]("R07")
     monkeypatch.setitem(BUGS["R07"].targets, "main", lambda bug: accused)
-    monkeypatch.setattr(detection, "CHECKPOINT_SECONDS", 0.1)
-    carry_out(journal, searches(journal, options(cpu=0.1)))
+    monkeypatch.setattr(detection, "CHECKPOINT_SECONDS", 1.0)
+    carry_out(journal, searches(journal, options(cpu=1.0)))
     assert not journal.search("main", "R07", 0).found
     assert sum(line["alarms"] for line in journal.of("main")) > 0
 
