@@ -16,7 +16,7 @@ from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.manager import replica
 from simswarm.swarm.manager.allocator.allocator import TaskAddresses
-from simswarm.swarm.manager.dispatcher.sessions import Dependencies
+from simswarm.swarm.manager.dispatcher.assignments import Dependencies
 from simswarm.swarm.manager.scheduler.filters import ConstraintFilter, ResourceFilter
 from simswarm.swarm.model.objects import Config, Task, TaskState, TaskStatus
 from simswarm.swarm.raft import quorum

@@ -85,7 +85,7 @@ bug(
     "O53",
     "a node keeps secrets whose last task has ended",
     caught_by=("secrets only where needed",),
-    changes="swarm.manager.dispatcher.sessions.Dependencies.release",
+    changes="swarm.manager.dispatcher.assignments.Dependencies.release",
     rule="only nodes whose tasks use a secret have it",
 )(lambda *_: [])
 

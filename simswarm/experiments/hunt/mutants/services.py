@@ -20,7 +20,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.allocator.allocator import NodeAddresses
 from simswarm.swarm.manager.allocator.services import DYNAMIC_FIRST, Ports, Services
 from simswarm.swarm.manager.ca import rotation
-from simswarm.swarm.manager.dispatcher.sessions import AssignmentStream
+from simswarm.swarm.manager.dispatcher.assignments import AssignmentStream
 from simswarm.swarm.manager.orchestrator.reconciler import ServiceOrchestrator
 from simswarm.swarm.manager.orchestrator.restart import RestartHistory
 from simswarm.swarm.manager.orchestrator.tasks import SlotKey
@@ -141,7 +141,7 @@ bug(
     "O92",
     "a node gets only the first secret of a task",
     caught_by=("converged",),
-    changes="swarm.manager.dispatcher.sessions.Dependencies.add",
+    changes="swarm.manager.dispatcher.assignments.Dependencies.add",
     rule="a node has the secrets that its tasks use",
 )(lambda original, dependencies, user, keys: original(dependencies, user, keys)[:1])
 
@@ -363,7 +363,7 @@ bug(
     "O79",
     "a volume is assigned to a node before it is published",
     caught_by=("volumes only where needed",),
-    changes="swarm.manager.dispatcher.sessions.AssignmentStream.put_volume",
+    changes="swarm.manager.dispatcher.assignments.AssignmentStream.put_volume",
     rule="a volume is sent once it is published",
 )
 def _volumes_are_sent_early(original: Any, stream: AssignmentStream, volume: Volume) -> bool:

@@ -26,6 +26,7 @@ from typing import NamedTuple
 from simswarm.swarm.base.effects import Address, Channel, Identity, Outbox, TimerKey
 from simswarm.swarm.base.engine import CallSecretDriver, Failed, Outcome, SecretPayload
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.manager.dispatcher.assignments import AssignmentStream
 from simswarm.swarm.manager.dispatcher.logbroker import LogBroker
 from simswarm.swarm.manager.dispatcher.sessions import (
     NODE_NOT_FOUND,
@@ -34,7 +35,6 @@ from simswarm.swarm.manager.dispatcher.sessions import (
     OWNER,
     STOPPED,
     AgentRefusal,
-    AssignmentStream,
     NodeSession,
     Sessions,
 )

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.manager.dispatcher.sessions import AssignmentStream
+from simswarm.swarm.manager.dispatcher.assignments import AssignmentStream
 from simswarm.swarm.model.objects import Config, Secret, TaskState
 from simswarm.swarm.model.secrets_configs import Reference, SecretOrConfigSpec
 from simswarm.swarm.store.tables import Tables

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.manager.dispatcher.sessions import AssignmentStream
+from simswarm.swarm.manager.dispatcher.assignments import AssignmentStream
 from simswarm.swarm.model.objects import TaskState, TaskStatus
 from simswarm.swarm.store.tables import Tables
 from simswarm.swarm.wire.dispatcher import (
