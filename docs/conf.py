@@ -14,7 +14,7 @@ html_copy_source = html_show_sourcelink = False
 
 # The source folder is the repository, so that links between its pages work as they do there.
 root_doc = "README"
-include_patterns = ["*.md", "docs/*.md", "results/*.md", "results/papers/*.md"]
+include_patterns = ["*.md", "docs/*.md", "docs/*/*.md", "results/*.md", "results/papers/*.md"]
 include_patterns += [
     "tools/benchmarks/README.md",
     "tools/README.md",
@@ -22,12 +22,12 @@ include_patterns += [
     "simswarm/swarm/gossip/README.md",
 ]
 CONTENTS = {
-    "Use": "scenario-format networks pages docker-cli conditions testing hunting lab lab-programs "
-    "teaching gossip histories serve live api",
-    "Trust": "model-card invariants hunted-members formal security sources /results/* "
-    "/results/papers/*",
+    "How-to": "how-to/*",
+    "Reference": "reference/* trace-format",
+    "Explanation": "model-card explanation/*",
+    "Results": "/results/* /results/papers/*",
     "Develop": "/ARCHITECTURE /simswarm/swarm/raft/README /simswarm/swarm/gossip/README "
-    "/CONTRIBUTING style glossary trace-format /tools/benchmarks/README /tools/README /CHANGELOG",
+    "/CONTRIBUTING /tools/benchmarks/README /tools/README /CHANGELOG",
 }
 
 extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinx.ext.napoleon"]

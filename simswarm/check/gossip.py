@@ -1,8 +1,9 @@
 """Checks each step of gossiping nodes against the rules of SWIM, Lifeguard and NetworkDB.
 
 The checks compare a node's members and entries before and after a step with the received message.
-They hold under any fault, and allow Docker's deviations from the papers (`docs/gossip.md`). Their
-cost grows with the tables, so only the first `FOLLOWED` nodes are checked.
+They hold under any fault, and allow Docker's deviations from the papers
+(`docs/explanation/gossip.md`). Their cost grows with the tables, so only the first `FOLLOWED` nodes
+are checked.
 
 Not here: that all tables agree in the end (`scenarios/hunting/gossip.yaml` expects that).
 """

@@ -51,4 +51,5 @@ def export(
         put_json({"folder": str(folder), "format": to, "events": len(found.events)})
         raise typer.Exit(OK)
     put(f"{folder}: {len(found.events)} events of Raft, and the specification")
-    say("check   java -cp tla2tools.jar tlc2.TLC -difftrace RaftTrace   (there; docs/formal.md)")
+    command = "java -cp tla2tools.jar tlc2.TLC -difftrace RaftTrace"
+    say(f"check   {command}   (there; docs/how-to/formal.md)")

@@ -221,7 +221,9 @@ class FlagSet:
             raise UsageError(f"bad flag syntax: {word}", word)
         flag = self.by_name.get(name)
         if name == "help":
-            raise Unsupported("--help is not supported: docs/docker-cli.md lists all flags")
+            raise Unsupported(
+                "--help is not supported: docs/reference/docker-cli.md lists all flags"
+            )
         if flag is None:
             raise UsageError(f"unknown flag: --{name}", word)
         if not equals:

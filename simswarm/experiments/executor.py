@@ -221,7 +221,7 @@ def dask_cluster(scheduler: str) -> Workers:
         make: Any = distributed.Client
         client = make(scheduler, timeout=CONNECT_SECONDS, set_as_default=False)
     except (OSError, ValueError, TypeError) as error:
-        hint = f"start one with `dask scheduler {_LOOPBACK}`, or with TLS (docs/hunting.md)"
+        hint = f"start one with `dask scheduler {_LOOPBACK}`, or with TLS (docs/how-to/hunting.md)"
         why = str(error).splitlines()[0] if str(error) else type(error).__name__
         raise FailedPrecondition(f"no Dask scheduler at {scheduler} ({why}): {hint}") from None
     try:

@@ -1,6 +1,7 @@
 """The page on invariants: which of them check each rule of Swarm in every run, or why none does.
 
-`python -m tests.acceptance.watched` writes `docs/invariants.md` from `watched.toml` and the rows.
+`python -m tests.acceptance.watched` writes `docs/reference/invariants.md` from `watched.toml` and
+the rows.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from pathlib import Path
 from simswarm.check.monitor import Monitor
 from tests.acceptance.table import TESTS, Area, areas
 
-PAGE = TESTS.parent / "docs" / "invariants.md"
+PAGE = TESTS.parent / "docs/reference/invariants.md"
 LIST = Path(__file__).with_name("watched.toml")
 
 INTRODUCTION = """\

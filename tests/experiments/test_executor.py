@@ -217,7 +217,7 @@ def test_a_missing_dask_scheduler_is_reported_with_a_hint(monkeypatch):
 
 
 def test_the_recipe_for_dask_uses_loopback_or_tls():
-    lines = (ROOT / "docs/hunting.md").read_text().splitlines()
+    lines = (ROOT / "docs/how-to/hunting.md").read_text().splitlines()
     commands = [line for line in lines if line.startswith("dask ")]
     assert len(commands) == 4
     for command in commands:

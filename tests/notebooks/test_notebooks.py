@@ -40,7 +40,7 @@ def test_a_notebook_runs_to_its_end(path, tmp_path):
 def test_the_commands_of_the_lesson_print_what_it_says(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.stdin", io.StringIO())
-    lesson = (NOTEBOOKS[0].parents[1] / "docs/teaching.md").read_text()
+    lesson = (NOTEBOOKS[0].parents[1] / "docs/how-to/teaching.md").read_text()
     commands = re.findall(r"^\$ simswarm (.*)\n((?:[^$`].*\n)*)", lesson, re.MULTILINE)
     assert len(commands) >= 6
     for command, expected in commands:

@@ -7,7 +7,7 @@ from pathlib import Path
 from simswarm.scenario.grammar import variables
 from simswarm.scenario.model.expect import KINDS
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "conditions.md").read_text()
+PAGE = (Path(__file__).resolve().parents[2] / "docs/reference/conditions.md").read_text()
 
 
 def test_the_page_names_every_variable_and_every_expectation():

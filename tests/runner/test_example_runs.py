@@ -10,7 +10,7 @@ import simswarm
 from tests.scenario.places import EXAMPLES, ROOT
 
 FILES = sorted(EXAMPLES.glob("*.yaml"))
-PAGE = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs" / "networks.md").read_text(), re.DOTALL)
+PAGE = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/how-to/networks.md").read_text(), re.DOTALL)
 
 
 @pytest.mark.slow

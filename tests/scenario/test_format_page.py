@@ -19,7 +19,7 @@ from simswarm.scenario.model.expect import KINDS, Expectation
 from simswarm.scenario.text.codes import EXPLANATIONS
 from tests.scenario.places import EXAMPLES, ROOT
 
-PAGE = (ROOT / "docs" / "scenario-format.md").read_text()
+PAGE = (ROOT / "docs/reference/scenario-format.md").read_text()
 
 
 def keys(*models) -> list[str]:

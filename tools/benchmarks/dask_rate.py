@@ -4,7 +4,7 @@
 
 Both have two worker processes on this machine, and take turns. A rate is runs per second of the
 whole command's wall time, so the machine must be idle. The cluster is started before, with the
-settings of `docs/hunting.md`. Needs the extra `cluster`.
+settings of `docs/how-to/hunting.md`. Needs the extra `cluster`.
 """
 
 from __future__ import annotations

@@ -47,7 +47,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="python -m simswarm.check.history",
-        description="Check whether a history is linearizable. Format: docs/histories.md",
+        description="Check whether a history is linearizable. Format: docs/how-to/histories.md",
         epilog="exit codes: 0 linearizable, 1 not linearizable, 3 unknown, 2 bad file or usage",
     )
     parser.add_argument("file", metavar="FILE", help="NDJSON, one operation per line; - for stdin")

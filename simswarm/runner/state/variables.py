@@ -8,7 +8,8 @@ Invariants:
     I1. What doesn't exist is absent from its mapping; a comparison with it is false (`cel.py`).
     I2. Reading changes nothing.
 
-Not here: the meaning of each name in words (`scenario/grammar/variables.py`, `docs/conditions.md`).
+Not here: the meaning of each name in words (`scenario/grammar/variables.py`,
+`docs/reference/conditions.md`).
 """
 
 from __future__ import annotations

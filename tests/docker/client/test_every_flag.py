@@ -1,4 +1,4 @@
-"""Every command and flag of docker's client is known, and stands in docs/docker-cli.md."""
+"""Every command and flag of docker's client is known and listed in docs/reference/docker-cli.md."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.docker.client.command_lines import CASES
 from tests.docker.client.real_client import RealCommand, commands
 from tests.docker.client.service_lines import drawn_service_lines
 
-PAGE = Path(__file__).parents[3] / "docs" / "docker-cli.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/docker-cli.md"
 
 
 def rows() -> dict[str, list[set[str]]]:

@@ -13,7 +13,7 @@ from simswarm.experiments.hunt.raft.plan import Plan
 from simswarm.experiments.hunt.raft.run import play
 from tools.benchmarks.situations import FAULT_KINDS, PROBES
 
-PAGE = Path(__file__).parents[3] / "docs" / "hunted-members.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/hunted-members.md"
 
 
 def named() -> set[str]:

@@ -117,7 +117,7 @@ def test_every_kind_of_fault_is_written_as_an_event():
 
 
 def documented_events() -> list[str]:
-    page = (Path(simswarm.__file__).parents[1] / "docs" / "hunting.md").read_text()
+    page = (Path(simswarm.__file__).parents[1] / "docs/how-to/hunting.md").read_text()
     table = page.split("## Faults as events")[1].split("\n## ")[0]
     return [line.split("`")[1] for line in table.splitlines() if line.startswith("| `")]
 
@@ -291,7 +291,7 @@ def test_a_fresh_process_with_other_hashes_plays_the_same():
 
 
 def test_the_file_in_the_docs_shows_what_it_says():
-    page = Path(simswarm.__file__).parents[1] / "docs" / "hunting.md"
+    page = Path(simswarm.__file__).parents[1] / "docs/how-to/hunting.md"
     text = page.read_text().split("```yaml\n")[1].split("```")[0]
     run = simswarm.run(text)
     assert run.outcome.invariant == read(text).violated

@@ -1,4 +1,4 @@
-"""docs/lab.md is true: its code runs, in order, and the glue on it is the glue that is used."""
+"""docs/how-to/lab.md is true: its code runs, in order, and its glue is the one that is used."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from simswarm import lab
 from simswarm.experiments.lab.students.glue import Glue
 
-PAGE = (Path(__file__).resolve().parents[3] / "docs/lab.md").read_text()
+PAGE = (Path(__file__).resolve().parents[3] / "docs/how-to/lab.md").read_text()
 
 
 @pytest.mark.slow
@@ -20,7 +20,7 @@ def test_the_tutorial_runs(capsys):
     blocks = re.findall(r"^```python\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
     assert len(blocks) >= 5
     for block in blocks:
-        exec(compile(block, "docs/lab.md", "exec"), names)
+        exec(compile(block, "docs/how-to/lab.md", "exec"), names)
     printed = capsys.readouterr().out
     assert printed.startswith("Hasty: violated: ")
     assert "as a test" in printed

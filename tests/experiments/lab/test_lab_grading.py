@@ -31,7 +31,7 @@ from simswarm.swarm.base.errors import InvalidSpec
 from tools.benchmarks import lab_raft
 from tools.benchmarks.lab_mistakes import SOURCE, source_with
 
-PAGE = (Path(__file__).resolve().parents[3] / "docs/lab-programs.md").read_text()
+PAGE = (Path(__file__).resolve().parents[3] / "docs/how-to/lab-programs.md").read_text()
 ONE = lab.Plan(members=1, fault_phase=100)
 SERVICE = """
 from simswarm import lab

@@ -1,4 +1,4 @@
-"""Runs each snippet of docs/testing.md as a test file of its own."""
+"""Runs each snippet of docs/how-to/testing.md as a test file of its own."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 pytest_plugins = ["pytester"]
-PAGE = (Path(__file__).resolve().parents[3] / "docs/testing.md").read_text()
+PAGE = (Path(__file__).resolve().parents[3] / "docs/how-to/testing.md").read_text()
 CODE = re.findall(r"^```python (\w+)\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
 FILES = re.findall(r"^```yaml\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
 

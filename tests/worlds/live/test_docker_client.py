@@ -58,7 +58,7 @@ AT_ONCE = re.compile(
     r"|template parsing error: "
 )
 """Errors that simswarm reports before it looks objects up, and docker after it. So a line that is
-wrong in several ways may be refused for another reason; docs/docker-cli.md says so."""
+wrong in several ways may be refused for another reason; docs/reference/docker-cli.md says so."""
 
 
 def _unavailable(reason: str) -> NoReturn:
