@@ -40,8 +40,9 @@ lint: $(VENV)/.test
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-logo
 
-# The pages of this repository and a reference of the Python API, as a site in build/docs
+# The pictures in docs/pictures, then all pages and a reference of the Python API in build/docs
 docs: $(VENV)/.test
+	$(BIN)/python -m tools.pictures
 	$(BIN)/sphinx-build --quiet --fail-on-warning --keep-going --conf-dir docs . build/docs
 	cp build/docs/README.html build/docs/index.html
 

@@ -22,6 +22,7 @@ include_patterns += [
     "simswarm/swarm/gossip/README.md",
 ]
 CONTENTS = {
+    "Start": "tutorial README",
     "How-to": "how-to/*",
     "Reference": "reference/* trace-format",
     "Explanation": "model-card explanation/*",

@@ -1,0 +1,72 @@
+"""README, the tutorial and the index of the docs are true."""
+
+from __future__ import annotations
+
+import io
+import re
+import shlex
+from contextlib import redirect_stderr, redirect_stdout
+
+import pytest
+
+from simswarm.cli.app import run
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.shipped import shipped_folder
+from tools import pictures
+from tools.pictures import ROOT, write_examples
+
+DOCS = ROOT / "docs"
+COMMAND = re.compile(r"^```console\n\$ simswarm ([^\n]*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+
+
+def pattern_of(quoted: str) -> str:
+    """Return a pattern in which `…` is any text of a line, or alone any number of lines."""
+    lines = (
+        r"(?:.*\n)*" if line == "…" else re.escape(line).replace("…", ".*") + r"\n"
+        for line in quoted.splitlines()
+    )
+    return "".join(lines)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["README.md", "docs/tutorial.md"])
+def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_examples(ROOT / name, tmp_path)
+    page = (ROOT / name).read_text()
+    commands = COMMAND.findall(page)
+    assert len(commands) == page.count("$ simswarm") > 0
+    for command, quoted in commands:
+        terminal = io.StringIO()
+        with redirect_stdout(terminal), redirect_stderr(terminal):
+            code = run(shlex.split(command))
+        assert re.fullmatch(pattern_of(quoted), terminal.getvalue()), terminal.getvalue()
+        assert code == ("FAIL" in quoted), command
+    assert "`simswarm view last`" in page
+    assert run(["view", "last", "--save", "run.html"]) == 0
+
+
+def test_each_of_the_eight_questions_has_its_own_lesson():
+    page = (DOCS / "how-to" / "teaching.md").read_text()
+    questions = re.findall(r"^### \d\. .*?^\$ simswarm demo (\S+)", page, re.MULTILINE | re.DOTALL)
+    lessons = {load_scenario(path).name for path in shipped_folder().glob("teaching/[0-9]*.yaml")}
+    assert len(set(questions)) == 8
+    assert set(questions) <= lessons
+
+
+def test_the_index_links_to_every_page():
+    linked = re.findall(r"\]\(([^)#]+)", (DOCS / "README.md").read_text())
+    pages = {path.relative_to(DOCS).as_posix() for path in DOCS.rglob("*.md")}
+    assert pages - set(linked) == {"README.md"}
+
+
+@pytest.mark.slow
+def test_without_a_browser_the_picture_of_the_viewer_is_kept(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(pictures, "PICTURES", tmp_path)
+    monkeypatch.setenv("PATH", "")
+    (tmp_path / "viewer.png").write_bytes(b"committed")
+    pictures.main()
+    assert (tmp_path / "viewer.png").read_bytes() == b"committed"
+    assert "viewer.png is kept" in capsys.readouterr().out
+    committed = {path.name for path in (DOCS / "pictures").iterdir()}
+    assert {path.name for path in tmp_path.iterdir()} == committed

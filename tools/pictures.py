@@ -1,0 +1,76 @@
+"""Draws the pictures of README and the documentation into `docs/pictures/`.
+
+    python -m tools.pictures
+
+The pictures show the scenarios that the pages print. They are committed, so that the pages have
+them without a build. The picture of the viewer needs Chromium or Chrome.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+from contextlib import chdir
+from io import BytesIO
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from PIL import Image
+from playwright.sync_api import sync_playwright
+
+import simswarm
+from simswarm.userfiles import replacing
+
+ROOT = Path(__file__).resolve().parents[1]
+PICTURES = ROOT / "docs" / "pictures"
+BROWSERS = ("chromium", "chromium-browser", "google-chrome")
+NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]  # an emulated one is much slower
+EXAMPLE_FILE = re.compile(r"^```yaml\n(# (\S+\.ya?ml)\n.*?)^```", re.MULTILINE | re.DOTALL)
+
+
+def write_examples(page: Path, folder: Path) -> None:
+    """Write each YAML block of a page that starts with `# NAME.yaml` to a file of that name."""
+    for text, name in EXAMPLE_FILE.findall(page.read_text()):
+        with replacing(folder / name) as file:
+            file.write(text.encode())
+
+
+def plot(run: simswarm.Run, kind: str) -> bytes:
+    """Return a plot of a run as a PNG."""
+    png = BytesIO()
+    run.plot(kind).figure.savefig(png, format="png", dpi=110)
+    return png.getvalue()
+
+
+def screenshot(page: Path, browser: str) -> bytes:
+    """Return a PNG of an HTML file, as the browser at this path shows it."""
+    with sync_playwright() as playwright:
+        chromium = playwright.chromium.launch(executable_path=browser, args=NO_GPU)
+        tab = chromium.new_page(viewport={"width": 1200, "height": 690})
+        tab.set_default_timeout(120_000)
+        tab.goto(page.resolve().as_uri())
+        return tab.screenshot()
+
+
+def save(png: bytes, name: str) -> None:
+    """Save a picture with 256 colours, which keeps it small."""
+    with replacing(PICTURES / name) as file:
+        Image.open(BytesIO(png)).convert("RGB").quantize().save(file, "png", optimize=True)
+
+
+def main() -> None:
+    with TemporaryDirectory() as folder, chdir(folder):
+        write_examples(ROOT / "README.md", Path())
+        write_examples(ROOT / "docs" / "tutorial.md", Path())
+        save(plot(simswarm.run("rehearsal.yaml"), "requests"), "tutorial-requests.png")
+        save(plot(simswarm.run("rolling-update"), "tasks"), "rolling-update.png")
+        browser = next(filter(None, map(shutil.which, BROWSERS)), None)
+        if browser is None:
+            print("docs/pictures/viewer.png is kept as it is: install chromium to draw it")
+            return
+        page = simswarm.run("outage.yaml").view(at="45s").save(Path("outage.html"))
+        save(screenshot(page, browser), "viewer.png")
+
+
+if __name__ == "__main__":
+    main()
