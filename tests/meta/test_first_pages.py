@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import math
 import re
 import shlex
 from contextlib import redirect_stderr, redirect_stdout
@@ -32,6 +33,7 @@ def pattern_of(quoted: str) -> str:
 @pytest.mark.parametrize("name", ["README.md", "docs/tutorial.md"])
 def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
     write_examples(ROOT / name, tmp_path)
     page = (ROOT / name).read_text()
     commands = COMMAND.findall(page)
