@@ -1,4 +1,4 @@
-"""Finds what is right by the rules but probably a mistake: warnings W201 to W216, and W220.
+"""Finds what is right by the rules but probably a mistake: warnings W201 to W216, W220 and W222.
 
 Unknown names of nodes, services and zones (W204) are no errors, because a scenario may want to show
 docker's answer to such a name.
@@ -62,6 +62,7 @@ def lint(reading: Reading) -> Iterator[Problem]:
     scenario, problem = reading.scenario, reading.document.problem
     yield from _cluster_and_times(reading)
     yield from _unknown_names(reading)
+    yield from _unused_images(reading)
     yield from network_lints(reading, names_of(scenario).nodes)
     nodes = _nodes(scenario)
     for stack in reading.stacks:
@@ -182,6 +183,37 @@ def _names_in(part: Any) -> Iterator[Named]:
                     yield from (("service", name) for name in _listed(value))
                 else:
                     yield from _names_in(value)
+
+
+def _unused_images(reading: Reading) -> Iterator[Problem]:
+    """Yield a warning for each entry of `images` that no service runs, at the start or later."""
+    scenario = reading.scenario
+    actions_in_file = [event.action for event in scenario.events]
+    has_requests = any(isinstance(action, actions.Call) for action in actions_in_file)
+    if reading.is_incomplete or has_requests or scenario.x_services or not scenario.services:
+        return  # not all images are known
+    used = [spec.task.container.image for spec in scenario.services]
+    for action in actions_in_file:
+        match action:
+            case actions.Update(image=str(image)):
+                used.append(image)
+            case actions.Deploy(stack=Stack() as stack) | actions.Docker(stack=Stack() as stack):
+                used += [spec.task.container.image for spec in stack.services]
+            case actions.Docker(parsed=(_, CreateCommand(spec=spec))):
+                used.append(spec.task.container.image)
+            case actions.Docker(parsed=(_, UpdateCommand(change=change))):
+                used.append(str(change.settings.get("task.container.image", "")))
+    known = {_plain_name(image) for image in used}
+    for name in scenario.images:
+        if _plain_name(name) not in known:
+            hint = did_you_mean(name, used) or "write the image as the service does, with its tag"
+            message = f"no service runs the image '{name}'"
+            yield reading.document.problem("W222", message, ("images", name), hint, key=True)
+
+
+def _plain_name(image: str) -> str:
+    """Return an image's name without its digest and the tag `latest`."""
+    return image.partition("@")[0].removesuffix(":latest")
 
 
 def _listed(value: str | tuple[str, ...]) -> tuple[str, ...]:
