@@ -8,7 +8,8 @@ Invariants:
     I2. What aliases and merged keys stand for is bounded (`MOST_VALUES`): no small file fills the
         memory.
 
-Source: YAML 1.2.2, core schema (10.3.2). Not here: what the keys mean (`model/`).
+Source: YAML 1.2.2, core schema (10.3.2). Not here: the syntax (`yamlsyntax.py`), and what the keys
+mean (`scenario/model/`).
 """
 
 from __future__ import annotations
@@ -17,11 +18,11 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any, TypeAlias
 
-from ruamel.yaml import YAML
-from ruamel.yaml.error import MarkedYAMLError, YAMLError
-from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
+from yaml import MappingNode, MarkedYAMLError, Node, ScalarNode, SequenceNode
+from yaml.reader import ReaderError
 
 from simswarm.problems import Place, Problem, ScenarioErrors
+from simswarm.yamlsyntax import DEEPEST, TAG, TooDeep, only_document
 
 Path: TypeAlias = tuple[str | int, ...]
 
@@ -30,10 +31,7 @@ MOST_VALUES = 200_000
 MOST_SIGNS = 120_000
 """Reading them takes about 12 s; a rich stack of 500 services has 35,000."""
 _SIGNS = (":", ",", "- ")
-TAG = "tag:yaml.org,2002:"
-"""The start of YAML's own tags."""
-DEEPEST = 60
-_STRING_TAG = "tag:yaml.org,2002:str"
+_STRING_TAG = f"{TAG}str"
 _MERGE = "<<"
 _INTEGER = re.compile(r"[-+]?[0-9]{1,400}|0o[0-7]{1,60}|0x[0-9a-fA-F]{1,60}")
 _HALVES = re.compile("[\ud800-\udfff]")
@@ -307,7 +305,7 @@ class Builder:
 
     def _check_tag(self, node: Node) -> None:
         tag = str(node.tag or "")
-        if tag and not tag.startswith("tag:yaml.org,2002:"):
+        if tag and not tag.startswith(TAG):
             self._report(node, "E001", f"unknown tag '{tag}'", _QUOTE_HINT)
 
     def _report(self, node: Node, code: str, message: str, hint: str = "") -> None:
@@ -347,43 +345,24 @@ def _check_size(text: str, document: Document) -> None:
 
 
 def _compose(text: str, document: Document) -> Node | None:
-    def refused(code: str, message: str, hint: str = "", position: object = 0) -> ScenarioErrors:
-        place = _at(text, position, document.file)
-        return ScenarioErrors([document.problem(code, message, place, hint)])
-
-    yaml = YAML(typ="safe", pure=True)
     try:
-        node: Node | None = yaml.compose(text)
+        return only_document(text)
     except MarkedYAMLError as error:
         raise ScenarioErrors([_syntax_problem(error, document)]) from None
-    except RecursionError:
-        raise refused("E005", "nested too deeply") from None
-    except (YAMLError, ValueError, IndexError, AttributeError, TypeError, AssertionError) as error:
-        # the reader of the library refuses characters, and its scanner can stumble over odd text
-        raise refused("E001", _words(error), "", getattr(error, "position", 0)) from None
-    return node
-
-
-def _words(error: BaseException) -> str:
-    character = getattr(error, "character", None)
-    if character is not None:
-        code = character if isinstance(character, int) else ord(str(character)[:1] or "\0")
-        return f"the character #x{code:04x} is not allowed in YAML"
-    return "this can't be read as YAML"
-
-
-def _at(text: str, position: object, file: str) -> Place:
-    offset = position if isinstance(position, int) else 0
-    before = text[:offset]
-    return Place(file, before.count("\n") + 1, offset - (before.rfind("\n") + 1) + 1)
+    except ReaderError as error:
+        before = text[: error.position]
+        place = Place(document.file, before.count("\n") + 1, len(before) - before.rfind("\n"))
+        message = f"the character #x{error.character:04x} is not allowed in YAML"
+        raise ScenarioErrors([document.problem("E001", message, place)]) from None
 
 
 def _syntax_problem(error: MarkedYAMLError, document: Document) -> Problem:
-    mark = error.problem_mark or error.context_mark
-    place = Place(document.file, mark.line + 1, mark.column + 1) if mark else _at("", 0, "")
-    message = " ".join(str(error.problem or error.context or "this can't be read as YAML").split())
+    mark = error.problem_mark
+    place = Place(document.file, mark.line + 1, mark.column + 1)
+    message = " ".join(error.problem.split())
     message = message.replace("but found another document", "expected a single document")
-    return document.problem("E001", message, place, syntax_hint(message))
+    code = "E005" if isinstance(error, TooDeep) else "E001"
+    return document.problem(code, message, place, syntax_hint(message))
 
 
 def syntax_hint(message: str) -> str:

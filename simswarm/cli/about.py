@@ -66,7 +66,7 @@ def _report() -> dict[str, Any]:
 
 
 _NEEDED = (
-    *("simpy", "msgspec", "pydantic", "ruamel.yaml", "pyyaml", "typer", "rich"),
+    *("simpy", "msgspec", "pydantic", "pyyaml", "typer", "rich"),
     *("common-expression-language", "cryptography", "networkx"),
 )
 

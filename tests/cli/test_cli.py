@@ -396,7 +396,7 @@ def test_global_flags_may_stand_anywhere(words, expected):
 @pytest.mark.parametrize(("flag", "expected"), [("--help", "demo"), ("--version", "engine")])
 def test_help_and_version_need_no_heavy_imports(flag, expected):
     heavy = (
-        *("simpy", "pydantic", "numpy", "matplotlib", "cryptography", "ruamel.yaml", "msgspec"),
+        *("simpy", "pydantic", "numpy", "matplotlib", "cryptography", "yaml", "msgspec"),
         *("cel", "rich.markdown", "rich.console"),
     )
     words = [sys.executable, "-X", "importtime", "-m", "simswarm", flag]

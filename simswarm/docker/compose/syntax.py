@@ -13,11 +13,12 @@ from collections.abc import Iterator
 from typing import Any
 
 import yaml
-from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
+from yaml import MappingNode, Node, ScalarNode, SequenceNode
 
 from simswarm.docker.compose.client import Client
 from simswarm.problems import InvalidYaml, Place, Problem
-from simswarm.yamltext import DEEPEST, TAG, Document, syntax_hint
+from simswarm.yamlsyntax import DEEPEST, TAG, UNTAGGED
+from simswarm.yamltext import Document, syntax_hint
 
 _LOADER = getattr(yaml, "CBaseLoader", yaml.BaseLoader)  # PyYAML can be built without libyaml
 
@@ -74,7 +75,7 @@ class _Tree:
         self._anchors[event.anchor] = None
         node: Node
         if isinstance(event, yaml.ScalarEvent):
-            tag = event.tag or f"{TAG}plain"
+            tag = event.tag or UNTAGGED
             tag = tag if tag.startswith(TAG) else f"{TAG}str"
             node = ScalarNode(tag, event.value, start, end, event.style)
         elif isinstance(event, yaml.SequenceStartEvent):

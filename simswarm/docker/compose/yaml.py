@@ -4,7 +4,7 @@ Clients before 28 follow YAML 1.1: `yes`, `off` and even `n` are booleans, a key
 last value, and merged mappings replace keys that stand before them. Newer ones keep `yes` as a text
 and refuse repeated keys. Both read 0755 as octal, and 1.50 as the number 1.5.
 
-The limits on what aliases stand for are those of scenarios (`text/positions.py`).
+The limits on what aliases stand for are those of scenarios (`yamltext.py`).
 
 Source: yaml.v2 and yaml.v3 of go-yaml (resolve.go, decode.go); docker/cli cli/compose/loader
 (ParseYAML).
@@ -22,19 +22,15 @@ from decimal import Decimal
 from functools import partial
 from typing import Any, NamedTuple
 
-from ruamel.yaml.nodes import MappingNode, Node, ScalarNode
+from yaml import MappingNode, Node, ScalarNode
 
 from simswarm.docker.compose.client import Client
 from simswarm.docker.compose.model import Path, StackRefusal
+from simswarm.docker.compose.syntax import first_document
 from simswarm.docker.flags import quoted
 from simswarm.problems import InvalidYaml
-from simswarm.yamltext import (
-    TAG,
-    Builder,
-    Document,
-    is_merge,
-    merged,
-)
+from simswarm.yamlsyntax import TAG
+from simswarm.yamltext import Builder, Document, is_merge, merged
 
 _WORDS: dict[str, Any] = {
     **dict.fromkeys(("true", "True", "TRUE"), True),
@@ -203,9 +199,6 @@ class StackDocument(Document):
         super().__init__(text, file, partial(_Builder, client, self._doubles))
 
     def _parse(self, text: str) -> Node | None:
-        # imports PyYAML, which takes 2 % of a short run that has no stack file
-        from simswarm.docker.compose.syntax import first_document
-
         return first_document(text, self, self._client)
 
     def read_by(self, client: Client) -> StackDocument:

@@ -15,8 +15,6 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from ruamel.yaml.error import YAMLError
-
 from simswarm.problems import ScenarioErrors, did_you_mean
 from simswarm.scenario.grammar.forms import describe
 from simswarm.swarm.base.values import Value
@@ -54,7 +52,7 @@ def parse_setting(text: str) -> tuple[str, Any]:
         raise BadPath(f"'{text}' is no setting", "such as cluster.managers=5")
     try:
         return path.strip(), Document(value, "--set").data
-    except (ScenarioErrors, YAMLError):
+    except ScenarioErrors:
         raise BadPath(f"the value of {path.strip()} is not YAML", "quote it") from None
 
 

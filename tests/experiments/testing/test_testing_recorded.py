@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from ruamel.yaml import YAML
 
 import simswarm
 from simswarm.docker.client import UsageError
@@ -137,7 +136,7 @@ VALUES = st.recursive(
 @given(VALUES)
 def test_every_value_reads_back(value):
     text = f"it: {flow(value)}\n"
-    assert YAML(typ="safe", pure=True).load(text)["it"] == value
+    assert Document(text, "it.yaml").data["it"] == value
 
 
 @given(st.text("abc019:-+=./ #,{}[]&*!|>'\"%@`", max_size=10))

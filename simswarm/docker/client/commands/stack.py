@@ -19,6 +19,7 @@ from simswarm.docker.client.commands.service import (
 from simswarm.docker.client.deploy import ResolveImage, deploy
 from simswarm.docker.client.filters import SERVICES, select
 from simswarm.docker.client.formatters.services import service_list, stack_list
+from simswarm.docker.client.formatters.stack_config import stack_config
 from simswarm.docker.client.objects import list_syntax
 from simswarm.docker.client.script import Script, Warn, ask, conversation, finish, run_all
 from simswarm.docker.compose.model import Config, Purpose, Remark, StackRefusal
@@ -71,8 +72,6 @@ class ConfigCommand(Value, frozen=True):
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
         """Read the files and print the result; no node is asked."""
-        from simswarm.docker.client.formatters.stack_config import stack_config  # imports PyYAML
-
         return stack_config((yield from _read(self.files, context)))
 
 

@@ -97,7 +97,7 @@ def _field(name: str, value: Any) -> tuple[str, Any]:
     return name, go_duration(value) if name in _DURATIONS else _plain(value)
 
 
-class _Dumper(yaml.SafeDumper):  # type: ignore[misc]  # PyYAML has no types
+class _Dumper(yaml.SafeDumper):
     """Indents lists and quotes texts as go-yaml does."""
 
     def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:

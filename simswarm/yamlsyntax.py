@@ -1,0 +1,147 @@
+"""Parse the syntax of a scenario file: PyYAML's parser, which follows YAML 1.1, adapted to 1.2.
+
+    [a?b, ::1]      in brackets, a text without quotes may contain `?` and start with `:`
+    [a,<tab>b]      in brackets, a tab separates like a space
+    &web.1          an anchor may have any name, and may be defined again
+
+This is the parser written in Python, never libyaml, so a scenario means the same in every
+installation of PyYAML.
+
+Source: YAML 1.2.2 (5.4, 6.9.2, 7.3.3, 7.4.2). Not here: the meaning of scalars (`yamltext.py`), and
+the syntax of stack files (`docker/compose/syntax.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+import yaml
+from yaml.composer import ComposerError
+from yaml.scanner import ScannerError
+
+TAG = "tag:yaml.org,2002:"
+"""The start of YAML's own tags."""
+UNTAGGED = f"{TAG}plain"
+"""The tag of a scalar that was written without one."""
+DEEPEST = 60
+"""The most levels of nesting."""
+
+_BLANKS = "\0 \t\r\n\x85\u2028\u2029"
+_FLOW_WORD = re.compile(rf".*?(?=[{_BLANKS},\[\]{{}}]|:[{_BLANKS}])")
+_ANCHOR_NAME = re.compile(rf"[^{_BLANKS},\[\]{{}}]*")
+_KEY_ENDS = (yaml.ScalarToken, yaml.FlowSequenceEndToken, yaml.FlowMappingEndToken)
+
+
+class TooDeep(ComposerError):
+    """A text has more than `DEEPEST` levels."""
+
+
+def only_document(text: str) -> yaml.Node | None:
+    """Return the root of the text's one document; None if there is none.
+
+    Raises:
+        yaml.MarkedYAMLError: a syntax error, a second document, or `TooDeep`.
+        yaml.reader.ReaderError: a character that YAML doesn't allow.
+    """
+    loader = _Loader(text)
+    try:
+        root: yaml.Node | None = loader.get_single_node()
+    except (ValueError, OverflowError):  # PyYAML doesn't check the range of "\U99999999"
+        raise ScannerError(None, None, "this number is too large", loader.get_mark()) from None
+    return root
+
+
+class _Loader(yaml.BaseLoader):
+    """PyYAML's parser with the rules of YAML 1.2."""
+
+    DEFAULT_SCALAR_TAG = UNTAGGED
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text)
+        self._depth = 0
+
+    def compose_node(self, parent: Any, index: Any) -> Any:
+        """Limit the depth, and let an anchor replace an earlier one of its name."""
+        event = self.peek_event()
+        if self._depth > DEEPEST:
+            raise TooDeep(None, None, "nested too deeply", event.start_mark)
+        if not isinstance(event, yaml.AliasEvent):
+            self.anchors.pop(event.anchor, None)
+        self._depth += 1
+        node = super().compose_node(parent, index)
+        self._depth -= 1
+        return node
+
+    def parse_block_mapping_key(self) -> Any:
+        """Allow an empty key."""
+        if not self.check_token(yaml.ValueToken):
+            return super().parse_block_mapping_key()
+        self.state = self.parse_block_mapping_value
+        return self.process_empty_scalar(self.peek_token().start_mark)
+
+    def parse_flow_mapping_key(self, first: bool = False) -> Any:
+        """Allow an empty key in braces."""
+        if not first and self.check_token(yaml.FlowEntryToken):
+            self.get_token()
+            first = True
+        if not (first and self.check_token(yaml.ValueToken)):
+            return super().parse_flow_mapping_key(first)
+        self.state = self.parse_flow_mapping_value
+        return self.process_empty_scalar(self.peek_token().end_mark)
+
+    def forward(self, length: int = 1) -> None:
+        """Move on, and count lines as editors do: U+0085, U+2028 and U+2029 start none."""
+        for char in self.prefix(length):
+            self.pointer += 1
+            if char == "\n" or (char == "\r" and self.peek() != "\n"):
+                self.line, self.column = self.line + 1, 0
+            elif char != "\ufeff":
+                self.column += 1
+        self.index += length
+
+    def scan_to_next_token(self) -> None:
+        """Skip spaces and comments, and in brackets also tabs."""
+        super().scan_to_next_token()
+        while self.flow_level > 0 and self.peek() == "\t":
+            self.forward()
+            super().scan_to_next_token()
+
+    def check_value(self) -> bool:
+        """Return True if this `:` ends a key: before a space, or as in JSON's `{"a":1}`."""
+        follows_key = bool(self.tokens) and isinstance(self.tokens[-1], _KEY_ENDS)
+        return self.peek(1) in _BLANKS or (self.flow_level > 0 and follows_key)
+
+    def check_plain(self) -> bool:
+        """Return True if a text without quotes starts here."""
+        return bool(self.peek() == ":" or super().check_plain())
+
+    def scan_plain(self) -> Any:
+        """Read a text without quotes. In brackets, `?` and a `:` before no space are part of it."""
+        if self.flow_level <= 0:
+            return super().scan_plain()
+        start = end = self.get_mark()
+        parts: list[str] = []
+        spaces: list[str] = []
+        while self.peek() != "#" and (word := self._take(_FLOW_WORD)):
+            parts += [*spaces, word]
+            end = self.get_mark()
+            spaces = self.scan_plain_spaces(self.indent + 1, start)
+            if not spaces:
+                break
+        return yaml.ScalarToken("".join(parts), True, start, end)
+
+    def scan_anchor(self, token: Any) -> Any:
+        """Read `&name` or `*name`; the name ends at a space, a comma or a bracket."""
+        start = self.get_mark()
+        self.forward()
+        if not (name := self._take(_ANCHOR_NAME)):
+            problem = f"expected the name of an anchor, but found {self.peek()!r}"
+            raise ScannerError(None, None, problem, self.get_mark())
+        return token(name, start, self.get_mark())
+
+    def _take(self, pattern: re.Pattern[str]) -> str:
+        found = pattern.match(self.buffer, self.pointer)
+        text = found[0] if found else ""
+        self.forward(len(text))
+        return text
