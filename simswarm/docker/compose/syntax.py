@@ -14,13 +14,12 @@ from typing import Any
 
 import yaml
 from yaml import MappingNode, Node, ScalarNode, SequenceNode
+from yaml.scanner import ScannerError
 
 from simswarm.docker.compose.client import Client
 from simswarm.problems import InvalidYaml, Place, Problem
 from simswarm.yamlsyntax import DEEPEST, TAG, UNTAGGED
 from simswarm.yamltext import Document, syntax_hint
-
-_LOADER = getattr(yaml, "CBaseLoader", yaml.BaseLoader)  # PyYAML can be built without libyaml
 
 
 def first_document(text: str, document: Document, client: Client) -> Node | None:
@@ -31,7 +30,8 @@ def first_document(text: str, document: Document, client: Client) -> Node | None
     Raises:
         InvalidYaml: docker can't parse the text, or it is nested too deeply.
     """
-    events = yaml.parse(text.encode(errors="surrogatepass"), _LOADER)
+    loader = getattr(yaml, "CBaseLoader", _WithoutLibyaml)
+    events = yaml.parse(text.encode(errors="surrogatepass"), loader)
     try:
         root = next((event for event in events if isinstance(event, yaml.NodeEvent)), None)
         return None if root is None else _Tree(events, document).node(root, 0)
@@ -55,11 +55,45 @@ def _docker_line(error: Any, client: Client) -> int:
     if not client.before_28:
         marks.reverse()
     line = next((mark.line for mark in marks if mark is not None and mark.line), 0)
-    return line + 1 if line and isinstance(error, yaml.scanner.ScannerError) else line
+    return line + 1 if line and isinstance(error, ScannerError) else line
+
+
+class _WithoutLibyaml(yaml.BaseLoader):
+    """PyYAML's own parser with libyaml's rules for tabs, `?` and `:`, for builds without libyaml.
+
+    Its error messages remain PyYAML's.
+    """
+
+    _in_plain = False
+
+    def scan_to_next_token(self) -> None:
+        """Skip spaces and comments, and tabs that don't indent."""
+        super().scan_to_next_token()
+        while self.peek() == "\t" and (self.flow_level or not self.allow_simple_key):
+            self.forward()
+            super().scan_to_next_token()
+
+    def scan_plain(self) -> Any:
+        """Read a text without quotes, and refuse `[a:]`."""
+        self._in_plain = True
+        token = super().scan_plain()
+        self._in_plain = False
+        if self.flow_level and self.peek() == ":" and self.peek(1) in ",[]{}":
+            raise ScannerError(None, token.start_mark, "found unexpected ':'", self.get_mark())
+        return token
+
+    def peek(self, index: int = 0) -> Any:
+        """Look ahead. In a text without quotes, `?` counts as a letter and a tab as a space."""
+        char = super().peek(index)
+        if self._in_plain and char == "?":
+            return "a"
+        if self._in_plain and char == "\t" and self.column + index > self.indent:
+            return " "
+        return char
 
 
 class _Tree:
-    """Builds nodes from the parser's events."""
+    """Builds nodes from the parser's events; libyaml's own composer has no limit on depth."""
 
     def __init__(self, events: Iterator[Any], document: Document) -> None:
         self._events, self._document = events, document
