@@ -7,7 +7,7 @@ PIP    := $(BIN)/python -m pip --disable-pip-version-check --quiet
 PARALLEL := $(BIN)/python -m pytest -n 2 --dist worksteal
 
 .PHONY: demo test test-quick test-long determinism soak lint docs coverage mutation fuzz bench \
-  figures release lock clean
+  figures notebooks release lock clean
 
 demo: $(VENV)/.demo
 	$(BIN)/simswarm demo
@@ -71,6 +71,10 @@ figures: $(VENV)/.test
 	$(BIN)/python -m tools.fidelity
 	$(BIN)/python -m tools.timers
 	for paper in swim lifeguard demers raft refloated networkdb; do $(BIN)/python -m tools.papers $$paper --out results/papers || exit; done
+
+# notebooks/NAME.ipynb, with outputs, from notebooks/NAME.py
+notebooks: $(VENV)/.test
+	$(BIN)/python -m tools.notebooks
 
 # dist/ gets a wheel and an sdist. The wheel must run where nothing else of this folder is.
 release: $(VENV)/.demo

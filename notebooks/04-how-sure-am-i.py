@@ -18,9 +18,7 @@
 # A seed determines every random choice of a run, so the same seed gives the same run.
 
 # %%
-from statistics import median
-
-import matplotlib.pyplot as plt
+import numpy as np
 
 import simswarm
 
@@ -45,54 +43,57 @@ run.view()
 # %%
 prediction = None
 
+# %% [markdown]
+# `simswarm.sweep` runs the seeds on all cores. Its columns are numpy arrays, with one element per run.
 
 # %%
-def wait_of(run):
-    """Return the seconds from the crash until a manager leads again."""
-    roles = run.trace.records("raft.role")
-    return next(role.t / 1e9 - 5 for role in roles if role.t > 5e9 and role.get("role") == "leader")
-
-
-runs = [simswarm.run(SCENARIO, seed=seed) for seed in range(1, 41)]
-waits = sorted(map(wait_of, runs))
-held = sum(run.verdict == "pass" for run in runs)
-print(f"it holds in {held} of {len(runs)} runs; you predicted {prediction}")
-assert len(runs) - held > len(runs) / 5
-
-figure, axes = plt.subplots()
-axes.ecdf(waits)
-axes.axvline(13, color="black", linestyle=":")
-axes.set(xlabel="seconds without a leader", ylabel="share of runs")
-plt.show()
+table = simswarm.sweep(SCENARIO, seeds=range(1, 41))
+waits = table["leader_elected"]
+held = np.count_nonzero(table["verdict"] == "pass")
+low, high = table.pass_interval()
+print(f"it holds in {held} of {len(table)} runs; you predicted {prediction}")
+print(f"with 95 % confidence, it holds in {low:.0%} to {high:.0%} of all runs")
+assert len(table) - held > len(table) / 5
+table.plot()
 
 # %% [markdown]
-# The promise breaks in more than one run of five. The waits differ because each follower draws a random election timeout:
-# in the median run, less than 0.1 s passes between the first campaign and the new leader. Here are the fastest and the
-# slowest run.
+# The promise breaks in more than one run of five. The waits differ because each follower draws a random election timeout.
+# Here are the fastest and the slowest run: the first campaign wins in one, and the other needs several.
 
 
 # %%
-def campaign_of(run):
+def campaigns(run):
     roles = run.trace.records("raft.role")
-    return next(
-        role.t / 1e9 - 5 for role in roles if role.t > 5e9 and role.get("role") == "candidate"
-    )
+    return sum(role.t > 5e9 and role.get("role") == "candidate" for role in roles)
 
 
-assert median(wait_of(run) - campaign_of(run) for run in runs) < 0.1
-assert max(map(campaign_of, runs)) - min(map(campaign_of, runs)) > 5
-min(runs, key=wait_of).view(max(runs, key=wait_of), at="18s")
+fastest = simswarm.run(SCENARIO, seed=int(table["seed"][waits.argmin()]))
+slowest = simswarm.run(SCENARIO, seed=int(table["seed"][waits.argmax()]))
+assert campaigns(fastest) == 1 < campaigns(slowest)
+fastest.view(slowest, at="18s")
+
+# %% [markdown]
+# ## Vary a parameter
+#
+# A grid repeats the seeds for each value. The wait grows with the election timeout, and so does its spread.
+
+# %%
+ticks = simswarm.sweep(SCENARIO, seeds=12, grid={"cluster.raft.election_tick": [3, 6, 10]})
+cells = ticks.by("cluster.raft.election_tick")
+assert cells[3].interval("leader_elected")[1] < cells[10].interval("leader_elected")[0]
+assert np.ptp(cells[3]["leader_elected"]) < np.ptp(cells[10]["leader_elected"])
+ticks.plot(by="cluster.raft.election_tick")
 
 # %% [markdown]
 # ## No failure is no proof
 #
 # All 40 runs had a leader within 60 s. But a failure that has a probability of 7 % stays unseen in 40 runs more than one time
-# in 20. To be 95 % confident that a failure is rarer than 1 %, you need 299 runs without it. `simswarm sweep` runs them on
-# all cores. The result is about the model: more seeds don't test its assumptions, `simswarm sensitivity` does.
+# in 20. To be 95 % confident that a failure is rarer than 1 %, you need 299 runs without it. The result is about the model:
+# more seeds don't test its assumptions, `simswarm sensitivity` does.
 
 # %%
 assert len(waits) == 40
-assert max(waits) < 60
+assert waits.max() < 60  # a run that never had a leader would be inf
 assert (1 - 0.07) ** 40 > 1 / 20
 assert (1 - 0.01) ** 299 < 1 - 0.95 < (1 - 0.01) ** 298
 

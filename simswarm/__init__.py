@@ -3,6 +3,7 @@
     import simswarm
 
     run = simswarm.run("scenarios/teaching/01-leader-crash.yaml", seed=7)
+    table = simswarm.sweep("leader-crash", seeds=20, grid={"cluster.managers": [3, 5]})
     swarm = simswarm.Cluster(managers=3, workers=2, seed=1)
 
 Names are loaded when they are used, so that importing the package is quick. `simswarm.raft`,
@@ -13,21 +14,36 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from simswarm.experiments.api import run
-    from simswarm.runner.cluster import Cluster
+    from simswarm.experiments.sweep.api import sweep
+    from simswarm.experiments.sweep.table import Table
+    from simswarm.runner.cluster import Cluster, CommandFailed
     from simswarm.runner.results.run import Run
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.model import Scenario
 
 __version__ = "0.1.0"
-__all__ = ["Cluster", "Run", "Scenario", "__version__", "load_scenario", "run"]
+__all__ = [
+    "Cluster",
+    "CommandFailed",
+    "Run",
+    "Scenario",
+    "Table",
+    "__version__",
+    "load_scenario",
+    "run",
+    "sweep",
+]
 
 _PACKAGES = ("gossip", "lab", "raft", "store", "testing")
 _HOMES = {
     "Cluster": "simswarm.runner.cluster",
+    "CommandFailed": "simswarm.runner.cluster",
     "Run": "simswarm.runner.results.run",
     "Scenario": "simswarm.scenario.model",
+    "Table": "simswarm.experiments.sweep.table",
     "load_scenario": "simswarm.scenario.loading.load",
     "run": "simswarm.experiments.api",
+    "sweep": "simswarm.experiments.sweep.api",
 }
 
 

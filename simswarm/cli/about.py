@@ -67,7 +67,7 @@ def _report() -> dict[str, Any]:
 
 _NEEDED = (
     *("simpy", "msgspec", "pydantic", "ruamel.yaml", "pyyaml", "typer", "rich"),
-    *("common-expression-language", "cryptography", "networkx"),
+    *("common-expression-language", "cryptography", "networkx", "numpy", "matplotlib"),
 )
 
 

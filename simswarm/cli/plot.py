@@ -15,12 +15,14 @@ from simswarm.cli.state import put, put_result, say
 from simswarm.swarm.base.errors import InvalidSpec
 
 if TYPE_CHECKING:
+    from simswarm.experiments.sweep.table import Table
     from simswarm.report.figure import Drawing
     from simswarm.runner.results.bundle import Bundle
+    from simswarm.scenario.model import Scenario
 
 GOSSIP_KINDS = ("spread", "views", "stale")
 SWEEP_KINDS, RUN_KINDS = (
-    ("ecdf",),
+    ("ecdf", "band"),
     ("tasks", "roles", "requests", "exposure", "topology", *GOSSIP_KINDS),
 )
 
@@ -33,16 +35,20 @@ def plot(
     kind: Annotated[
         str | None,
         typer.Option(
-            help="ecdf (of a sweep); tasks, roles, requests, exposure (of a run); topology "
+            help="ecdf, band (of a sweep); tasks, roles, requests, exposure (of a run); topology "
             "(of a run or a scenario file); spread, views, stale (of a run's gossip). "
-            "Default: ecdf, tasks."
+            "Default: ecdf, or band with --by; tasks."
         ),
     ] = None,
     metric: Annotated[
         str | None, typer.Option(help="Which measure of the sweep; default: its first.")
     ] = None,
     by: Annotated[
-        str | None, typer.Option(help="A path of the grid: one curve a value; default: a cell.")
+        str | None,
+        typer.Option(
+            help="A path of the grid: show the measure against it, with its band. "
+            "With --kind ecdf: one curve for each of its values."
+        ),
     ] = None,
     at: Annotated[
         str | None, typer.Option(help="The time of views, or from which spread takes a change.")
@@ -53,16 +59,18 @@ def plot(
     source = _found(source)
     of_sweep = source.is_dir()
     known = SWEEP_KINDS if of_sweep else RUN_KINDS
-    chosen = kind or known[0]
+    if by is not None and not of_sweep:
+        raise InvalidUsage(f"--by goes with a sweep's folder, and {source} is a file")
+    chosen = kind or ("band" if by else known[0])
     if chosen not in known:
         what = "a sweep" if of_sweep else "one run"
         raise InvalidUsage(f"--kind {chosen}: of {what} there are {', '.join(known)}")
     if at is not None and chosen not in ("spread", "views"):
         raise InvalidUsage("--at goes with --kind spread or --kind views")
     if of_sweep:
-        metric, drawing = _ecdf(source, metric, by)
+        metric, drawing = _of_sweep(source, chosen, metric, by)
         # the name comes from the sweep's table, and must not lead out of its folder
-        target = out or source / (re.sub(r"[^\w -]", "_", metric) + "-ecdf")
+        target = out or source / (re.sub(r"[^\w -]", "_", metric) + f"-{chosen}")
     else:
         drawing = _topology(source) if chosen == "topology" else _of_run(source, chosen, at)
         target = out or source.with_name(f"{source.stem}-{chosen}")
@@ -77,57 +85,52 @@ def _found(source: Path) -> Path:
     return source if source.exists() else open_bundle(str(source)).path
 
 
-def _ecdf(folder: Path, metric: str | None, by: str | None) -> tuple[str, Drawing]:
-    from simswarm.experiments.sweep.sweep import sample
+def _of_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> tuple[str, Drawing]:
+    from simswarm.report.sample import quantile_rows
+
+    table = _read_table(folder)
+    name = metric or next(iter(table.measures), "")
+    if name not in table.measures:
+        measured = ", ".join(table.measures) or "nothing"
+        raise InvalidUsage(f"--metric {name}: this sweep measured {measured}")
+    varied = f"the grid varies {', '.join(table.grid) or 'nothing'}"
+    if by is not None and by not in table.grid:
+        raise InvalidUsage(f"--by {by}: {varied}")
+    if by is None and kind == "band":
+        raise InvalidUsage(f"--kind band needs --by: {varied}")
+    for line in quantile_rows(table.samples(name, [by] if by and kind == "ecdf" else table.grid)):
+        shown = {key: value for key, value in line.items() if key != "sample"}
+        say(f"  {line['sample']}: " + "  ".join(f"{key} {_short(v)}" for key, v in shown.items()))
+    try:
+        return name, table.plot(name, by=by, kind=kind)
+    except ValueError as error:  # No run has a value.
+        raise InvalidUsage(f"{folder}: {error}") from error
+
+
+def _read_table(folder: Path) -> Table:
+    from simswarm.experiments.sweep.table import Table
     from simswarm.report.figure import read_csv
-    from simswarm.report.sample import ecdf, quantile_rows
 
     path = folder / "runs.csv"
     if not path.exists():
         raise InvalidUsage(f"{folder}: no runs.csv here, so this is no sweep")
-    rows = read_csv(path)
+    rows = [{key: value or None for key, value in row.items()} for row in read_csv(path)]
     columns = list(rows[0]) if rows else []
+    grid = columns[1 : columns.index("seed")] if "seed" in columns else []
     measures = [name.removesuffix(".waited") for name in columns if name.endswith(".waited")]
-    name = metric or next(iter(measures), "")
-    if name not in measures:
-        raise InvalidUsage(
-            f"--metric {name}: this sweep measured {', '.join(measures) or 'nothing'}"
-        )
-    groups: dict[str, list[dict[str, Any]]] = {}
-    for row in rows:
-        groups.setdefault(_group(row, columns, by), []).append(
-            {key: value or None for key, value in row.items()}
-        )
-    samples = {words: sample(found, name) for words, found in groups.items()}
-    for line in quantile_rows(samples):
-        shown = {key: value for key, value in line.items() if key != "sample"}
-        say(f"  {line['sample']}: " + "  ".join(f"{key} {_short(v)}" for key, v in shown.items()))
-    title, limits = _axis(folder, rows, name)
-    return name, ecdf(f"{folder.name}: {name}", title, samples, limits)
+    return Table(folder.name, tuple(grid), tuple(measures), rows, _read_scenario(folder))
 
 
-def _axis(folder: Path, rows: list[dict[str, str]], measure: str) -> tuple[str, list[float]]:
-    """Return the title of a measure's axis, and its limit unless the grid changes expectations."""
-    from simswarm.experiments.sweep.axes import axis_of
+def _read_scenario(folder: Path) -> Scenario | None:
     from simswarm.problems import ScenarioErrors
     from simswarm.scenario.loading.load import load_locked
     from simswarm.scenario.text.files import read_text
 
     try:
-        title, limit = axis_of(load_locked(read_text(folder / "scenario.lock.yaml")[0]), measure)
+        return load_locked(read_text(folder / "scenario.lock.yaml")[0])
     except ScenarioErrors:
         say("  the sweep's scenario can't be read, so unit and limit are unknown")
-        return measure, []
-    varies = any(column.startswith("expect.") for column in rows[0])
-    return title, [] if limit is None or varies else [limit]
-
-
-def _group(row: dict[str, str], columns: list[str], by: str | None) -> str:
-    """Return the label of the curve that a run belongs to."""
-    grid = columns[1 : columns.index("seed")]
-    if by is not None and by not in grid:
-        raise InvalidUsage(f"--by {by}: the grid varies {', '.join(grid) or 'nothing'}")
-    return ", ".join(f"{path}={row[path]}" for path in ([by] if by else grid)) or "all"
+        return None
 
 
 def _short(value: object) -> str:

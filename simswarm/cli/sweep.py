@@ -174,15 +174,7 @@ def _show_cell(summary: CellSummary) -> None:
     share = f"{summary.passed} of {summary.runs} pass ({low:.1%} to {high:.1%})"
     put(f"{summary.cell.words}: {share}")
     for name, sample in summary.samples.items():
-        quantiles = [(share, sample.quantile(share)) for share in (0.5, 0.9, 0.99)]
-        shown = "  ".join(
-            f"p{round(share * 100)} {'-' if value is None else f'{value:.2f}'}"
-            for share, value in quantiles
-        )
-        shown += f"  not reached: {len(sample.waited)} of {sample.size}"
-        if sample.partial:
-            shown += f"  partial: {plural(sample.partial, 'run')} ended too early"
-        put(f"    {name:<20} {shown}")
+        put(f"    {name:<20} {sample.words}")
 
 
 def _json(running: Sweep, summaries: list[CellSummary], paths: list[Path]) -> dict[str, Any]:

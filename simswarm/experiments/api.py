@@ -44,16 +44,7 @@ def run(
     Raises:
         ScenarioError: the scenario is wrong; with every error there is.
     """
-    file = ""
-    if isinstance(source, Scenario):
-        if set:
-            raise ScenarioError("this scenario is loaded already: give `set` to load_scenario")
-        scenario = source
-    elif isinstance(source, str) and "\n" in source:
-        scenario = load_scenario(source, set, runnable=True)
-    else:
-        file = str(source)
-        scenario = load_scenario(find_scenario(file), set, runnable=True)
+    scenario = scenario_of(source, set)
     end = None if until is None else duration_argument(until)
     if scenario.hunt is None:
         with bug_of(scenario):
@@ -72,6 +63,20 @@ def run(
         done = perform(scenario, seed)
     else:
         raise ScenarioError("a hunt ends by itself: x-hunt.fault_phase says how long faults last")
-    if file and not set and until is None:
-        done.command = f"simswarm run {shlex.quote(file)} --seed {done.seed}"
+    if _is_file(source) and not set and until is None:
+        done.command = f"simswarm run {shlex.quote(str(source))} --seed {done.seed}"
     return done
+
+
+def scenario_of(source: str | Path | Scenario, set: Mapping[str, Any] | None) -> Scenario:
+    """Return the scenario that the arguments of `run` describe."""
+    if isinstance(source, Scenario):
+        if set:
+            raise ScenarioError("this scenario is loaded already: give `set` to load_scenario")
+        return source
+    found = find_scenario(str(source)) if _is_file(source) else source
+    return load_scenario(found, set, runnable=True)
+
+
+def _is_file(source: str | Path | Scenario) -> bool:
+    return "\n" not in source if isinstance(source, str) else not isinstance(source, Scenario)

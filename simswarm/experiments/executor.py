@@ -26,7 +26,7 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, CancelledError, Executor, Future, ProcessPoolExecutor
 from multiprocessing.connection import wait
-from types import TracebackType
+from types import ModuleType, TracebackType
 from typing import Any, TypeVar
 
 from simswarm import __version__
@@ -84,6 +84,18 @@ class Workers(Executor):
             if thread is not None:
                 # the interpreter still uses it at exit
                 thread.join()
+
+
+class _WorkersWithoutMain(Workers):
+    """Local workers that don't import the main module, which would run a user's script again."""
+
+    def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+        # The pool starts its processes here, and multiprocessing has no option for this.
+        main, sys.modules["__main__"] = sys.modules["__main__"], ModuleType("__main__")
+        try:
+            return super().submit(function, *args, **kwargs)
+        finally:
+            sys.modules["__main__"] = main
 
 
 class _Cluster(Workers):
@@ -167,11 +179,15 @@ def open_workers(
 # ── this machine ─────────────────────────────────────────────────────────────────────────────
 
 
-def process_pool(count: int | None = None, *, fork: bool = False) -> Workers:
+def process_pool(
+    count: int | None = None, *, fork: bool = False, imports_main: bool = True
+) -> Workers:
     """Return a pool of new processes; None: one per core.
 
     `fork`: this process has changed nothing that affects a run, so workers may be copies of it.
     That saves importing simswarm a second time (about 1 CPU s).
+
+    `imports_main`: False lets a script without `if __name__ == "__main__"` use the pool.
     """
     count = count or os.cpu_count() or 1
     if fork and sys.platform == "linux" and threading.active_count() == 1:
@@ -182,7 +198,7 @@ def process_pool(count: int | None = None, *, fork: bool = False) -> Workers:
     context = multiprocessing.get_context(method)
     context.set_forkserver_preload(["simswarm.experiments.sweep.job"])
     pool = ProcessPoolExecutor(count, mp_context=context, initializer=_init_worker)
-    return Workers(pool, count)
+    return Workers(pool, count) if imports_main else _WorkersWithoutMain(pool, count)
 
 
 def _init_worker() -> None:

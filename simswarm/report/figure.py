@@ -14,7 +14,6 @@ from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from simswarm.swarm.base.extras import needed_by
 from simswarm.userfiles import open_file, replacing, write_file
 
 if TYPE_CHECKING:
@@ -26,7 +25,7 @@ DASHES = ("-", "--", "-.", ":")
 FAULT = "#D55E00"
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Drawing:
     """A figure and its data."""
 
@@ -34,8 +33,9 @@ class Drawing:
     columns: Sequence[str]
     rows: Iterable[Mapping[str, Cell]]
 
-    def save(self, out: Path) -> tuple[Path, Path, Path]:
+    def save(self, out: str | Path) -> tuple[Path, Path, Path]:
         """Save the figure as .png, .svg and .csv, and return the three paths."""
+        out = Path(out)
         paths = (out.with_suffix(".png"), out.with_suffix(".svg"), out.with_suffix(".csv"))
         with replacing(paths[0]) as file:
             self.figure.savefig(file, format="png", dpi=144, metadata={"Software": None})
@@ -43,6 +43,9 @@ class Drawing:
             self.figure.savefig(file, format="svg", metadata={"Date": None, "Creator": None})
         write_csv(paths[2], self.columns, self.rows)
         return paths
+
+    def __repr__(self) -> str:
+        return "<Drawing; save('figure') writes it as PNG, SVG and CSV>"
 
     def _repr_png_(self) -> bytes:
         """Return the PNG that notebooks show."""
@@ -53,10 +56,9 @@ class Drawing:
 
 def new_figure(title: str, *, height: float = 4.0, panels: int = 1) -> tuple[Figure, Axes]:
     """Return an empty figure of 8 × `height` inches and the first of its stacked panels."""
-    with needed_by("simswarm.report"):
-        import matplotlib as mpl
-        from matplotlib.backends.backend_agg import FigureCanvasAgg
-        from matplotlib.figure import Figure
+    import matplotlib as mpl
+    from matplotlib.backends.backend_agg import FigureCanvasAgg
+    from matplotlib.figure import Figure
 
     mpl.rcParams["svg.hashsalt"] = "simswarm"
     figure = Figure(figsize=(8.0, height), layout="constrained")

@@ -9,10 +9,11 @@ Source: E. Kaplan, P. Meier, 1958; E. Wilson, 1927, for shares.
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from math import sqrt
+from itertools import accumulate
+from math import exp, inf, lgamma, log, sqrt
 from statistics import NormalDist
 
 from simswarm.report.figure import Cell, Drawing, line_style, new_figure
@@ -55,6 +56,41 @@ class Sample(Value, frozen=True):
         # a share of 0.9 of 10 runs must give the 9th, although 9/10 is not exact
         position = bisect_left(shares, share - 1e-12)
         return instants[position] if position < len(instants) else None
+
+    def quantile_interval(self, share: float, confidence: float = 0.95) -> tuple[float, float]:
+        """Return a confidence interval of a quantile, from order statistics; 0 < `share` < 1.
+
+        It assumes no distribution. A censored run counts with the time that it waited for the lower
+        end, and as infinite for the upper end. Too few runs give the ends 0 and infinity.
+        """
+        risk = (1 - confidence) / 2
+        earliest = [0.0, *sorted(self.reached + self.waited)]
+        latest = [inf] * (1 + len(self.waited)) + sorted(self.reached, reverse=True)
+        return earliest[_rank(self.size, share, risk)], latest[_rank(self.size, 1 - share, risk)]
+
+    @property
+    def words(self) -> str:
+        """Three quantiles, and the numbers of runs without a value, as one line."""
+        quantiles = {percent: self.quantile(percent / 100) for percent in (50, 90, 99)}
+        parts = [
+            f"p{percent} {'-' if value is None else f'{value:.2f}'}"
+            for percent, value in quantiles.items()
+        ]
+        parts.append(f"not reached: {len(self.waited)} of {self.size}")
+        if self.partial:
+            parts.append(f"partial: {plural(self.partial, 'run')} ended too early")
+        return "  ".join(parts)
+
+
+def _rank(size: int, share: float, risk: float) -> int:
+    """Return the highest rank, counted from 1, whose value exceeds the true quantile with a
+    probability of at most `risk`; 0 if there is none."""
+
+    def binomial(count: int) -> float:
+        ways = lgamma(size + 1) - lgamma(count + 1) - lgamma(size - count + 1)
+        return exp(ways + count * log(share) + (size - count) * log(1 - share))
+
+    return bisect_right(list(accumulate(map(binomial, range(size)))), risk)
 
 
 def share_interval(count: int, total: int, confidence: float = 0.95) -> tuple[float, float]:

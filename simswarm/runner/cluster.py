@@ -6,7 +6,7 @@
     swarm.crash("leader")
 
 Simulated time passes only in `advance`, and in `docker` for as long as the command takes. Actions
-are executed and traced in the same way as a scenario's events.
+are executed and traced in the same way as a scenario's events. Users' own processes run in `env`.
 
 Invariants:
     I1. The same calls with the same seed give the same digest.
@@ -29,6 +29,7 @@ from simswarm.report.figure import Drawing
 from simswarm.report.viewer import Page, Recording, swarm_page
 from simswarm.report.viewer.tables import swarm_table
 from simswarm.runner.client import StreamingCommand, docker_request
+from simswarm.runner.environment import STEP, Poll, SwarmEnvironment
 from simswarm.runner.results.result import (
     Json,
     invariant_json,
@@ -46,13 +47,11 @@ from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.model import Event, actions
 from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
-from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, Span, duration_argument
+from simswarm.swarm.base.time import SECOND, Duration, Instant, Span, duration_argument
 from simswarm.swarm.model.objects import Task
 from simswarm.swarm.model.versions import rules_of
 from simswarm.worlds.sim.machine.engine import Fate
 
-STEP: Duration = 10 * MILLISECOND
-"""Time advances in steps of this length while a command runs."""
 COMMAND_LIMIT: Duration = 120 * SECOND
 Lose = Literal["nothing", "unsynced", "disk"]
 
@@ -65,6 +64,10 @@ class CommandFailed(SimswarmError):
     def __init__(self, message: str, output: str = "") -> None:
         super().__init__(message)
         self.output = output
+        self.args = (message, output)  # SimPy gives a process a copy that is made from these
+
+    def __str__(self) -> str:
+        return self.message
 
 
 class NotConverged(SimswarmError):
@@ -115,6 +118,7 @@ class Cluster:
         self._runner.form()
         self._action_count = 0
         self._files = NamedFiles(Path())
+        self._env = SwarmEnvironment(self._run_swarm, self._send_line)
 
     def __repr__(self) -> str:
         return f"<{self._summary()}>"
@@ -141,6 +145,16 @@ class Cluster:
         """Seconds since the swarm was up."""
         return self._runner.end / 1e9
 
+    @property
+    def env(self) -> SwarmEnvironment:
+        """The SimPy environment for your own processes, which run whenever time passes.
+
+        Its time is `now`, in seconds. A process waits with `yield env.timeout(5)`, and runs a
+        command with `yield env.docker(…)`. It may read the swarm's state and cause faults.
+        `advance`, `docker`, `drain` and `activate` block, so they raise `FailedPrecondition` there.
+        """
+        return self._env
+
     def advance(
         self, span: Span | None = None, *, until: Span | Literal["converged"] | None = None
     ) -> float:
@@ -156,7 +170,9 @@ class Cluster:
 
         Raises:
             NotConverged: it did not converge in time.
+            Exception: any error that ended a process of `env`; time stops at that moment.
         """
+        self._env.require_outside("advance(…)", "use `yield swarm.env.timeout(SECONDS)`")
         if until == "converged":
             self._wait_until_converged(duration_argument("10m" if span is None else span))
         else:
@@ -173,6 +189,9 @@ class Cluster:
         return self.now
 
     def _advance_to(self, to: Instant) -> None:
+        self._env.advance_to(to)
+
+    def _run_swarm(self, to: Instant) -> None:
         if to > self._runner.end:
             self._runner.advance(to)
 
@@ -201,6 +220,7 @@ class Cluster:
             Unsupported: it can't be run, or never ends (`follow` is for that).
             ScenarioErrors: a stack file that it names is wrong.
         """
+        self._env.require_outside("docker(…)", "use `yield swarm.env.docker(…)`")
         return self._run_docker(
             parse_docker_action(line, stdin, self._runner.scenario, self._files)
         )
@@ -220,6 +240,15 @@ class Cluster:
         return StreamingCommand(self._runner.world, node, parsed.command)
 
     def _run_docker(self, action: actions.Docker) -> str:
+        poll = self._send(action)
+        while (output := poll()) is None:
+            self._advance_to(self._runner.end + STEP)
+        return output
+
+    def _send_line(self, line: str, stdin: str | bytes) -> Poll:
+        return self._send(parse_docker_action(line, stdin, self._runner.scenario, self._files))
+
+    def _send(self, action: actions.Docker) -> Poll:
         parsed = parse(action.command)
         engine = self._runner.scenario.cluster.engine
         if has_start_interval(parsed.command) and not rules_of(engine).start_interval:
@@ -231,13 +260,17 @@ class Cluster:
         request.on_done = ended.append
         simulation.clients.ask(request)
         limit = self._runner.end + COMMAND_LIMIT
-        while not ended:
-            if self._runner.end >= limit:
-                raise CommandFailed(f"{request.method}: no answer")
-            self._advance_to(self._runner.end + STEP)
-        if ended[0].error:
-            raise CommandFailed(ended[0].error, ended[0].output)
-        return ended[0].output
+
+        def poll() -> str | None:
+            if not ended:
+                if self._runner.end >= limit:
+                    raise CommandFailed(f"{request.method}: no answer")
+                return None
+            if ended[0].error:
+                raise CommandFailed(ended[0].error, ended[0].output)
+            return ended[0].output
+
+        return poll
 
     def drain(self, target: str | Sequence[str]) -> None:
         """Set the availability of nodes to `drain`.
@@ -257,6 +290,9 @@ class Cluster:
 
     def _act_and_wait(self, **action: Any) -> None:
         """Execute an action that sends a docker command, and wait for the answer."""
+        (verb,) = action
+        instead = "use `yield swarm.env.docker('node update --availability …')`"
+        self._env.require_outside(f"{verb}(…)", instead)
         seen, limit = len(self._runner.world.trace), self._runner.end + COMMAND_LIMIT
         self.act(**action)
         while self._runner.simulation.clients.open and self._runner.end < limit:

@@ -60,27 +60,19 @@ def simswarm(line: str, missing: tuple[str, ...], folder: Path) -> subprocess.Co
 
 @pytest.mark.slow
 @pytest.mark.parametrize("line", ["run web.yaml", "check web.yaml", "hunt --seeds 1 -j 1"])
-def test_simulated_runs_need_no_extra(line, tmp_path):
+def test_simulated_runs_import_no_extra_and_no_numpy(line, tmp_path):
     (tmp_path / "web.yaml").write_text(SCENARIO)
-    done = simswarm(line, (*EXTRAS, "numpy", "scipy"), tmp_path)
+    done = simswarm(line, (*EXTRAS, "numpy", "matplotlib", "scipy"), tmp_path)
     assert done.returncode == 0, done.stderr
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("line", "package", "extra"),
-    [
-        ("plot last", "matplotlib", "plot"),
-        ("sweep web.yaml --executor dask --scheduler tcp://127.0.0.1:1", "distributed", "cluster"),
-    ],
-)
-def test_a_command_names_the_extra_it_misses(line, package, extra, tmp_path):
+def test_a_command_names_the_extra_it_misses(tmp_path):
     (tmp_path / "web.yaml").write_text(SCENARIO)
-    if line.startswith("plot"):
-        assert simswarm("run web.yaml", (), tmp_path).returncode == 0
-    done = simswarm(line, (package,), tmp_path)
+    line = "sweep web.yaml --executor dask --scheduler tcp://127.0.0.1:1"
+    done = simswarm(line, ("distributed",), tmp_path)
     assert done.returncode == 2
-    assert f" needs {package}: pip install 'simswarm[{extra}]'" in done.stderr
+    assert " needs distributed: pip install 'simswarm[cluster]'" in done.stderr
 
 
 @pytest.mark.parametrize(

@@ -92,7 +92,6 @@ def test_the_failures_of_a_sweep_dont_follow_a_link(victim, capsys):
 
 @pytest.mark.slow
 def test_a_column_of_a_sweep_doesnt_choose_the_folder_of_its_plot(victim):
-    pytest.importorskip("matplotlib")
     name = "../../documents/x"
     Path("out").mkdir()
     Path("out/runs.csv").write_text(f"cell,seed,verdict,{name},{name}.waited\n0,1,pass,1.0,\n")

@@ -1,8 +1,9 @@
-"""Every notebook runs from its first cell to its last, and the lesson's commands work."""
+"""Every notebook runs to its end and is stored with outputs, and the lesson's commands work."""
 
 from __future__ import annotations
 
 import io
+import json
 import re
 import shlex
 from pathlib import Path
@@ -15,23 +16,46 @@ NOTEBOOKS = sorted((Path(__file__).resolve().parents[2] / "notebooks").glob("*.p
 
 
 def test_every_notebook_asks_for_a_prediction_and_uses_only_public_names():
-    assert len(NOTEBOOKS) >= 4
+    assert len(NOTEBOOKS) >= 5
     for path in NOTEBOOKS:
         text = path.read_text()
         assert re.search("Question: .*## Predict.*## Exercises.*## Solutions", text, re.DOTALL)
         assert not re.search(r"(from|import) simswarm\.", text), path.name
 
 
+def test_every_stored_notebook_has_a_source():
+    stored = sorted(NOTEBOOKS[0].parent.glob("*.ipynb"))
+    assert [path.with_suffix(".py") for path in stored] == NOTEBOOKS
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
+def test_a_stored_notebook_is_its_source_executed(path):
+    import jupytext
+
+    text = path.with_suffix(".ipynb").read_text()
+    cells = json.loads(text)["cells"]
+    stored = [(cell["cell_type"], "".join(cell["source"])) for cell in cells]
+    written = [(cell.cell_type, cell.source) for cell in jupytext.read(path).cells]
+    assert stored == written, "run `make notebooks`"
+    code = [cell for cell in cells if cell["cell_type"] == "code"]
+    assert [cell["execution_count"] for cell in code] == list(range(1, len(code) + 1))
+    outputs = [output for cell in code for output in cell["outputs"]]
+    assert [one for one in outputs if "traceback" in one or one.get("name") == "stderr"] == []
+    draws = re.search(r"\.plot\(|plt\.show\(", path.read_text()) is not None
+    assert outputs
+    assert any("image/png" in output.get("data", {}) for output in outputs) == draws
+    assert len(text) < 200_000
+    assert not re.search(r"site-packages|ipykernel_|iopub\.", text)
+
+
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
-def test_a_notebook_runs_to_its_end(path, tmp_path):
-    import jupytext
-    import nbclient
+def test_a_notebook_runs_to_its_end(path):
+    from tools.notebooks import execute
 
-    notebook = jupytext.read(path)
-    resources = {"metadata": {"path": str(tmp_path)}}
-    nbclient.NotebookClient(notebook, timeout=300, resources=resources).execute()
+    notebook = execute(path)
     outputs = [output for cell in notebook.cells for output in cell.get("outputs", [])]
     assert any("<iframe" in output.get("data", {}).get("text/html", "") for output in outputs)
 

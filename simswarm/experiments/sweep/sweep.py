@@ -16,12 +16,14 @@ Not here: the work of a single process (`job.py`), progress output (`cli/sweep.p
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from hashlib import sha256
 from itertools import islice
 from pathlib import Path
 from typing import Any
+
+from msgspec.structs import replace
 
 from simswarm.experiments.executor import result_of
 from simswarm.experiments.journal import Journal, Row, run_parameters
@@ -71,6 +73,11 @@ class Plan(Value, frozen=True):
         return str(Path(self.scenario.file).parent)
 
     @property
+    def paths(self) -> tuple[str, ...]:
+        """The paths that the grid varies."""
+        return tuple(path for path, _ in self.cells[0].values)
+
+    @property
     def total(self) -> int:
         """The number of all runs."""
         return len(self.cells) * len(self.seeds)
@@ -82,9 +89,28 @@ class Plan(Value, frozen=True):
         words = [cell.words for cell in self.cells]
         return run_parameters(scenario=text, cells=words, measures=self.measures)
 
+    def jobs(self, workers: int, done: Collection[tuple[int, int]] = ()) -> Iterator[Job]:
+        """Yield jobs that save no bundles, for all runs except the (cell, seed) in `done`."""
+        text, left = lock(self.scenario), self.total - len(done)
+        size = max(1, min(SEEDS_PER_JOB, left // (SEEDS_PER_JOB * workers)))  # keep all busy
+        for cell, seeds in split_runs(len(self.cells), self.seeds, done, size):
+            yield Job(text, self.cells[cell], cell, seeds, self.measures, None, self.base)
 
-def plan(scenario: Scenario, seeds: Sequence[int] | None = None) -> Plan:
-    """Return the sweep that a scenario describes, or one over these seeds.
+    def table(self, rows: Iterable[Row]) -> list[Row]:
+        """Return these runs with their grid values, sorted by cell and seed."""
+        return [
+            {**dict(self.cells[row["cell"]].values), **row}
+            for row in sorted(rows, key=lambda row: (row["cell"], row["seed"]))
+        ]
+
+
+def plan(
+    scenario: Scenario,
+    seeds: Sequence[int] | None = None,
+    grid: Mapping[str, Sequence[Any]] | None = None,
+    measures: Sequence[str] | None = None,
+) -> Plan:
+    """Return the sweep that a scenario describes; other arguments replace parts of it.
 
     Every cell is read and checked before the first run.
 
@@ -92,17 +118,20 @@ def plan(scenario: Scenario, seeds: Sequence[int] | None = None) -> Plan:
         ScenarioError: a grid value makes the scenario invalid, or it can't run yet.
     """
     described = scenario.sweep
-    grid: dict[str, Any] = dict(described.grid) if described else {}
+    if grid is None:
+        grid = described.grid if described else {}
+    if measures is None and described:
+        measures = described.measure
     chosen = tuple(seeds if seeds is not None else described.seeds if described else range(1, 101))
     found = tuple(cells(grid))
     text = lock(scenario)
     warnings = dict(scenario.origin.file_warnings)
     for cell in found:
         warnings |= cell_scenario(text, cell, str(Path(scenario.file).parent)).origin.file_warnings
-    return Plan(scenario, found, chosen, _measures(scenario), tuple(warnings))
+    return Plan(scenario, found, chosen, _measures(scenario, measures), tuple(warnings))
 
 
-def _measures(scenario: Scenario) -> tuple[str, ...]:
+def _measures(scenario: Scenario, asked: Sequence[str] | None) -> tuple[str, ...]:
     """Return the measures of the sweep, one per column.
 
     The default is every expectation that measures a duration. If several expectations have the same
@@ -115,9 +144,8 @@ def _measures(scenario: Scenario) -> tuple[str, ...]:
     by_kind: dict[str, list[str]] = {}
     for expectation, name in zip(scenario.expect, names, strict=True):
         by_kind.setdefault(expectation.kind, []).append(name)
-    asked: Sequence[str] = [kind for kind in ("converged", "leader_elected") if kind in by_kind]
-    if scenario.sweep is not None:
-        asked = scenario.sweep.measure
+    if asked is None:
+        asked = [kind for kind in ("converged", "leader_elected") if kind in by_kind]
     chosen = [one.name for one in scenario.expect]
     found: dict[str, None] = {}
     for measure in asked:
@@ -198,15 +226,9 @@ class Sweep:
 
     def _jobs(self, workers: int, remote: bool) -> Iterator[Job]:
         done = {(row["cell"], row["seed"]) for row in self.rows}
-        text, plan = lock(self.plan.scenario), self.plan
-        size = max(1, min(SEEDS_PER_JOB, self.left // (SEEDS_PER_JOB * workers)))  # keep all busy
-        for cell, seeds in split_runs(len(plan.cells), plan.seeds, done, size):
-            kept = (
-                None
-                if remote or self.not_passed >= FAILURES_KEPT
-                else str(self.folder / "failures")
-            )
-            yield Job(text, plan.cells[cell], cell, seeds, plan.measures, kept, plan.base)
+        for job in self.plan.jobs(workers, done):
+            keeps = not remote and self.not_passed < FAILURES_KEPT
+            yield replace(job, failures=str(self.folder / "failures")) if keeps else job
 
     def summary(self) -> list[CellSummary]:
         """Return the results so far, one summary per cell."""
@@ -226,15 +248,11 @@ class Sweep:
 
     def table(self) -> list[dict[str, Any]]:
         """Return all runs with their grid values, sorted by cell and seed."""
-        return [
-            {**dict(self.plan.cells[row["cell"]].values), **row}
-            for row in sorted(self.rows, key=lambda row: (row["cell"], row["seed"]))
-        ]
+        return self.plan.table(self.rows)
 
     def _columns(self) -> list[str]:
-        paths = [path for path, _ in self.plan.cells[0].values]
         measured = [*self._timed_columns(), *self._partial_columns()]
-        return ["cell", *paths, *COLUMNS[1:3], *measured, *COLUMNS[3:]]
+        return ["cell", *self.plan.paths, *COLUMNS[1:3], *measured, *COLUMNS[3:]]
 
     def _timed_columns(self) -> list[str]:
         return [column for name in self.plan.measures for column in (name, f"{name}.waited")]

@@ -22,6 +22,7 @@ from typing import Any
 
 from simswarm.runner.client import StreamingCommand
 from simswarm.runner.cluster import Cluster
+from simswarm.runner.environment import SwarmEnvironment
 from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.loading.write import as_file
@@ -61,6 +62,11 @@ class RecordedCluster(Cluster):
     def now(self) -> float:
         """Seconds since the swarm was up."""
         return self._runner.world.t / 1e9
+
+    @property
+    def env(self) -> SwarmEnvironment:
+        """Refuse processes: no scenario can contain them, so a failure couldn't be reproduced."""
+        raise Unsupported("a recorded swarm can't run processes", "use simswarm.Cluster")
 
     def _advance_to(self, to: Instant) -> None:
         whole = (to + MILLISECOND // 2) // MILLISECOND * MILLISECOND

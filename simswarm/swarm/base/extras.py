@@ -1,7 +1,7 @@
 """Tells the user which pip extra to install when an optional package is missing.
 
-with needed_by("simswarm.report"):
-    import matplotlib
+with needed_by("--executor dask"):
+    import distributed
 """
 
 from __future__ import annotations
@@ -12,7 +12,6 @@ from contextlib import contextmanager
 from simswarm.swarm.base.errors import FailedPrecondition
 
 EXTRAS = {
-    "matplotlib": "plot",
     "hypothesis": "test",
     "pytest": "test",
     "docker": "live",

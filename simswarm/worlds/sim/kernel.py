@@ -14,7 +14,8 @@ Invariants:
 
 Source: SimPy 4.1 `core.py` (only its `schedule`, `peek`, `step` and `run` touch the queue);
 callbacks are faster because a tuple replaces the event object (`tools/benchmarks/kernel.py`).
-Not here: the callbacks themselves (`driver.py`, `network/`, …). No other module imports simpy.
+Not here: the callbacks themselves (`driver.py`, `network/`, …), and users' processes, which count
+in seconds (`runner/environment.py`).
 """
 
 from __future__ import annotations

@@ -1,0 +1,129 @@
+"""Plots a measure against a parameter: the median of the runs, in a band from 10 to 90 % of them.
+
+A quantile that too few runs reached has no value. The band then extends to the upper edge, and the
+line has a gap. Runs that never got there, or have no value, are counted above their point.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from math import inf, nan
+from typing import TYPE_CHECKING
+
+from simswarm.report.figure import Cell, Drawing, line_style, new_figure
+from simswarm.report.sample import Sample
+from simswarm.swarm.base.time import SECOND, parse_duration
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+
+Curve = Mapping[str, Sample]
+"""A sample for each value of the parameter, as it was written."""
+COLUMNS = ("sample", "value", "runs", "never", "partial", "p10", "p50", "p90")
+COLUMNS_OF_INTERVAL = ("p50_low", "p50_high")
+KEY = "line: median · bar: its 95 % interval · band: 10 to 90 % of runs"
+LOG_RATIO = 30
+"""The axis is logarithmic if the largest value is at least this multiple of the smallest."""
+
+
+def band(
+    title: str, parameter: str, unit: str, curves: Mapping[str, Curve], limits: Sequence[float] = ()
+) -> Drawing:
+    """Plot one line with its band per curve; `curves` maps the text of the legend to data. `unit`
+    is the title of the vertical axis, on which `limits` are marked."""
+    figure, axes = new_figure(title)
+    places = _places([value for curve in curves.values() for value in curve])
+    samples = [sample for curve in curves.values() for sample in curve.values()]
+    seen = [value for sample in samples for value in (*sample.reached, *sample.waited)]
+    top = 1.15 * max([*seen, *limits], default=0) or 1.0
+    rows: list[dict[str, Cell]] = []
+    for number, (name, curve) in enumerate(curves.items()):
+        points = {places[value]: curve[value] for value in places if value in curve}
+        _draw_curve(axes, name, number, points, top)
+        rows += [_row(name, value, curve[value]) for value in places if value in curve]
+    for limit in limits:
+        axes.axhline(limit, color="black", linestyle="--", linewidth=1, label=f"limit {limit:g}")
+    if 0 < LOG_RATIO * min(places.values()) <= max(places.values()):
+        axes.set_xscale("log")
+        axes.minorticks_off()
+    axes.set_xticks(list(places.values()), list(places))
+    axes.set(xlabel=parameter, ylabel=unit, ylim=(0, top), xmargin=0.08)
+    axes.grid(alpha=0.3)
+    legend = figure.legend(
+        title=KEY,
+        title_fontsize=9,
+        alignment="left",
+        frameon=False,
+        fontsize=9,
+        loc="outside lower left",
+    )
+    figure.set_figheight(figure.get_figheight() + 0.19 * len(legend.get_texts()))
+    return Drawing(figure, (*COLUMNS, *COLUMNS_OF_INTERVAL), rows)
+
+
+def _draw_curve(
+    axes: Axes, name: str, number: int, points: Mapping[float, Sample], top: float
+) -> None:
+    colour, dash = line_style(number)
+
+    def heights(share: float, unreached: float) -> list[float]:
+        found = [_quantile(sample, share) for sample in points.values()]
+        return [unreached if value == inf else value for value in found]
+
+    places = list(points)
+    axes.fill_between(places, heights(0.1, top), heights(0.9, top), color=colour, alpha=0.15, lw=0)
+    axes.plot(places, heights(0.5, nan), color=colour, linestyle=dash, marker="o", label=name)
+    for place, sample in points.items():
+        if sample.size:
+            low, high = sample.quantile_interval(0.5)
+            axes.vlines(place, low, min(high, top), color=colour, linewidth=1.2)
+        counts = {"never": len(sample.waited), "partial": sample.partial}
+        if note := ", ".join(f"{count} {word}" for word, count in counts.items() if count):
+            axes.annotate(
+                note,
+                (place, top),
+                (0, -11 * (number + 1)),
+                textcoords="offset points",
+                color=colour,
+                fontsize=8,
+                ha="center",
+                backgroundcolor="white",
+            )
+
+
+def _quantile(sample: Sample, share: float) -> float:
+    """Return a quantile; infinity if too few runs got there, NaN if no run has a value."""
+    if not sample.size:
+        return nan
+    value = sample.quantile(share)
+    return inf if value is None else value
+
+
+def _row(name: str, value: str, sample: Sample) -> dict[str, Cell]:
+    counts = (name, value, sample.size, len(sample.waited), sample.partial)
+    quantiles = (sample.quantile(share) for share in (0.1, 0.5, 0.9))
+    row: dict[str, Cell] = dict(zip(COLUMNS, (*counts, *quantiles), strict=True))
+    low, high = sample.quantile_interval(0.5)
+    return row | {"p50_low": low, "p50_high": None if high == inf else high}
+
+
+def _places(values: Sequence[str]) -> dict[str, float]:
+    """Return the place of each value on the axis, from left to right. Numbers, percentages and
+    durations are to scale; anything else is evenly spaced."""
+    evenly = {value: float(place) for place, value in enumerate(dict.fromkeys(values))}
+    try:
+        places = {value: _number(value) for value in evenly}
+    except ValueError:
+        return evenly
+    if len(set(places.values())) < len(places):
+        return evenly
+    return dict(sorted(places.items(), key=lambda item: item[1]))
+
+
+def _number(text: str) -> float:
+    if text.endswith("%"):
+        return float(text.removesuffix("%")) / 100
+    try:
+        return float(text)
+    except ValueError:
+        return parse_duration(text) / SECOND
