@@ -18,6 +18,8 @@ from simswarm.experiments.sweep.table import Table
 from simswarm.runner.results.run import warn_of_private_files
 from simswarm.runner.runner import require_swarm
 from simswarm.scenario.grammar import quantities
+from simswarm.scenario.loading.load import load_changed
+from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
 
 
@@ -58,7 +60,7 @@ def sweep(
     planned = plan(
         scenario,
         None if seeds is None else _seeds(seeds),
-        None if grid is None else {path: _values(path, values) for path, values in grid.items()},
+        None if grid is None else _grid(scenario, grid),
         None if measure is None else [measure] if isinstance(measure, str) else list(measure),
     )
     rows = _run(planned, jobs) if out is None else _run_in(Path(out), planned, jobs)
@@ -97,6 +99,13 @@ def _seeds(given: int | str | Iterable[int]) -> list[int]:
         raise ValueError(problem)
     # a seed that is given twice is the same run, and must not narrow an interval
     return list(dict.fromkeys(map(int, found)))
+
+
+def _grid(scenario: Scenario, given: Mapping[str, Iterable[Any]]) -> dict[str, list[Any]]:
+    """Return the grid as lists, after the checks that a grid in a file gets."""
+    grid = {path: _values(path, values) for path, values in given.items()}
+    load_changed(lock(scenario), {"sweep.grid": grid}, Path(scenario.file).parent)
+    return grid
 
 
 def _values(path: str, given: object) -> list[Any]:

@@ -102,6 +102,7 @@ def test_a_band_is_to_scale_and_counts_the_runs_that_it_cant_show():
         ({"seeds": "b..a"}, ValueError, "expected a number of seeds"),
         ({"grid": {TICK: 3}}, ValueError, "needs a list of values"),
         ({"grid": {TICK: [3, 3]}}, ValueError, "has a value twice"),
+        ({"grid": {"env.DB_PASSWORD": ["a", "b"]}}, ScenarioError, "seems to be a secret"),
         ({"grid": {"cluster.manager": [3]}}, ScenarioError, "managers"),
     ],
 )
