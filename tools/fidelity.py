@@ -31,6 +31,7 @@ from simswarm.experiments.compare.sides import sample
 from simswarm.experiments.executor import process_pool
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
+from tools.origin import written_by
 
 ROOT = Path(__file__).resolve().parents[1]
 SCENARIOS = ROOT / "scenarios" / "fidelity"
@@ -52,7 +53,8 @@ REASONS: dict[str, str] = {
 
 HEAD = """# Fidelity: simswarm beside a real swarm
 
-Written by `python -m tools.fidelity`. It compares recordings of Docker Engine 20.10.24 (up to
+{origin}.
+It compares recordings of Docker Engine 20.10.24 (up to
 three runs each, six nodes on one busy machine) with the same steps simulated over many seeds, by
 the rules of `simswarm compare`: states, messages and counts must be equal or within the simulated
 range, orders must be possible, and times that managers wait must lie between the 0.5 % and the
@@ -121,8 +123,10 @@ def main() -> None:
     parts = dict(sorted(parts.items()))
     table = [TABLE, *(line for line, _ in parts.values())]
     args.out.mkdir(parents=True, exist_ok=True)
+    only = f" --only {args.only}" if args.only else ""
+    head = HEAD.format(origin=written_by(f"python -m tools.fidelity{only}"))
     page.write_text(
-        "\n\n".join([HEAD.rstrip(), "\n".join(table), *(s for _, s in parts.values())]) + "\n"
+        "\n\n".join([head.rstrip(), "\n".join(table), *(s for _, s in parts.values())]) + "\n"
     )
     data_file.write_text(json.dumps(dict(sorted(data.items())), indent=0) + "\n")
 

@@ -22,6 +22,7 @@ from simswarm.report.sample import Sample, ecdf, quantile_rows, share_interval
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.trace import TraceRecord
+from tools.origin import written_by
 
 ROOT = Path(__file__).resolve().parents[1]
 SCENARIOS = ROOT / "scenarios" / "fidelity"
@@ -199,7 +200,7 @@ def main() -> None:
     args = parser.parse_args()
     recorded = json.loads((Path(__file__).parent / "recorded.json").read_text())
     lines = ["# Distributions, beside a real swarm", ""]
-    lines += ["Written by `python -m tools.figures`; what was recorded is in "
+    lines += [f"{written_by('python -m tools.figures')}; what was recorded is in "
               "`tools/recorded.json`.", ""]  # fmt: skip
     figures: dict[str, object] = {}
     with process_pool() as pool:

@@ -25,6 +25,7 @@ from simswarm.experiments.executor import process_pool
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.trace import TraceRecord
+from tools.origin import written_by
 
 ROOT = Path(__file__).resolve().parents[1]
 SHARES = (0.05, 0.25, 0.5, 0.75, 0.95)
@@ -263,7 +264,7 @@ def _interval(ordered: np.ndarray, share: float) -> list[float]:
 
 def page(rows: Sequence[dict[str, object]], seeds: int, split: str) -> str:
     """Return the results as Markdown."""
-    lines = ["# Timers as distributions", "", "Written by `python -m tools.timers`: "
+    lines = ["# Timers as distributions", "", f"{written_by('python -m tools.timers')}: "
              f"{seeds} seeds each, compared with the rule behind the timer. Seconds; in brackets "
              "the 95 % interval of a quantile. *p*: the probability of such a difference if the "
              "runs follow the rule (Kolmogorov-Smirnov).", ""]  # fmt: skip

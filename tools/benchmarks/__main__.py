@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import shlex
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -17,6 +18,7 @@ from tools.benchmarks.cluster import CASES
 from tools.benchmarks.machine import describe, pin
 from tools.benchmarks.report import Json, Report
 from tools.benchmarks.running import ROOT, rounds, run
+from tools.origin import written_by
 
 PARTS: dict[str, Callable[[], Json]] = {
     "kernel": kernel.measure,
@@ -26,9 +28,9 @@ NAMES = (*PARTS, *(case.name for case in CASES))
 ROUNDS = 3
 
 
-def measure(names: Sequence[str], count: int, *, tiny: bool = False) -> Report:
+def measure(names: Sequence[str], count: int, origin: str, *, tiny: bool = False) -> Report:
     """Run the named benchmarks, and profile those that miss their target."""
-    report = Report({**describe(), "pinned": pin()}, count)
+    report = Report({**describe(), "pinned": pin()}, count, origin)
     for name in PARTS:
         if name in names:
             _log(name)
@@ -65,7 +67,8 @@ def main() -> None:
     options = parser.parse_args()
     if unknown := [name for name in options.names if name not in NAMES]:
         parser.error(f"no benchmark {unknown[0]!r}; there are {', '.join(NAMES)}")
-    report = measure(options.names or NAMES, options.rounds, tiny=options.tiny)
+    origin = written_by(shlex.join([*parser.prog.split(), *sys.argv[1:]]))
+    report = measure(options.names or NAMES, options.rounds, origin, tiny=options.tiny)
     print(report.as_markdown())
     out = options.out or (None if options.names or options.tiny else ROOT / "results")
     if out is not None:

@@ -22,6 +22,7 @@ import distributed
 from dask import config
 
 from tools.benchmarks.running import ROOT
+from tools.origin import written_by
 
 WORKERS = 2
 SETTINGS = {"distributed.worker.profile.enabled": False, "distributed.admin.tick.interval": "500ms"}
@@ -67,7 +68,7 @@ def main() -> None:
     lines = [
         "# A sweep on Dask compared with the local pool",
         "",
-        "Written by `python -m tools.benchmarks.dask_rate`: leader-crash with "
+        f"{written_by('python -m tools.benchmarks.dask_rate')}: leader-crash with "
         f"{options.seeds} seeds,",
         f"{WORKERS} worker processes each. Runs per second; both gave the same table of runs.",
         "",

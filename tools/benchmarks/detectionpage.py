@@ -21,6 +21,7 @@ from tools.benchmarks.controlpage import Control
 from tools.benchmarks.journal import Journal, Searched
 from tools.benchmarks.machine import describe
 from tools.benchmarks.survival import Mean, Search, found_by, mean, median, sample, share_interval
+from tools.origin import written_by
 
 NAME = "detection-power"
 BUDGETS = (1, 10, 60)
@@ -92,7 +93,7 @@ def write_pages(journal: Journal, folder: Path, only: Catalogue | None = None) -
         for catalogue in (CATALOGUES if only is None else (only,))
     ]
     rows = [row for own, _ in chapters for row in own]
-    page = _head(name)
+    page = _head(name, "" if only is None else f" --catalogue {only.slug}")
     for own, control in chapters:
         page += _chapter(own, control)
     (folder / f"{name}.md").write_text("\n".join(page).rstrip() + "\n")
@@ -133,7 +134,7 @@ def _pooled(rows: Sequence[Row], part: str) -> list[Search]:
 # ── Markdown ─────────────────────────────────────────────────────────────────────────────────
 
 
-def _head(name: str) -> list[str]:
+def _head(name: str, option: str) -> list[str]:
     machine = describe()
     return [
         "# Detection power",
@@ -141,8 +142,8 @@ def _head(name: str) -> list[str]:
         "How well `simswarm hunt` finds bugs that are planted one at a time "
         "(`simswarm/experiments/hunt/mutants/`), and how many false alarms it "
         "gives for the correct code. "
-        "Written by `python -m tools.benchmarks.detection` and, for the correct code, "
-        "`python -m tools.benchmarks.detection --control 100000`; "
+        f"{written_by(f'python -m tools.benchmarks.detection{option}')}; "
+        "`--control N` adds the hunts of the correct code. "
         f"{machine['cpu']}, one core, {machine['python']}.",
         "",
         "We wrote both these bugs and the checks that find them, so the shares say little about "

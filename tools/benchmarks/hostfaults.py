@@ -41,6 +41,7 @@ from simswarm.swarm.base.errors import NotFound
 from simswarm.worlds.live.supervisor.state import StateFolder
 from tools.benchmarks.machine import describe
 from tools.benchmarks.running import ROOT
+from tools.origin import written_by
 
 PAGE = ROOT / "results" / "hostfaults.md"
 SCENARIO = """
@@ -364,7 +365,7 @@ def page(outcomes: Sequence[Outcome]) -> str:
         "its cause.",
         *(["", *(f"- {problem}" for problem in wrong)] if wrong else []),
         "",
-        f"Made by `python -m tools.benchmarks.hostfaults` on {machine['cores']} cores "
+        f"{written_by('python -m tools.benchmarks.hostfaults')} on {machine['cores']} cores "
         f"({machine['cpu']}), simswarm {machine['simswarm']}, {machine['python']}.",
     ]
     return "\n".join(lines) + "\n"

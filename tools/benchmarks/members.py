@@ -29,6 +29,7 @@ from simswarm.experiments.hunt.raft.run import Outcome, play
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from tools.benchmarks.machine import bare_calls, describe, pin
+from tools.origin import written_by
 
 EVERY, SPAN = 3_000, 1_500
 """Time between faults, and duration of a fault, in milliseconds."""
@@ -196,7 +197,8 @@ def page(rows: Sequence[Row], oracles: float) -> str:
     lines = [
         "# Managers alone",
         "",
-        f"Written by `python -m tools.benchmarks.members`, which says what each row is: {machine}.",
+        f"{written_by('python -m tools.benchmarks.members')}: {machine}.",
+        "`tools/benchmarks/members.py` says what each row is.",
         f"Meanwhile this machine made {speeds[0]:.0f} to {speeds[-1]:.0f} million plain calls a CPU"
         f" second; an idle core makes {IDLE_CORE / 1e6:.0f}.",
         "",

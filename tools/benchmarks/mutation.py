@@ -25,6 +25,8 @@ from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
 
+from tools.origin import written_by
+
 ROOT = Path(__file__).resolve().parents[2]
 MUTANTS = ROOT / "mutants" / "simswarm" / "swarm" / "raft"
 REASONS = Path(__file__).with_name("survivors.toml")
@@ -142,7 +144,7 @@ def as_markdown(mutants: Sequence[Mutant], why: Mapping[str, str], tool: str) ->
     lines = [
         "# What the tests of Raft miss",
         "",
-        f"`make mutation`, {tool}: one place of `simswarm/swarm/raft/` is "
+        f"{written_by('make mutation')}, with {tool}: one place of `simswarm/swarm/raft/` is "
         "changed at a time, and the"
         " tests of Raft alone are run (`setup.cfg`) until one fails.",
         "",

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from statistics import median
 from typing import Any
 
+from simswarm.swarm.base.words import plural
 from tools.benchmarks.cluster import Case, Figures
 
 Profile = Sequence[tuple[str, str, float]]
@@ -26,6 +27,8 @@ class Report:
 
     machine: Mapping[str, str | int]
     rounds: int
+    origin: str
+    """The command and the commit, from `written_by`."""
     swarms: list[Json] = field(default_factory=list)
     ratios: list[Json] = field(default_factory=list)
     parts: dict[str, Json] = field(default_factory=dict)
@@ -67,6 +70,7 @@ class Report:
     def as_json(self) -> Json:
         """Return the results for `results/benchmarks.json`."""
         return {
+            "origin": self.origin,
             "machine": dict(self.machine),
             "rounds": self.rounds,
             "swarms": self.swarms,
@@ -79,10 +83,10 @@ class Report:
         """Return the results for `results/benchmarks.md` and the terminal."""
         sections = [
             "# Benchmarks",
-            f"Written by `python -m tools.benchmarks`. {_sentence(self.machine)} "
-            "CPU time, median of "
-            f"{self.rounds} rounds taken in turns. What each case is: "
-            "`tools/benchmarks/README.md`.",
+            f"{self.origin}. {_sentence(self.machine)}",
+            f"Times are CPU time, the median of {plural(self.rounds, 'round')}. The load is the "
+            "number of processes that wanted to run at the start: if it is above the number of "
+            "cores, all rates are too low. `tools/benchmarks/README.md` describes the cases.",
         ]
         if self.swarms:
             sections += ["## Swarms, with digest and invariants on", _swarm_table(self.swarms)]

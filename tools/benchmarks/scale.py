@@ -44,6 +44,7 @@ from tools.benchmarks.report import profile_table
 from tools.benchmarks.running import ROOT
 from tools.benchmarks.sampling import Sampler
 from tools.benchmarks.swarms import CALL_TIMEOUT, Swarm
+from tools.origin import written_by
 
 MANAGERS = 5
 PER_SERVICE = 100
@@ -241,7 +242,7 @@ def page(sizes: Sequence[Measurement], options: str = "") -> str:
     lines = [
         "# Scale",
         "",
-        f"Written by `python -m tools.benchmarks.scale{options}`. {about}.",
+        f"{written_by(f'python -m tools.benchmarks.scale{options}')}. {about}.",
         "",
         f"{MANAGERS} managers; a fifth of the workers goes dark in the outage; digest and all "
         "invariants on. A run is one thread: on an idle machine wall seconds are CPU seconds. "

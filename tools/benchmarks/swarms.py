@@ -35,7 +35,7 @@ from simswarm.worlds.sim.machine.clock import WALL_EPOCH
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import lan
 from simswarm.worlds.sim.world import World
-from tests.founding import prepare_swarm
+from tools.founding import prepare_swarm
 
 SEED = 1
 CALL_TIMEOUT: Duration = 20 * SECOND

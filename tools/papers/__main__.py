@@ -17,6 +17,7 @@ from pathlib import Path
 
 from simswarm.experiments.journal import locked_folder
 from simswarm.swarm.base.errors import SimswarmError
+from tools.origin import written_by
 from tools.papers import demers, elections, lifeguard, networkdb, swim
 from tools.papers.experiment import Runs
 
@@ -58,7 +59,8 @@ def main(arguments: list[str]) -> int:
     except KeyboardInterrupt:
         print("stopped; the same command continues", file=sys.stderr)
         return 130
-    origin = f"Written by `{parser.prog} {shlex.join(arguments)}` in {runs.cpu:.0f} CPU seconds."
+    origin = written_by(f"{parser.prog} {shlex.join(arguments)}")
+    origin += f" in {runs.cpu:.0f} CPU seconds."
     page = "\n\n".join([title, origin, *parts])
     print(page)
     if options.out is not None:

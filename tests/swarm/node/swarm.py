@@ -52,7 +52,7 @@ from simswarm.swarm.node import Node
 from simswarm.swarm.node.credentials import IDENTITY_FILE
 from simswarm.swarm.pki.verify import identify
 from simswarm.swarm.wire import codec
-from tests.founding import prepare_swarm
+from tools.founding import prepare_swarm
 
 WALL = 1_767_225_600 * SECOND
 LATENCY, SYNC = 1 * MILLISECOND, 2 * MILLISECOND

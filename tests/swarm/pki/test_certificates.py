@@ -262,7 +262,7 @@ from hashlib import sha256
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.model.config import Member, NodeConfig
 from simswarm.swarm.model.specs import NodeRole
-from tests.founding import prepare_swarm
+from tools.founding import prepare_swarm
 members = tuple(Member(n, f"m{n}", f"m{n}") for n in (1, 2, 3))
 configs = [NodeConfig(m.name, m.name, NodeRole.MANAGER, ("m1",), members) for m in members]
 for config, identity in prepare_swarm(configs, Entropy(SEED), 1767225600 * 10**9):

@@ -89,7 +89,7 @@ def test_limits_of_time_memory_and_creations_are_judged():
 
 
 def test_the_report_has_ratios_targets_and_the_machine(tmp_path):
-    report = Report({"cpu": "a chip", "cores": 2, "python": "CPython 3.11"}, 3)
+    report = Report({"cpu": "a chip", "cores": 2, "python": "CPython 3.11"}, 3, "Written by me")
     case = Case("writes-25", "writes", 100, target=60)
     assert not report.add_swarm(case, [figures()])
     report.profiles["writes-25"] = [("sim.kernel", "SimEnvironment.run", 0.75), ("x", "y", 0.25)]
@@ -102,6 +102,7 @@ def test_the_report_has_ratios_targets_and_the_machine(tmp_path):
         (1.5, None), (1.5, True), (4.0, False),
     ]  # fmt: skip
     text = (tmp_path / "benchmarks.md").read_text()
+    assert "Written by me. Cpu a chip;" in text
     for part in ("a chip", "**falls short**", "sim.kernel SimEnvironment.run | 75.0%", "| 40.0 |"):
         assert part in text
 

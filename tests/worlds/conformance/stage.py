@@ -35,8 +35,8 @@ from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import perfect
 from simswarm.worlds.sim.world import World
-from tests.founding import prepare_swarm
 from tests.worlds.conformance.virtual import WALL, VirtualClock, VirtualLoop
+from tools.founding import prepare_swarm
 
 SEED = 7
 MANAGERS, WORKERS = ("m1", "m2", "m3"), ("w1", "w2")

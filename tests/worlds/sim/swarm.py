@@ -9,7 +9,7 @@ from simswarm.swarm.model.specs import ContainerSpec, NodeRole, Replicated, Serv
 from simswarm.swarm.wire.control import CreateService
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH
 from simswarm.worlds.sim.world import World
-from tests.founding import prepare_swarm
+from tools.founding import prepare_swarm
 
 UP = 2 * SECOND
 """The time that `swarm` marks as t = 0; it has formed well before."""

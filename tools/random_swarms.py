@@ -1,6 +1,6 @@
 """Checks that random swarms converge: runs many generated scenarios, each with its own time limit.
 
-    python -m tools.convergence [--runs 1000] [-j 2] [--first 0] [--out results]
+    python -m tools.random_swarms [--runs 1000] [-j 2] [--first 0] [--out results]
 
 A scenario is a swarm with services. For a minute and a half there are updates, drains, crashes,
 pauses, partitions and bad links; then all faults are undone. The swarm must converge within the
@@ -31,6 +31,7 @@ from simswarm.runner.results.run import Run
 from simswarm.swarm.base.time import SECOND, parse_duration
 from tools.benchmarks.machine import describe
 from tools.benchmarks.running import ROOT
+from tools.origin import written_by
 
 CHUNK = 100
 """Hypothesis begins with small examples, so smaller chunks would find little."""
@@ -122,7 +123,7 @@ def page(outcomes: Sequence[Outcome]) -> str:
             f"{len(outcomes):,} generated scenarios, {len(wrong)} with a problem. After the last "
             "fault and the last change, each swarm had to converge within the time that its own "
             "settings allow, and to create no task in the minute after that. No invariant may be "
-            f"violated. Written by `python -m tools.convergence`; {machine['python']}.",
+            f"violated. {written_by('python -m tools.random_swarms')}; {machine['python']}.",
             "",
             "| | until converged | share of the time limit |",
             "| --- | ---: | ---: |",
@@ -160,7 +161,7 @@ def main() -> int:
             path.write_text(f"# {result.wrong[0]}\n{result.text}")
             print(f"{path}: {result.wrong[0]}")
     args.out.mkdir(exist_ok=True)
-    (args.out / "convergence.md").write_text(page(outcomes))
+    (args.out / "random-swarms.md").write_text(page(outcomes))
     return 1 if any(outcome.wrong for outcome in outcomes) else 0
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from simswarm.experiments.testing.strategies import Drawn
-from tools.convergence import Outcome, outcome, page
+from tools.random_swarms import Outcome, outcome, page
 
 PARTS = {
     "name": "drawn",
