@@ -8,7 +8,7 @@ from statistics import median
 from typing import Any
 
 from simswarm.swarm.base.words import plural
-from tools.benchmarks.cluster import Case, Figures
+from tools.benchmarks.cluster import CASES, Case, Figures
 
 Profile = Sequence[tuple[str, str, float]]
 Json = dict[str, Any]
@@ -88,6 +88,9 @@ class Report:
             "number of processes that wanted to run at the start: if it is above the number of "
             "cores, all rates are too low. `tools/benchmarks/README.md` describes the cases.",
         ]
+        measured = {row["name"] for row in self.swarms}
+        if left_out := [f"`{case.name}`" for case in CASES if case.name not in measured]:
+            sections += [f"Not measured: {', '.join(left_out)}."]
         if self.swarms:
             sections += ["## Swarms, with digest and invariants on", _swarm_table(self.swarms)]
         if any(row["targets"] for row in self.swarms):

@@ -103,6 +103,7 @@ def test_the_report_has_ratios_targets_and_the_machine(tmp_path):
     ]  # fmt: skip
     text = (tmp_path / "benchmarks.md").read_text()
     assert "Written by me. Cpu a chip;" in text
+    assert "`idle-25`, `writes-25-bare`, `large-1000`." in text.partition("Not measured: ")[2]
     for part in ("a chip", "**falls short**", "sim.kernel SimEnvironment.run | 75.0%", "| 40.0 |"):
         assert part in text
 
