@@ -67,6 +67,7 @@ bench: $(VENV)/.test
 	$(BIN)/python -m tools.benchmarks
 
 figures: $(VENV)/.test
+	$(BIN)/python -m tools.convergence_time
 	$(BIN)/python -m tools.figures
 	$(BIN)/python -m tools.fidelity
 	$(BIN)/python -m tools.timers

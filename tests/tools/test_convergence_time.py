@@ -1,0 +1,44 @@
+"""The figure of convergence times keeps the runs that never converged apart from the others."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.report.sample import Sample
+from tools.convergence_time import LIMIT, PANELS, Point, draw, measure, page, table
+
+LOSSY = Point(loss=50)
+
+
+def rows() -> list[dict]:
+    samples = {point: Sample((40.0, 50.0, 60.0)) for panel in PANELS for point in panel.points()}
+    return table(samples | {LOSSY: Sample((70.0,), (181.0, 181.0))})
+
+
+@pytest.mark.slow
+def test_a_shorter_heartbeat_is_faster_and_a_swarm_without_a_network_never_converges():
+    fast, usual, cut = Point(3, heartbeat=1), Point(3), Point(3, loss=100)
+    samples = measure([fast, usual, cut], [1])
+    assert samples[fast].reached[0] + 15 < samples[usual].reached[0]
+    assert samples[cut].reached == ()
+    assert samples[cut].waited[0] >= LIMIT
+
+
+def test_a_run_that_fails_for_another_reason_is_not_drawn():
+    row = {"cell": 0, "seed": 1, "verdict": "fail", "converged": 50.0}
+    with pytest.raises(RuntimeError, match="unexpected result"):
+        measure([Point()], [1], lambda *_: [[row]])
+
+
+def test_the_page_has_no_time_for_quantiles_that_were_not_reached():
+    text = page(rows(), "Written by me")
+    assert "| packet loss in % | 40 | 3 | 0 | 40.0 | 50.0 | 60.0 |" in text
+    assert "| packet loss in % | 50 | 3 | 2 | 70.0 | never | never |" in text
+
+
+@pytest.mark.slow
+def test_the_figure_marks_and_counts_the_runs_that_never_converged():
+    workers, loss, _ = draw(rows()).figure.axes
+    assert loss.lines[1].get_xydata().tolist() == [[LOSSY.loss, LIMIT]]
+    assert [text.get_text() for text in loss.texts] == ["2"]
+    assert len(workers.texts) == 0

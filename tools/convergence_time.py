@@ -1,0 +1,216 @@
+"""Plots the time until a swarm has converged against its size, packet loss and heartbeat period.
+
+    python -m tools.convergence_time [--seeds 20] [--out results]
+
+Runs the swarm and the stack of `scenarios/teaching/16-zone-outage.yaml`, varies one parameter at a
+time, and writes `convergence-time.{md,png,svg,csv}`.
+"""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from math import nan
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from simswarm.experiments.executor import process_pool
+from simswarm.experiments.sweep.job import BUG, Cell, Job, run_job
+from simswarm.experiments.sweep.sweep import sample
+from simswarm.report.figure import COLOURS, FAULT, Drawing, new_figure
+from simswarm.report.sample import Sample
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.write import lock
+from simswarm.userfiles import write_file
+from tools.origin import ROOT, written_by
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+
+NAME = "convergence-time"
+SCENARIO = "scenarios/teaching/16-zone-outage.yaml"
+LIMIT = 180
+"""Seconds after the outage; a swarm that hasn't converged by then counts as "never"."""
+CHANGES = {
+    "events": [
+        {"id": "grow", "at": "1s", "scale": {"web": 9}},
+        {"id": "outage", "at": "30s", "crash": "zone=a"},
+        {"id": "noise", "at": "30s", "link": {"from": "all", "to": "all", "loss": "0%"}},
+    ],
+    "expect": [{"converged": {"after": "outage", "within": f"{LIMIT}s"}}],
+}
+"""Replaces the scenario's events and expectations: the zone stays down, and links lose packets."""
+SHARES = {"p10": 0.1, "median": 0.5, "p90": 0.9}
+
+
+@dataclass(frozen=True)
+class Point:
+    """The parameters of some runs: workers, loss in per cent, heartbeat period in seconds."""
+
+    workers: int = 9
+    loss: int = 0
+    heartbeat: int = 5
+
+    def cell(self) -> Cell:
+        """Return the settings of a sweep."""
+        return Cell(
+            (
+                ("cluster.workers", str(self.workers)),
+                ("events.grow.scale.web", str(self.workers)),
+                ("events.noise.link.loss", f"{self.loss}%"),
+                ("cluster.dispatcher_heartbeat", f"{self.heartbeat}s"),
+            )
+        )
+
+
+@dataclass(frozen=True)
+class Panel:
+    """A field of `Point` and its values; the other fields keep their defaults."""
+
+    field: str
+    title: str
+    values: tuple[int, ...]
+    scale: str = "linear"
+
+    def points(self) -> list[Point]:
+        """Return one point for each value."""
+        return [replace(Point(), **{self.field: value}) for value in self.values]
+
+
+PANELS = (
+    Panel("workers", "workers", (3, 9, 30, 99), "log"),
+    Panel("loss", "packet loss in %", (0, 10, 20, 30, 40, 50)),
+    Panel("heartbeat", "heartbeat period in s", (1, 5, 10, 20)),
+)
+Samples = Mapping[Point, Sample]
+
+PAGE = """\
+# Convergence time
+
+{origin}.
+
+![Seconds until the swarm has converged, by workers, packet loss and heartbeat period]({name}.png)
+
+The swarm and the stack are those of `{scenario}`: three managers
+and the workers in three zones. `web` is scaled to as many replicas as there are workers. Then zone
+`a` crashes for good, with the leader and a third of the workers, and from that moment every link
+loses packets. The time runs from the crash until the expectation `converged` holds: there is a
+leader, all tasks run, and every node that is up is ready.
+
+Each panel varies one parameter. The others stay at {base.workers} workers, {base.loss} % loss, and
+Docker's default of {base.heartbeat} s for the agents' heartbeat (`--dispatcher-heartbeat`). A run
+that hasn't converged after {limit} s counts as "never"; so does a quantile that falls among such
+runs. Times are simulated seconds.
+
+| parameter | value | runs | never | 10 % | median | 90 % |
+| --- | ---: | ---: | ---: | ---: | ---: | ---: |
+{table}
+
+The time consists of an election, the six heartbeat periods that a new leader waits for nodes to
+report, the restart delay of 5 s, and the start of the containers. In the simulator processing takes
+no time, so the first panel doesn't show the load on a real manager. Every lost packet costs a
+retransmission time-out, so the second panel is worse than TCP with fast retransmission.
+"""
+
+
+def measure(points: Sequence[Point], seeds: Sequence[int], run: Callable = map) -> Samples:
+    """Return the seconds until convergence at each point; `run` maps a function over jobs.
+
+    Raises:
+        RuntimeError: a run crashed, or failed although it converged in time.
+    """
+    text = lock(load_scenario(ROOT / SCENARIO, CHANGES, runnable=True))
+    jobs = [
+        Job(text, point.cell(), number, (seed,), ("converged",), failures=None)
+        for number, point in enumerate(points)
+        for seed in seeds
+    ]
+    rows = [row for found in run(run_job, jobs) for row in found]
+    for row in rows:
+        if row["verdict"] == BUG or (row["verdict"] == "pass") == (row["converged"] is None):
+            raise RuntimeError(f"{points[row['cell']]}: unexpected result {row}")
+    return {
+        point: sample([row for row in rows if row["cell"] == number], "converged")
+        for number, point in enumerate(points)
+    }
+
+
+def table(samples: Samples) -> list[dict]:
+    """Return a row for each point of each panel; a quantile that wasn't reached is None."""
+    return [
+        {"parameter": panel.title, "value": value}
+        | {"runs": samples[point].size, "never": len(samples[point].waited)}
+        | {name: samples[point].quantile(share) for name, share in SHARES.items()}
+        for panel in PANELS
+        for value, point in zip(panel.values, panel.points(), strict=True)
+    ]
+
+
+def draw(rows: Sequence[dict]) -> Drawing:
+    """Draw the rows of `table` as three panels."""
+    figure, _ = new_figure("", height=3.8)
+    figure.clear()
+    figure.suptitle("Time to converge after a zone with the leader has crashed", fontsize=11)
+    for axes, panel in zip(figure.subplots(1, len(PANELS), sharey=True), PANELS, strict=True):
+        _draw_panel(axes, panel, [row for row in rows if row["parameter"] == panel.title])
+    figure.axes[0].set_ylabel("simulated seconds")
+    entries = figure.axes[0].get_legend_handles_labels()
+    figure.legend(*entries, frameon=False, fontsize=9, ncols=3, loc="outside lower center")
+    return Drawing(figure, list(rows[0]), rows)
+
+
+def _draw_panel(axes: Axes, panel: Panel, rows: Sequence[dict]) -> None:
+    def seconds(name: str, never: float) -> list[float]:
+        return [never if row[name] is None else row[name] for row in rows]
+
+    axes.plot(panel.values, seconds("median", nan), "o-", color=COLOURS[0], label="median")
+    band = seconds("p10", LIMIT), seconds("p90", LIMIT)
+    words = f"10 % to 90 % of {rows[0]['runs']} runs"
+    axes.fill_between(panel.values, *band, color=COLOURS[0], alpha=0.2, linewidth=0, label=words)
+    never = {row["value"]: row["never"] for row in rows if row["never"]}
+    words = f"runs not converged after {LIMIT} s"
+    axes.plot(list(never), [LIMIT] * len(never), "^", color=FAULT, label=words)
+    for value, count in never.items():
+        axes.text(value, LIMIT * 1.04, str(count), color=FAULT, ha="center", fontsize=9)
+    axes.set(xscale=panel.scale, xlabel=panel.title, ylim=(0, LIMIT * 1.12))
+    axes.set_xticks(panel.values, [str(value) for value in panel.values])
+    axes.minorticks_off()
+    axes.spines[["top", "right"]].set_visible(False)
+    axes.grid(alpha=0.3)
+
+
+def page(rows: Sequence[dict], origin: str) -> str:
+    """Return the rows of `table` as Markdown."""
+    lines = []
+    for row in rows:
+        counts = [str(row[name]) for name in ("parameter", "value", "runs", "never")]
+        times = ["never" if row[name] is None else f"{row[name]:.1f}" for name in SHARES]
+        lines.append(f"| {' | '.join([*counts, *times])} |")
+    text = "\n".join(lines)
+    return PAGE.format(
+        origin=origin, name=NAME, scenario=SCENARIO, base=Point(), limit=LIMIT, table=text
+    )
+
+
+def main() -> None:
+    """Run all points, and write the figure and its page."""
+    parser = argparse.ArgumentParser("python -m tools.convergence_time", description=__doc__)
+    parser.add_argument("--seeds", type=int, default=20, help="runs for each point")
+    parser.add_argument("--out", type=Path, default=ROOT / "results")
+    options = parser.parse_args()
+    if options.seeds < 1:
+        parser.error("--seeds must be at least 1")
+    origin = written_by(f"{parser.prog} --seeds {options.seeds}")
+    points = list(dict.fromkeys(point for panel in PANELS for point in panel.points()))
+    with process_pool() as pool:
+        rows = table(measure(points, range(1, options.seeds + 1), pool.map))
+    options.out.mkdir(parents=True, exist_ok=True)
+    draw(rows).save(options.out / NAME)
+    text = page(rows, origin)
+    write_file(options.out / f"{NAME}.md", text)
+    print(text)
+
+
+if __name__ == "__main__":
+    main()
