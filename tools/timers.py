@@ -264,7 +264,8 @@ def _interval(ordered: np.ndarray, share: float) -> list[float]:
 
 def page(rows: Sequence[dict[str, object]], seeds: int, split: str) -> str:
     """Return the results as Markdown."""
-    lines = ["# Timers as distributions", "", f"{written_by('python -m tools.timers')}: "
+    origin = written_by(f"python -m tools.timers --seeds {seeds}")
+    lines = ["# Timers as distributions", "", f"{origin}: "
              f"{seeds} seeds each, compared with the rule behind the timer. Seconds; in brackets "
              "the 95 % interval of a quantile. *p*: the probability of such a difference if the "
              "runs follow the rule (Kolmogorov-Smirnov).", ""]  # fmt: skip
