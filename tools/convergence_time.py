@@ -111,6 +111,7 @@ The time consists of an election, the six heartbeat periods that a new leader wa
 report, the restart delay of 5 s, and the start of the containers. In the simulator processing takes
 no time, so the first panel doesn't show the load on a real manager. Every lost packet costs a
 retransmission time-out, so the second panel is worse than TCP with fast retransmission.
+With three workers, the zone sometimes has no task, and the swarm only needs its new leader.
 """
 
 
