@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator
 from contextlib import suppress
 from heapq import heappush
+from math import isnan
 from typing import Any
 
 from simpy import Environment, Event, Process, Timeout
@@ -69,6 +70,8 @@ class SwarmEnvironment(Environment):
         return super().run(until)
 
     def schedule(self, event: Event, priority: EventPriority = NORMAL, delay: float = 0) -> None:
+        if isnan(delay):  # at the head of the queue it would hold up all other events
+            raise ValueError("delay: expected a number of seconds, found nan")
         # whole nanoseconds, so that ten waits of 0.1 s end at 1.0 s
         at = round(float(self._now + delay), 9)
         heappush(self._queue, (at, priority, next(self._eid), event))

@@ -35,6 +35,14 @@ def test_a_process_waits_in_seconds_and_sees_the_swarms_time(swarm):
     assert swarm.advance(0.25) == env.now == 9.25
 
 
+def test_a_delay_that_is_no_number_is_refused_and_time_goes_on(swarm):
+    with pytest.raises(ValueError, match="found nan"):
+        swarm.env.timeout(float("nan"))
+    wait = swarm.env.timeout(1)
+    swarm.advance(2)
+    assert wait.processed
+
+
 def test_a_process_gives_the_digest_of_the_same_blocking_calls(swarm):
     blocking = Cluster(managers=1, workers=1)
     blocking.advance(1.5)
