@@ -307,6 +307,22 @@ def test_restarting_what_is_up_does_nothing_and_says_so():
     assert run.result["warnings"] == ["line 5: w1 is up: restart does nothing"]
 
 
+@pytest.mark.parametrize(
+    ("images", "changes", "unused"),
+    [
+        ("'ngnix:2': {start: fail}", "nginx: {pull: 1s}", "ngnix:2"),
+        ("'nginx:2@sha256:ab': {start: fail}", "nginx: {pull: 1s}", "nginx:2@sha256:ab"),
+        ("'nginx:2': {pull: 1s}", "'ngnix:2': {start: fail}", "ngnix:2"),
+    ],
+)
+def test_an_image_that_no_service_runs_gets_a_note(images, changes, unused):
+    update = "{at: 2s, docker: 'service update --image nginx:2 web'}"
+    events = f"events: [{{at: 1s, image: {{{changes}}}}}, {update}]"
+    run = simswarm.run(small(f"images: {{'nginx:latest': {{}}, {images}}}", events, "until: 4s"))
+    (note,) = [one for one in run.result["warnings"] if "image" in one]
+    assert note.startswith(f"no service runs the image '{unused}', so its entry has no effect: ")
+
+
 def test_a_container_can_be_made_to_exit_and_images_to_change():
     run = simswarm.run(
         small(

@@ -186,11 +186,18 @@ def _names_in(part: Any) -> Iterator[Named]:
 
 
 def _unused_images(reading: Reading) -> Iterator[Problem]:
-    """Yield a warning for each entry of `images` that no service runs, at the start or later."""
-    scenario = reading.scenario
+    if not reading.is_incomplete:
+        for name, path, hint in unused_images(reading.scenario):
+            message = f"no service runs the image '{name}'"
+            yield reading.document.problem("W222", message, path, hint, key=True)
+
+
+def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
+    """Yield each entry of `images`, or of an `image` event, that no service runs, at the start or
+    later: its name, its place and a hint."""
     actions_in_file = [event.action for event in scenario.events]
     has_requests = any(isinstance(action, actions.Call) for action in actions_in_file)
-    if reading.is_incomplete or has_requests or scenario.x_services or not scenario.services:
+    if has_requests or scenario.x_services or not scenario.services:
         return  # not all images are known
     used = [spec.task.container.image for spec in scenario.services]
     for action in actions_in_file:
@@ -204,11 +211,15 @@ def _unused_images(reading: Reading) -> Iterator[Problem]:
             case actions.Docker(parsed=(_, UpdateCommand(change=change))):
                 used.append(str(change.settings.get("task.container.image", "")))
     known = {_plain_name(image) for image in used}
-    for name in scenario.images:
-        if _plain_name(name) not in known:
+    entries: list[tuple[str, Path]] = [(name, ("images", name)) for name in scenario.images]
+    for index, action in enumerate(actions_in_file):
+        if isinstance(action, actions.ChangeImages):
+            entries += [(name, ("events", index, "image", name)) for name in action.images]
+    for name, path in entries:
+        # an entry with a digest applies only to services that name this digest
+        if not (name in used if "@" in name else _plain_name(name) in known):
             hint = did_you_mean(name, used) or "write the image as the service does, with its tag"
-            message = f"no service runs the image '{name}'"
-            yield reading.document.problem("W222", message, ("images", name), hint, key=True)
+            yield name, path, hint
 
 
 def _plain_name(image: str) -> str:

@@ -96,8 +96,8 @@ EXPLANATIONS: dict[str, str] = {
     "on them without `traffic`.",
     "W221": "Clients before 23 refuse a stack file without `version`. The scenario names neither "
     "`cluster.engine` nor `cluster.client`, so the file is read as by the client 28.",
-    "W222": "No service runs this image, so its entry under `images` has no effect. Names include "
-    "registry and tag; there are no patterns.",
+    "W222": "No service runs this image, so its entry under `images` or `image` has no effect. "
+    "Names include registry and tag; there are no patterns.",
 }
 _NOT_YET = {
     "301": "This part of the format can't be run yet.",
