@@ -1,9 +1,9 @@
 """Parses docker command lines, and runs them as a client of the control API.
 
-Reading order: `command` (the parts of a command), `commands/` (all commands, and `parse`), `script`
-(how a command talks to a manager), `operations` (changes of a swarm, typed or not),
-`service_flags`, `new_services` and `spec_changes` (flags, and the specs that result), `deploy`
-(whole stacks), `objects` (`ls`, `inspect` and `rm` of any object), `formatters/` (the output).
+Reading order: `command` (the parts of a command), `commands/` (all commands with their flags, and
+`parse`), `script` (how a command talks to a manager), `operations` (changes of a swarm, typed or
+not), `new_services` and `spec_changes` (the specs that result), `deploy` (whole stacks), `objects`
+(`ls`, `inspect` and `rm` of any object), `formatters/` (the output).
 """
 
 from simswarm.docker.client.command import Command, CommandContext, Followable

@@ -4,7 +4,7 @@ A change is a frozen value, made from the flags of `docker service update` or fr
 `update`. It names fields by their path in `ServiceSpec`; all other fields stay as they are.
 
 Source: docker/cli cli/command/service/update.go (updateService and below), node/update.go.
-Not here: reading flags (`service_flags.py`), sending the result (`operations.py`).
+Not here: reading flags (`commands/service_flags.py`), sending the result (`operations.py`).
 """
 
 from __future__ import annotations

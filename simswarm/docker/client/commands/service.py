@@ -15,6 +15,7 @@ from simswarm.docker import values
 from simswarm.docker.api.service_json import service_json, task_json
 from simswarm.docker.client import operations
 from simswarm.docker.client.command import Command, CommandContext, Group, ScriptFunction, Syntax
+from simswarm.docker.client.commands.service_flags import CREATE_FLAGS, UPDATE_FLAGS, service_change
 from simswarm.docker.client.commands.service_logs import LOGS
 from simswarm.docker.client.filters import SERVICES, TASKS, select
 from simswarm.docker.client.formatters.service_details import described
@@ -29,7 +30,6 @@ from simswarm.docker.client.objects import (
 )
 from simswarm.docker.client.operations import pick
 from simswarm.docker.client.script import Conversation, Script, conversation, finish
-from simswarm.docker.client.service_flags import CREATE_FLAGS, UPDATE_FLAGS, service_change
 from simswarm.docker.client.spec_changes import ENV, HEALTH, ListChange, ServiceChange
 from simswarm.docker.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.docker.flags import (
