@@ -9,7 +9,7 @@ window still counts for `after: nemesis` and `during: nemesis`. Locked scenarios
 events: replays and forks repeat them, and shrinking leaves some out without changing the others.
 
 Modules: `expand.py` (times and kinds), `forms.py` (the faults of each kind), `budget.py` (limits),
-`dice.py` (random choices).
+`dice.py` (random choices). `simswarm.testing` draws the same forms with numbers from hypothesis.
 """
 
 from simswarm.runner.faults.expand import expand

@@ -25,9 +25,11 @@ from itertools import count
 from simswarm.runner.faults.budget import Budget
 from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import FORMS, Scope, TimeSlot
+from simswarm.scenario.grammar.durations import Distribution
 from simswarm.scenario.model import Event, Nemesis, Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, Duration
+from simswarm.worlds.sim.distributions import Draws, sampler
 
 MIN_DURATION: Duration = 10 * MILLISECOND
 """The shortest fault."""
@@ -94,11 +96,17 @@ def draw_faults(
     found: list[Event] = []
     at = window.start // MILLISECOND * MILLISECOND
     for number in range(MAX_FAULTS):
-        slot_dice = dice.fork(f"{number}")
-        at += slot_dice.fork("gap").span(nemesis.every)
-        span = min(slot_dice.fork("span").span(nemesis.undo_after), window.end - at)
+        stream = entropy.fork(f"{number}")
+        at += _duration(nemesis.every, stream.fork("gap"))
+        span = min(_duration(nemesis.undo_after, stream.fork("span")), window.end - at)
         span = span // MILLISECOND * MILLISECOND
         if span < MIN_DURATION:
             break
-        found += draw_fault(slot_dice, TimeSlot(at, span))
+        found += draw_fault(Dice(stream), TimeSlot(at, span))
     return found
+
+
+def _duration(distribution: Distribution, entropy: Entropy) -> Duration:
+    """Draw a duration from a distribution of the file, in whole milliseconds, at least one."""
+    drawn = Draws(entropy).duration(sampler(distribution))
+    return max(1, drawn // MILLISECOND) * MILLISECOND

@@ -12,7 +12,7 @@ Not here: which form is drawn and when (`expand.py`), which faults are allowed (
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any, NamedTuple, TypeAlias
 
 from simswarm.runner.faults.dice import Dice
@@ -39,12 +39,20 @@ class TimeSlot(NamedTuple):
 class Scope:
     """The nodes and services of a scenario that faults can be aimed at."""
 
-    def __init__(self, scenario: Scenario, max_faulty: int, *, leader: bool = False) -> None:
-        """`leader`: aim at `leader` instead of a manager by name, half of the time."""
+    def __init__(
+        self,
+        scenario: Scenario,
+        max_faulty: int,
+        *,
+        leader: bool = False,
+        spared: Collection[str] = (),
+    ) -> None:
+        """`leader`: aim at `leader` instead of a manager by name, half of the time. `spared`:
+        nodes that are never picked by name."""
         cluster = scenario.cluster
-        self.managers = cluster.manager_names
+        self.managers = tuple(name for name in cluster.manager_names if name not in spared)
         self._targets = (*self.managers, *(("leader",) * len(self.managers) if leader else ()))
-        self.workers = cluster.worker_names
+        self.workers = tuple(name for name in cluster.worker_names if name not in spared)
         self.max_faulty = max_faulty
         """The maximum number of managers that may be faulty at once."""
         self.zones = {
