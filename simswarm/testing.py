@@ -8,16 +8,17 @@ Names are loaded when they are first used, because most of them need hypothesis.
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from simswarm.experiments.testing.drawn_faults import faults
     from simswarm.experiments.testing.machine import SwarmMachine
     from simswarm.experiments.testing.recorded import RecordedCluster
-    from simswarm.experiments.testing.strategies import faults, scenarios, simulate
+    from simswarm.experiments.testing.strategies import scenarios, simulate
 
 __all__ = ["RecordedCluster", "SwarmMachine", "faults", "scenarios", "simulate"]
 
 _HOMES = {
     "RecordedCluster": "simswarm.experiments.testing.recorded",
     "SwarmMachine": "simswarm.experiments.testing.machine",
-    "faults": "simswarm.experiments.testing.strategies",
+    "faults": "simswarm.experiments.testing.drawn_faults",
     "scenarios": "simswarm.experiments.testing.strategies",
     "simulate": "simswarm.experiments.testing.strategies",
 }

@@ -87,6 +87,7 @@ class Cluster:
         *,
         network: str = "lan",
         stack: str | Mapping[str, Any] | None = None,
+        env: Mapping[str, Any] | None = None,
         images: Mapping[str, Any] | None = None,
         **cluster: Any,
     ) -> None:
@@ -98,6 +99,7 @@ class Cluster:
             seed: The seed of all random choices.
             network: `perfect`, `lan`, `wan` or `flaky`.
             stack: A stack file or its content, deployed at once.
+            env: The variables of stack files, as in a scenario.
             images: How images behave, as in a scenario.
             cluster: More of a scenario's `cluster`: `zones`, `nodes`, `raft`, …
 
@@ -108,6 +110,8 @@ class Cluster:
         settings: dict[str, Any] = {"cluster": cluster_settings}
         if stack is not None:
             settings["stack"] = stack
+        if env is not None:
+            settings["env"] = env
         if images is not None:
             settings["images"] = images
         scenario = load_scenario("simswarm: 1\nname: cluster\n", settings, runnable=True)

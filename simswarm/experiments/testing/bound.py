@@ -18,8 +18,15 @@ from simswarm.scenario.grammar.durations import Distribution
 from simswarm.scenario.model import ImageBehaviour, Scenario, actions
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.model import defaults
-from simswarm.swarm.model.specs import ReplicatedJob, ServiceSpec, UpdateConfig, task_count
+from simswarm.swarm.model.specs import (
+    GlobalJob,
+    ReplicatedJob,
+    ServiceSpec,
+    UpdateConfig,
+    task_count,
+)
 from simswarm.worlds.sim.distributions import U32, sampler
+from simswarm.worlds.sim.machine.containers import CHECK_INTERVAL, START_INTERVAL
 
 ROUNDS = 2
 """Consecutive elections without a leader, or with one that is deposed at once."""
@@ -41,7 +48,7 @@ def settling_bound(scenario: Scenario) -> Duration:
         scenario.cluster.dispatcher_heartbeat + defaults.HEARTBEAT_EPSILON
     )
     services = [*scenario.services, *deployed_later(scenario)]
-    start_time = _slowest_start(scenario)
+    start_time = _slowest_start(scenario) + max(map(_check_interval, services), default=0)
     replaced = (
         max((_restart_delay(service) for service in services), default=0) + start_time + BATCHES
     )
@@ -54,12 +61,21 @@ def _restart_delay(service: ServiceSpec) -> Duration:
     return defaults.RESTART_DELAY if policy is None or policy.delay is None else policy.delay
 
 
+def _check_interval(service: ServiceSpec) -> Duration:
+    """Return the longest time for which a ready container waits for its next health check."""
+    check = service.task.container.health
+    if check is None or check.is_off:
+        return 0
+    return max(check.interval or CHECK_INTERVAL, check.start_interval or START_INTERVAL)
+
+
 def _update(scenario: Scenario, service: ServiceSpec, start_time: Duration) -> Duration:
     """Return the time for a whole update (or run of a job) of one service."""
     slots = _slots(scenario, service)
     mode = service.mode
-    if isinstance(mode, ReplicatedJob):
-        rounds = -(-slots // max(1, min(mode.max_concurrent, slots)))
+    if isinstance(mode, ReplicatedJob | GlobalJob):
+        concurrent = mode.max_concurrent if isinstance(mode, ReplicatedJob) else slots
+        rounds = -(-slots // max(1, min(concurrent, slots)))
         exits = [_longest(image.exit.after) for image in _images(scenario) if image.exit]
         return rounds * (start_time + max(exits, default=0) + BATCHES)
     config = service.update or UpdateConfig(parallelism=1)

@@ -9,7 +9,8 @@ runs its smallest example last.
 
 Invariants:
     I1. The saved scenario is complete: it needs neither the test nor its seed.
-    I2. Saving never causes another failure: if it isn't possible, the report says so.
+    I2. `again` is `simswarm run` only if that shows the test's own failure.
+    I3. Saving never causes another failure: if it isn't possible, the report says so.
 
 Not here: when a test has failed (`plugin.py`).
 """
@@ -17,7 +18,9 @@ Not here: when a test has failed (`plugin.py`).
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+import shlex
+import sys
+from collections.abc import Callable, Sequence
 from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
@@ -45,12 +48,21 @@ class Source(Protocol):
         """Return a scenario that repeats the run, for a file in the folder `beside`."""
 
 
-_remembered: list[Source] = []
+class CheckFailed(AssertionError):
+    """An invariant or an expectation of a swarm did not hold, as opposed to a test's assertion."""
+
+
+_remembered: list[tuple[Source, Callable[[], str] | None]] = []
 
 
 def save_if_test_fails(source: Source) -> None:
     """Register a run of the present test."""
-    _remembered[:] = [source]
+    example = None
+    if "hypothesis" in sys.modules:
+        from simswarm.experiments.testing.examples import current_example
+
+        example = current_example()
+    _remembered[:] = [(source, example)]
 
 
 def forget() -> None:
@@ -60,7 +72,13 @@ def forget() -> None:
 
 def remembered() -> Source | None:
     """Return the newest run of the present test."""
-    return _remembered[-1] if _remembered else None
+    return _remembered[-1][0] if _remembered else None
+
+
+def remembered_example() -> str:
+    """Return the hypothesis example of the newest run as text; empty if there is none."""
+    example = _remembered[-1][1] if _remembered else None
+    return "" if example is None else example()
 
 
 class SavedRun(NamedTuple):
@@ -87,22 +105,23 @@ class SavedRun(NamedTuple):
         return found + [f"warning              {printable(one)}" for one in self.warnings]
 
 
-def save_run(source: Source, folder: Path, test: str, command: str) -> SavedRun:
+def save_run(source: Source, folder: Path, test: str, command: str, *, by_check: bool) -> SavedRun:
     """Save the run of a failed test.
 
     Args:
         source: the run.
         folder: the folder for the files.
         test: the test's name, used in the names of the files.
-        command: the command that runs the test again. The report shows it if the scenario alone
-            passes, because an assertion of the test failed.
+        command: the command that runs the test again. The report shows it unless the scenario
+            alone shows the failure.
+        by_check: True if a check of the swarm has failed the test, False if its own code has.
     """
     stem = _file_stem(test)
     text = source.scenario_text(stem, folder)
     name = f"{stem}-{sha256(text.encode()).hexdigest()[:4]}"
     scenario = folder / f"{name}{SUFFIX}"
     write_file(scenario, text)
-    saved = _run(scenario, folder / f"{name}.swrun", command)
+    saved = _run(scenario, folder / f"{name}.swrun", command, by_check=by_check)
     return saved._replace(warnings=source.file_warnings)
 
 
@@ -113,9 +132,10 @@ def save_bundle(done: Run, path: Path) -> Path:
         return done.save(path)
 
 
-def _run(scenario: Path, bundle: Path, command: str) -> SavedRun:
+def _run(scenario: Path, bundle: Path, command: str, *, by_check: bool) -> SavedRun:
     from simswarm.experiments.api import run
 
+    again = f"simswarm run {shlex.quote(relative_path(scenario))}"
     try:
         done = run(scenario, shares_objects=False)
         save_bundle(done, bundle)
@@ -123,11 +143,8 @@ def _run(scenario: Path, bundle: Path, command: str) -> SavedRun:
         return SavedRun(scenario, None, command, f"the scenario can't be run: {error.message}")
     except Exception as error:
         # an error of simswarm itself, which the scenario repeats
-        again = f"simswarm run {relative_path(scenario)}"
         return SavedRun(scenario, None, again, f"it ends in {type(error).__name__}: {error}")
-    if done.verdict == "pass":
-        return SavedRun(scenario, bundle, command)
-    return SavedRun(scenario, bundle, f"simswarm run {relative_path(scenario)}")
+    return SavedRun(scenario, bundle, again if by_check and done.verdict == "fail" else command)
 
 
 def runs_folder(config: Any) -> Path:

@@ -120,7 +120,7 @@ class ScenarioItem(pytest.Item):
     def reportinfo(self) -> tuple[Path, int | None, str]:
         return self.path, None, self.name
 
-    def report_lines(self, _: pytest.Item) -> list[str]:
+    def report_lines(self) -> list[str]:
         """Return the lines for the report; the file itself is the falsifying scenario."""
         from simswarm.experiments.testing.failures import (
             SavedRun,

@@ -23,7 +23,8 @@ Not here: whole scenarios generated at once (`strategies.py`).
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import sys
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, ClassVar
@@ -31,13 +32,15 @@ from typing import Any, ClassVar
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from simswarm.experiments.testing.failures import save_if_test_fails
+from simswarm.experiments.testing.arguments import errors_at
+from simswarm.experiments.testing.failures import CheckFailed, save_if_test_fails
 from simswarm.experiments.testing.recorded import RecordedCluster
-from simswarm.experiments.testing.workload import IMAGES
+from simswarm.experiments.testing.workload import IMAGES, restoring_command
 from simswarm.runner.cluster import NotConverged
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, format_duration
 from simswarm.swarm.model.objects import TaskState
+from simswarm.swarm.model.specs import Replicated
 
 SERVICES = ("web", "api")
 CONTINUE_FLAGS = "--update-failure-action continue --rollback-failure-action continue"
@@ -55,6 +58,13 @@ class SwarmMachine(RuleBasedStateMachine):
 
     managers: ClassVar[int] = 3
     workers: ClassVar[int] = 2
+    stack: ClassVar[str | Path | Mapping[str, Any] | None] = None
+    """A stack file, relative to the current folder, or its content. The rules then scale, update
+    and roll back its replicated services, and neither deploy nor remove any."""
+    env: ClassVar[Mapping[str, Any] | None] = None
+    """The variables of the stack file."""
+    images: ClassVar[Mapping[str, Any] | None] = None
+    """The behaviour of images, as in a scenario."""
     settings_of_cluster: ClassVar[dict[str, Any]] = {}
     """Further arguments of `simswarm.Cluster`."""
     settle: ClassVar[str] = "10m"
@@ -73,12 +83,25 @@ class SwarmMachine(RuleBasedStateMachine):
         self._expect: list[dict[str, Any]] = []
         self._not_converged = ""
         """The reason why the swarm has not converged; empty if it has."""
+        self._changed: dict[str, None] = {}
+        """The services that rules have scaled, updated or rolled back."""
+        self._outer_error = sys.exception()
 
     @initialize(seed=st.integers(0, (1 << 16) - 1))
     def form(self, seed: int) -> None:
         """Start a swarm."""
-        self.swarm = RecordedCluster(self.managers, self.workers, seed, **self.settings_of_cluster)
+        own = {"stack": self.stack, "env": self.env, "images": self.images}
+        with errors_at(f"class {type(self).__name__}"):
+            settings = own | self.settings_of_cluster
+            self.swarm = RecordedCluster(self.managers, self.workers, seed, **settings)
         save_if_test_fails(self)
+        if self.stack is not None:
+            self._require_convergence("of deploying the stack")
+            self.services = {
+                spec.name: spec.mode.replicas
+                for spec in self.swarm.stack_services
+                if isinstance(spec.mode, Replicated)
+            }
 
     @property
     def nodes(self) -> list[str]:
@@ -93,7 +116,7 @@ class SwarmMachine(RuleBasedStateMachine):
 
     # ── services ─────────────────────────────────────────────────────────────────────────────
 
-    @precondition(lambda self: len(self.services) < len(SERVICES))
+    @precondition(lambda self: self.stack is None and len(self.services) < len(SERVICES))
     @rule(replicas=st.integers(1, 4))
     def deploy(self, replicas: int) -> None:
         """Deploy another service."""
@@ -106,23 +129,29 @@ class SwarmMachine(RuleBasedStateMachine):
     @rule(which=_INDEX, replicas=st.integers(0, 6))
     def scale(self, which: int, replicas: int) -> None:
         """Change a service's number of replicas."""
-        name = _pick(list(self.services), which)
+        name = self._service_to_change(which)
         self.services[name] = replicas
         self.do(scale={name: replicas})
 
     @precondition(lambda self: self.services)
     @rule(which=_INDEX, image=st.sampled_from(IMAGES[::-1]))
     def update(self, which: int, image: str) -> None:
-        """Change a service's image."""
-        self.do(update={"service": _pick(list(self.services), which), "image": image})
+        """Change a service's image; for a service of `stack`, replace its tasks."""
+        change = {"image": image} if self.stack is None else {"force": True}
+        self.do(update={"service": self._service_to_change(which), **change})
 
     @precondition(lambda self: self.services)
     @rule(which=_INDEX)
     def rollback(self, which: int) -> None:
         """Restore a service's previous spec."""
-        self.do(rollback=_pick(list(self.services), which))
+        self.do(rollback=self._service_to_change(which))
 
-    @precondition(lambda self: self.services)
+    def _service_to_change(self, which: int) -> str:
+        name = _pick(list(self.services), which)
+        self._changed[name] = None
+        return name
+
+    @precondition(lambda self: self.stack is None and self.services)
     @rule(which=_INDEX)
     def remove(self, which: int) -> None:
         """Remove a service."""
@@ -214,10 +243,8 @@ class SwarmMachine(RuleBasedStateMachine):
     @invariant()
     def invariants_of_the_swarm_hold(self) -> None:
         """Check the swarm's own invariants."""
-        broken = self.swarm.violations
-        assert not broken, "; ".join(
-            f"{name}: {violation}" for name, violation in broken[:MAX_REPORTED]
-        )
+        if broken := self.swarm.violations[:MAX_REPORTED]:
+            raise CheckFailed("; ".join(f"{name}: {violation}" for name, violation in broken))
 
     def check_invariants(self, *args: Any) -> None:
         """Check all invariants, including those of subclasses."""
@@ -226,7 +253,9 @@ class SwarmMachine(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         """Undo all faults; then the swarm must converge."""
-        if not hasattr(self, "swarm") or self.swarm.violations:
+        # hypothesis also calls this after a failure, whose scenario must end where it failed
+        has_failed = sys.exception() is not self._outer_error
+        if has_failed or not hasattr(self, "swarm") or self.swarm.violations:
             return
         if self.is_cut:
             self.do(heal="all")
@@ -237,14 +266,24 @@ class SwarmMachine(RuleBasedStateMachine):
         if self.drained:
             self.advance("60s")  # until there is a leader again
             self.do(activate=list(self.drained))
+        if self.stack is not None:
+            self._restore_stack()
+        self._require_convergence("of healing")
+
+    def _restore_stack(self) -> None:
+        """Undo the changes to the stack's services, whose replicas may not fit the nodes."""
+        for spec in self.swarm.stack_services:
+            if spec.name in self._changed:
+                self.do(docker={"command": restoring_command(spec), "retry": "1s"})
+
+    def _require_convergence(self, since: str) -> None:
         with self._reproducible():
             if not self._converges() and (forgotten := self._services_with_dropped_tasks()):
                 for name in forgotten:
                     self.do(update={"service": name, "force": True})
                 self._converges()
-            assert not self._not_converged, (
-                f"within {self.settle} of healing: {self._not_converged}"
-            )
+            if self._not_converged:
+                raise CheckFailed(f"within {self.settle} {since}: {self._not_converged}")
             self.invariants_of_the_swarm_hold()
 
     def _converges(self) -> bool:

@@ -7,6 +7,7 @@
     --simswarm-seed N          this seed for every swarm
     --simswarm-runs DIR        the folder for failed runs
     --simswarm-save            failed, all or none
+    --simswarm-example TEXT    only this example of one hypothesis test
 
 Invariants:
     I1. Only pytest is imported until a test needs a swarm or a scenario file is found.
@@ -56,11 +57,30 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         default="failed",
         help="which runs of tests are kept",
     )
+    group.addoption(
+        "--simswarm-example",
+        metavar="TEXT",
+        help="run only this example of one hypothesis test, as the report of its failure says",
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the marker."""
     config.addinivalue_line("markers", MARKER)
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Restrict the test to the example of `--simswarm-example`."""
+    example = session.config.getoption("simswarm_example")
+    if example is None or session.testsfailed:
+        return
+    match session.items:
+        case [pytest.Function() as test]:
+            from simswarm.experiments.testing.examples import run_only
+
+            run_only(example, test.function)
+        case _:
+            raise pytest.UsageError("--simswarm-example belongs to one test: name it as FILE::TEST")
 
 
 # ── scenario files ───────────────────────────────────────────────────────────────────────────
@@ -132,10 +152,19 @@ def swarm(
     new_swarm: Callable[..., RecordedCluster],
 ) -> RecordedCluster:
     """A running swarm that the test controls, configured by the marker `simswarm`."""
-    settings = {
-        name: value for name, value in _marked(request.node).items() if name not in _SEED_ARGUMENTS
-    }
-    return new_swarm(seed=simswarm_seed, **settings)
+    from simswarm.experiments.testing.arguments import check_marker_keys, errors_at
+    from simswarm.swarm.base.errors import ScenarioError
+
+    marked = _marked(request.node)
+    settings = {name: value for name, value in marked.items() if name not in _SEED_ARGUMENTS}
+    file, line, _ = request.node.location
+    place = f"{file}:{line + 1}: marker simswarm"
+    try:
+        check_marker_keys(marked, place)
+        with errors_at(place):
+            return new_swarm(seed=simswarm_seed, **settings)
+    except ScenarioError as error:
+        raise pytest.fail.Exception(error.message, pytrace=False) from None
 
 
 # ── failures ─────────────────────────────────────────────────────────────────────────────────
@@ -173,7 +202,8 @@ def pytest_runtest_makereport(
     failed = call.excinfo is not None and not report.skipped
     if not failed and item.config.getoption("simswarm_save") != "all":
         return report
-    lines = getattr(item, "report_lines", _report_lines)(item)
+    error = None if call.excinfo is None else call.excinfo.value
+    lines = item.report_lines() if hasattr(item, "report_lines") else _report_lines(item, error)
     if lines and failed:
         report.sections.append((SECTION, "\n".join(lines)))
     return report
@@ -183,18 +213,23 @@ def _remembered() -> Any:
     return sys.modules[FAILURES].remembered() if FAILURES in sys.modules else None
 
 
-def _report_lines(item: pytest.Item) -> list[str]:
+def _report_lines(item: pytest.Item, error: BaseException | None) -> list[str]:
     source = _remembered()
     if source is None:
         return []
-    from simswarm.experiments.testing.failures import runs_folder, save_run
+    from simswarm.experiments.testing import failures
 
-    command = f"pytest {shlex.quote(item.nodeid)}"
+    _, _, test = item.nodeid.partition("::")
+    words = ["pytest", f"{failures.relative_path(item.path)}::{test}"]
     seed = item.config.getoption("simswarm_seed")
     if seed is not None:
-        command += f" --simswarm-seed={seed}"
+        words.append(f"--simswarm-seed={seed}")
+    if example := failures.remembered_example():
+        words.append(f"--simswarm-example={example}")
+    by_check = isinstance(error, failures.CheckFailed) or bool(getattr(source, "violations", ()))
+    folder, command = failures.runs_folder(item.config), shlex.join(words)
     try:
-        return save_run(source, runs_folder(item.config), item.name, command).lines()
+        return failures.save_run(source, folder, item.name, command, by_check=by_check).lines()
     except OSError as error:
         return [f"the run can't be saved: {error}"]
 

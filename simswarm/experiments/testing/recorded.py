@@ -20,6 +20,7 @@ import os
 from pathlib import Path
 from typing import Any
 
+from simswarm.experiments.testing.arguments import stack_setting
 from simswarm.runner.client import StreamingCommand
 from simswarm.runner.cluster import Cluster
 from simswarm.runner.results.run import Run
@@ -27,6 +28,7 @@ from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.loading.write import as_file
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, Duration, Instant, format_duration
+from simswarm.swarm.model.specs import ServiceSpec
 
 OFFSETS = 400
 """Number of different microseconds for events."""
@@ -40,16 +42,16 @@ class RecordedCluster(Cluster):
 
     def __init__(self, managers: int = 3, workers: int = 3, seed: int = 1, **settings: Any) -> None:
         """Start a swarm; see `simswarm.Cluster`."""
+        settings["stack"] = stack_setting(settings.get("stack"))
         super().__init__(managers, workers, seed, **settings)
         self.seed = seed
         self.events: list[dict[str, Any]] = []
         """The events so far, as in a scenario."""
-        self._stack = settings.pop("stack", None)
-        images = settings.pop("images", None)
+        self._stack = settings.pop("stack")
+        given = {key: settings.pop(key, None) for key in ("env", "images")}
         cluster = {"managers": managers, "workers": workers, **settings}
         self._parts: dict[str, Any] = {"seed": seed, "cluster": cluster}
-        if images is not None:
-            self._parts["images"] = dict(images)
+        self._parts |= {key: dict(value) for key, value in given.items() if value is not None}
         self._action_count = -1  # a scenario numbers its events from 0
 
     def __repr__(self) -> str:
@@ -108,6 +110,11 @@ class RecordedCluster(Cluster):
 
     def _record_event(self, **action: Any) -> None:
         self.events.append({"at": format_duration(self._runner.world.t), **action})
+
+    @property
+    def stack_services(self) -> tuple[ServiceSpec, ...]:
+        """The services of `stack`, as its file has them."""
+        return self._runner.scenario.services
 
     def newest_specs(self) -> dict[str, int]:
         """Return the highest version of each service's spec, including ones that were rolled back.

@@ -4,23 +4,20 @@
     def test_nothing_is_lost(scenario):
         run = simulate(scenario)       # every invariant held, and the swarm converged in the end
 
-A fault is drawn as (present or not, time slot, target, severity, duration), each with the harmless
-choice first. Leaving one fault out doesn't move the others, and a failure shrinks to a short list
-of events. At the end all faults are undone, and the swarm must converge.
+At the end all faults are undone, and the swarm must converge.
 
 Invariants:
     I1. Every generated scenario can run, and its text alone repeats the run.
 
-Source: swarm testing (Groce et al., 2012): the kinds of faults are drawn first. Not here: services
-and changes to them (`workload.py`), the time limit for convergence (`bound.py`), Hypothesis's
-stateful tests (`machine.py`).
+Not here: faults (`drawn_faults.py`), services and changes to them (`workload.py`), the time limit
+for convergence (`bound.py`), Hypothesis's stateful tests (`machine.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
-from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
@@ -28,29 +25,34 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 
 from simswarm.experiments.api import run
+from simswarm.experiments.testing.arguments import errors_at, stack_setting
 from simswarm.experiments.testing.bound import settling_bound
-from simswarm.experiments.testing.failures import save_if_test_fails
-from simswarm.experiments.testing.workload import (
-    SPANS,
-    Chooser,
-    Draw,
-    Event,
+from simswarm.experiments.testing.drawn_faults import (
+    END,
+    DrawnNumbers,
     Kind,
-    draw_services,
-    final_updates,
+    checked,
+    default_kinds,
+    timed_events,
+)
+from simswarm.experiments.testing.failures import CheckFailed, save_if_test_fails
+from simswarm.experiments.testing.workload import (
+    final_commands,
+    generated_services,
     images,
     long_running,
     operation,
 )
+from simswarm.runner.faults.dice import Dice
+from simswarm.runner.faults.forms import EventData, drain_node, force_update, rescale
 from simswarm.runner.results.run import Run
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.load import load_data, load_scenario
 from simswarm.scenario.loading.write import as_file
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import format_duration
 
-SLOT = 500
-"""Milliseconds; events happen at multiples of it."""
-SLOTS = 120
+MAX_OPERATIONS = 4
+ZONES = ("a", "b", "c")
 settings.register_profile(
     "simswarm", deadline=None, print_blob=True, suppress_health_check=[HealthCheck.too_slow]
 )
@@ -59,8 +61,10 @@ settings.register_profile(
 class Drawn:
     """A generated scenario. Its repr is its text, as short as possible."""
 
-    def __init__(self, parts: dict[str, Any]) -> None:
+    def __init__(self, parts: dict[str, Any], file_warnings: Sequence[str] = ()) -> None:
         self.parts = parts
+        self.file_warnings = tuple(file_warnings)
+        """Warnings of the private files that the stack has named."""
 
     @property
     def text(self) -> str:
@@ -68,14 +72,9 @@ class Drawn:
         return as_file({"simswarm": 1, **self.parts})
 
     @property
-    def events(self) -> list[Event]:
+    def events(self) -> list[EventData]:
         """The scenario's events."""
         return list(self.parts.get("events", ()))
-
-    @property
-    def file_warnings(self) -> tuple[str, ...]:
-        """No warnings: a drawn scenario names no files."""
-        return ()
 
     def scenario_text(self, name: str, folder: Path) -> str:
         """Return the scenario of a failed test (`failures.py`)."""
@@ -85,165 +84,126 @@ class Drawn:
         return "\n" + self.text
 
 
-class Faults:
-    """The kinds of faults; each is a function that draws an event. Calling the object returns a
-    strategy.
+@dataclass(frozen=True)
+class _Space:
+    """The arguments of `scenarios`, checked."""
 
-    `faults.crash`, `faults.pause`, `faults.partition`, `faults.isolate`, `faults.link`.
-    """
-
-    @staticmethod
-    def crash(choose: Chooser) -> Event:
-        """Crash a node for some time."""
-        lose = choose.among("nothing", "unsynced")
-        return {"crash": {"target": choose.target(), "lose": lose}, "for": choose.span()}
-
-    @staticmethod
-    def pause(choose: Chooser) -> Event:
-        """Pause a node's process for some time."""
-        return {"pause": choose.target(), "for": choose.span()}
-
-    @staticmethod
-    def isolate(choose: Chooser) -> Event:
-        """Cut off one node for some time."""
-        return {"partition": [[choose.target()]], "for": choose.span()}
-
-    @staticmethod
-    def partition(choose: Chooser) -> Event:
-        """Split the network into two parts for some time."""
-        sides: list[list[str]] = [[], []]
-        for node in choose.nodes:
-            sides[choose.among(0, 1)].append(node)
-        if not all(sides):
-            return Faults.isolate(choose)
-        return {"partition": sides, "for": choose.span()}
-
-    @staticmethod
-    def link(choose: Chooser) -> Event:
-        """Make the links from one node to the others bad for some time."""
-        bad: Event = {"from": choose.target(), "oneway": choose.among(False, True)}
-        what = choose.among("latency", "loss")
-        bad[what] = (
-            choose.among("50ms", "400ms", "2s")
-            if what == "latency"
-            else choose.among("20%", "100%")
-        )
-        return {"link": bad, "for": choose.span()}
-
-    @property
-    def all(self) -> tuple[Kind, ...]:
-        """Return all kinds."""
-        return (self.crash, self.pause, self.isolate, self.partition, self.link)
-
-    def __call__(
-        self, nodes: Sequence[str], kinds: Sequence[Kind] = (), *, max_events: int = 8
-    ) -> st.SearchStrategy[list[Event]]:
-        """Return a strategy for lists of events.
-
-        Args:
-            nodes: the possible targets, besides the leader.
-            kinds: the kinds of faults; default: all.
-            max_events: the maximum number of faults.
-        """
-        return _events(tuple(nodes), tuple(kinds) or self.all, max_events)
+    managers: tuple[int, ...]
+    workers: tuple[int, ...]
+    kinds: tuple[Kind, ...]
+    max_events: int
+    max_services: int
+    operations: bool
+    settle: str | None
+    cluster: Mapping[str, Any]
+    given: Mapping[str, Any]
+    """The test's own `stack`, `env` and `images`, with the content of all files."""
+    file_warnings: tuple[str, ...]
 
 
-faults = Faults()
-
-
-@st.composite
-def _events(
-    draw: Draw, nodes: tuple[str, ...], kinds: tuple[Kind, ...], maximum: int
-) -> list[Event]:
-    exist = [kind for kind in kinds if draw(st.booleans())]
-    return _draw_events(Chooser(draw, nodes), tuple(exist), maximum)
-
-
-def _draw_events(choose: Chooser, kinds: tuple[Kind, ...], maximum: int) -> list[Event]:
-    """Draw events of these kinds, each of them at some time or not at all."""
-    if not kinds:
-        return []
-    found = []
-    for _ in range(choose.number(0, maximum)):
-        off = not choose.draw(st.booleans())
-        slot, kind = choose.number(0, SLOTS), choose.among(*kinds)
-        event = kind(choose)
-        if not off:
-            found.append((slot, event))
-    found.sort(key=itemgetter(0))
-    return [{"at": f"{slot * SLOT}ms", **event} for slot, event in found]
-
-
-@st.composite
 def scenarios(
-    draw: Draw,
     *,
     managers: int | Sequence[int] = 3,
     workers: int | Sequence[int] = 2,
-    faults: Sequence[Kind] = faults.all,
+    faults: Sequence[Kind] | None = None,
     max_events: int = 8,
     max_services: int = 2,
     operations: bool = True,
     settle: str | None = "bound",
     cluster: Mapping[str, Any] | None = None,
-) -> Drawn:
-    """Generate whole scenarios.
+    stack: str | Path | Mapping[str, Any] | None = None,
+    env: Mapping[str, Any] | None = None,
+    images: Mapping[str, Any] | None = None,
+) -> st.SearchStrategy[Drawn]:
+    """Return a strategy for whole scenarios.
 
     Args:
         managers: The number of managers, or a list to choose from.
         workers: The number of workers, or a list to choose from.
-        faults: The possible kinds of faults: `faults.crash`, …
-        max_events: The maximum number of faults.
-        max_services: The maximum number of services.
+        faults: The possible kinds of faults: `faults.crash`, … Default: all, but `operate` only
+            with `operations`, and `disk_loss` only without `stack`.
+        max_events: The maximum number of faults; some consist of several events.
+        max_services: The maximum number of generated services.
         operations: True to scale and update services and to drain nodes meanwhile.
         settle: The time in which the swarm must converge after all faults were undone. `bound`: as
             long as the scenario's own settings allow (`bound.py`); None: no expectation.
         cluster: Further settings for the scenario's `cluster`.
+        stack: A stack file, relative to the current folder, or its content as a mapping. It is
+            deployed instead of generated services.
+        env: The variables of the stack file.
+        images: How images behave, as in a scenario.
+
+    Raises:
+        ScenarioError: the stack or a setting is wrong.
+        InvalidSpec: `faults` isn't a list of kinds.
     """
-    counts = [
-        draw(st.sampled_from([choices] if isinstance(choices, int) else list(choices)))
-        for choices in (managers, workers)
-    ]
-    nodes = tuple(
-        f"{letter}{number}"
-        for letter, count in zip("mw", counts, strict=True)
-        for number in range(1, count + 1)
+    managers, workers = ((n,) if isinstance(n, int) else tuple(n) for n in (managers, workers))
+    if faults is None:
+        faults = default_kinds(operate=operations, disk_loss=stack is None)
+    own = {"stack": stack_setting(stack), "env": env, "images": images}
+    own = {key: value for key, value in own.items() if value is not None}
+    smallest = {"managers": min(managers), "workers": min(workers), **(cluster or {})}
+    with errors_at("scenarios()"):
+        read = load_scenario("simswarm: 1\nname: drawn\n", {"cluster": smallest, **own})
+    written = read.model_dump(exclude_none=True, exclude_defaults=True)
+    space = _Space(
+        managers=managers,
+        workers=workers,
+        kinds=checked(faults),
+        max_events=max_events,
+        max_services=max_services if stack is None else 0,
+        operations=operations,
+        settle=settle,
+        cluster=cluster or {},
+        given={key: written[key] for key in own if key in written},
+        file_warnings=tuple(read.origin.file_warnings),
     )
-    choose = Chooser(draw, nodes)
-    services = draw_services(choose, max_services)
-    events = draw(_events(nodes, tuple(faults), max_events))
-    last: list[Event] = []
-    if operations and long_running(services):
-        done = _draw_events(choose, (partial(operation, services=services),), 4)
-        last = final_updates(services, done)
-        events += done
+    return _scenarios(space)
+
+
+@st.composite
+def _scenarios(draw: st.DrawFn, space: _Space) -> Drawn:
+    dice = Dice(DrawnNumbers(draw))
+    cluster = {"managers": dice.choice(space.managers), "workers": dice.choice(space.workers)}
     parts: dict[str, Any] = {
         "name": "drawn",
-        "seed": choose.number(0, (1 << 32) - 1),
-        "cluster": {"managers": counts[0], "workers": counts[1], **(cluster or {})},
+        "seed": dice.number(0, (1 << 32) - 1),
+        "cluster": {**cluster, **space.cluster},
+        **space.given,
     }
-    if services:
+    if not space.cluster and "stack" not in parts and dice.number(0, 1):
+        parts["cluster"]["zones"] = list(ZONES)
+    if services := draw(generated_services(space.max_services)):
         parts["stack"] = {"services": services}
+    calm = load_data({"simswarm": 1, **parts})
+    events = draw(timed_events(calm, space.kinds, space.max_events))
+    if space.operations and "stack" in space.given:
+        changes = Kind("operations", (rescale, force_update, drain_node))
+        events += draw(timed_events(calm, [changes], MAX_OPERATIONS))
+    elif space.operations and long_running(services):
+        changes = Kind("operations", (partial(operation, services=services),))
+        events += draw(timed_events(calm, [changes], MAX_OPERATIONS))
     if behaviour := images(services, events):
-        parts["images"] = behaviour
-    return Drawn(_with_recovery(parts, events, last, settle))
+        parts["images"] = behaviour | parts.get("images", {})
+    last = final_commands(calm.services, events)
+    return Drawn(_with_recovery(parts, events, last, space.settle), space.file_warnings)
 
 
 def _with_recovery(
-    parts: dict[str, Any], events: list[Event], last: list[Event], settle: str | None
+    parts: dict[str, Any], events: list[EventData], last: list[EventData], settle: str | None
 ) -> dict[str, Any]:
     """Return the scenario with its events in order, the end of all faults, and the expectations
     after it."""
     expected: dict[str, Any] = {"within": settle}
     if settle is not None and events:
-        end = f"{SLOTS * SLOT + 1000 * max(SPANS)}ms"
+        end = format_duration(END)
         events = [*events, {"id": "healed", "at": end, "heal": "all"}]
         events += [{"at": end, **event} for event in last]
         expected = {"after": "healed", **expected}
     if events:
         parts = {**parts, "events": events}
     if settle == "bound":
-        bound = settling_bound(load_scenario(as_file({"simswarm": 1, **parts})))
+        bound = settling_bound(load_data({"simswarm": 1, **parts}))
         expected["within"] = format_duration(bound)
     if settle is not None:
         # without services there is nothing to converge
@@ -274,9 +234,8 @@ def simulate(
     else:
         done = run(scenario, seed, shares_objects=False)
         save_if_test_fails(_FinishedRun(done))
-    if check:
-        wrong = broken(done)
-        assert not wrong, "\n".join([f"verdict: {done.verdict}", *wrong])
+    if check and (wrong := broken(done)):
+        raise CheckFailed("\n".join([f"verdict: {done.verdict}", *wrong]))
     return done
 
 

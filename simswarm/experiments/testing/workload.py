@@ -12,56 +12,31 @@ Invariants:
     I1. A forced update to a good image restores every service, whatever happened to it: no
         constraint, limit or reservation keeps its tasks from all nodes.
 
-Not here: faults (`strategies.py`).
+Not here: faults (`drawn_faults.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from hypothesis import strategies as st
 
+from simswarm.experiments.testing.drawn_faults import DrawnNumbers
+from simswarm.runner.faults.dice import Dice
+from simswarm.runner.faults.forms import EventData, Scope, TimeSlot, drain_node
+from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.model.specs import Replicated, ServiceSpec
+
 IMAGES = ("app:1", "app:2")
 BAD_IMAGE = "app:bad"
+JOB_IMAGE = "job:1"
 BEHAVIOUR = {
     IMAGES[1]: {"pull": "1s..4s", "healthy": "2s"},
     BAD_IMAGE: {"exit": {"after": "1s", "code": 1}},
-    "job:1": {"exit": {"after": "2s..6s", "code": 0}},
+    JOB_IMAGE: {"exit": {"after": "2s..6s", "code": 0}},
 }
 """The behaviour of images that differ from the default."""
-SPANS = (2, 5, 12, 30)
-"""Durations of faults in seconds: shorter and longer than an election takes (10 to 20)."""
-Event = dict[str, Any]
-Draw = Callable[..., Any]
-
-
-class Chooser(NamedTuple):
-    """Draws values from hypothesis."""
-
-    draw: Draw
-    nodes: tuple[str, ...]
-
-    def number(self, minimum: int, maximum: int) -> int:
-        """Draw a number; the lowest is the simplest."""
-        return int(self.draw(st.integers(minimum, maximum)))
-
-    def among(self, *options: Any) -> Any:
-        """Draw one of these options; the first is the simplest."""
-        return options[self.number(0, len(options) - 1)]
-
-    def target(self) -> str:
-        """Draw a node: the leader, or one by name."""
-        return str(self.among("leader", *self.nodes))
-
-    def span(self) -> str:
-        """Draw a duration."""
-        return f"{self.among(*SPANS)}s"
-
-
-Kind = Callable[[Chooser], Event]
-
-
 Services = Mapping[str, Any]
 """Services as in a stack file."""
 
@@ -71,48 +46,60 @@ def long_running(services: Services) -> tuple[str, ...]:
     return tuple(name for name in services if not name.startswith("job"))
 
 
-def images(services: Services, events: Sequence[Event]) -> dict[str, Any]:
+def images(services: Services, events: Sequence[EventData]) -> dict[str, Any]:
     """Return the behaviour of those images in use that differ from the default."""
     used = [service["image"] for service in services.values()]
     used += [event["update"].get("image") for event in events if "update" in event]
     return {image: behaviour for image, behaviour in BEHAVIOUR.items() if image in used}
 
 
-def operation(choose: Chooser, services: Services) -> Event:
-    """Draw an event that changes a service, drains a node or makes a container exit."""
-    name = choose.among(*long_running(services))
-    match choose.among("scale", "update", "fail", "force", "rollback", "drain", "exit"):
-        case "scale" if "replicas" in services[name]["deploy"]:
-            return {"scale": {name: choose.number(0, 5)}}
+def operation(dice: Dice, scope: Scope, slot: TimeSlot, services: Services) -> list[EventData]:
+    """Draw an event that changes a generated service, drains a node or makes a container exit."""
+    name = dice.choice(long_running(services))
+    action: EventData
+    match dice.choice(("scale", "update", "fail", "force", "rollback", "drain", "exit")):
+        case "scale" if name in scope.services:
+            action = {"scale": {name: dice.number(0, 5)}}
         case "update":
-            return {"update": {"service": name, "image": choose.among(*IMAGES[::-1])}}
+            action = {"update": {"service": name, "image": dice.choice(IMAGES[::-1])}}
         case "fail":
-            return {"update": {"service": name, "image": BAD_IMAGE}}
+            action = {"update": {"service": name, "image": BAD_IMAGE}}
         case "rollback":
-            return {"rollback": name}
+            action = {"rollback": name}
         case "drain":
-            return {"drain": choose.target(), "for": choose.span()}
+            return drain_node(dice, scope, slot)
         case "exit":
-            return {
-                "container": {"target": f"{name}.{choose.number(1, 4)}", "exit": choose.among(1, 0)}
-            }
-    return {"update": {"service": name, "force": True}}
+            task = f"{name}.{dice.number(1, 4)}"
+            action = {"container": {"target": task, "exit": dice.choice((1, 0))}}
+        case _:
+            action = {"update": {"service": name, "force": True}}
+    return [{"at": format_duration(slot.at), **action}]
 
 
-def final_updates(services: Services, events: Sequence[Event]) -> list[Event]:
-    """Return an operator's last commands: services that were changed get a good image by a forced
-    update, as soon as the swarm accepts commands. (Swarm's scheduler drops tasks that were pending
-    when their service changed, and a paused update waits for an operator.)"""
+def final_commands(services: Sequence[ServiceSpec], events: Sequence[EventData]) -> list[EventData]:
+    """Return an operator's last commands, each repeated until the swarm accepts it.
+
+    Drained nodes are activated again, because a drain that waited for a leader may have arrived
+    after its undoing. Changed services get their first image and replicas back by a forced update:
+    Swarm's scheduler drops tasks that were pending when their service changed, and a paused update
+    waits for an operator.
+    """
+    drained = dict.fromkeys(event["drain"] for event in events if "drain" in event)
     changed = [name for event in events for name in _changed_services(event)]
-    command = f"service update --force --image {IMAGES[0]}"
-    return [
-        {"docker": {"command": f"{command} {name}", "retry": "1s"}}
-        for name in long_running(services)
-        if name in changed
-    ]
+    commands = [f"node update --availability active {node}" for node in drained]
+    commands += [restoring_command(service) for service in services if service.name in changed]
+    return [{"docker": {"command": command, "retry": "1s"}} for command in commands]
 
 
-def _changed_services(event: Event) -> tuple[str, ...]:
+def restoring_command(service: ServiceSpec) -> str:
+    """Return the forced update that gives a service this spec's image and replicas."""
+    flags = f"--force --image {service.task.container.image}"
+    if isinstance(service.mode, Replicated):
+        flags += f" --replicas {service.mode.replicas}"
+    return f"service update {flags} {service.name}"
+
+
+def _changed_services(event: EventData) -> tuple[str, ...]:
     """Return the services whose spec an event changes."""
     if "update" in event:
         return (event["update"]["service"],)
@@ -121,25 +108,35 @@ def _changed_services(event: Event) -> tuple[str, ...]:
     return tuple(event.get("scale", ()))
 
 
-def draw_services(choose: Chooser, maximum: int) -> dict[str, Any]:
-    """Draw services, up to this number."""
-    services: dict[str, Any] = {}
-    for number in range(1, choose.number(0, maximum) + 1):
-        kind = choose.among("replicated", "global", "job")
-        if kind == "job":
-            deploy: dict[str, Any] = {"mode": "replicated-job", "replicas": choose.number(1, 4)}
-            services[f"job{number}"] = {"image": "job:1", "deploy": deploy}
-            continue
-        deploy = {"replicas": choose.number(1, 4)} if kind == "replicated" else {"mode": "global"}
-        update = {"failure_action": choose.among("continue", "pause", "rollback")}
-        if choose.among(False, True):
-            update["order"] = "start-first"
-        if (parallelism := choose.among(1, 2, 0)) != 1:
-            update["parallelism"] = parallelism
-        if choose.among(False, True):
-            update["delay"] = "2s"
-        deploy |= {"update_config": update, "rollback_config": {"failure_action": "continue"}}
-        if choose.among(False, True):
-            deploy["restart_policy"] = {"delay": "0s"}
-        services[f"s{number}"] = {"image": IMAGES[0], "deploy": deploy}
-    return services
+def generated_services(maximum: int) -> st.SearchStrategy[dict[str, Any]]:
+    """Return a strategy for up to this number of services, by name."""
+    return st.lists(_service(), max_size=maximum).map(_named)
+
+
+def _named(services: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    return {
+        f"{'job' if service['image'] == JOB_IMAGE else 's'}{number}": service
+        for number, service in enumerate(services, 1)
+    }
+
+
+@st.composite
+def _service(draw: st.DrawFn) -> dict[str, Any]:
+    dice = Dice(DrawnNumbers(draw))
+    kind = dice.choice(("replicated", "global", "job"))
+    deploy: dict[str, Any]
+    if kind == "job":
+        deploy = {"mode": "replicated-job", "replicas": dice.number(1, 4)}
+        return {"image": JOB_IMAGE, "deploy": deploy}
+    deploy = {"replicas": dice.number(1, 4)} if kind == "replicated" else {"mode": "global"}
+    update: dict[str, Any] = {"failure_action": dice.choice(("continue", "pause", "rollback"))}
+    if dice.number(0, 1):
+        update["order"] = "start-first"
+    if (parallelism := dice.choice((1, 2, 0))) != 1:
+        update["parallelism"] = parallelism
+    if dice.number(0, 1):
+        update["delay"] = "2s"
+    deploy |= {"update_config": update, "rollback_config": {"failure_action": "continue"}}
+    if dice.number(0, 1):
+        deploy["restart_policy"] = {"delay": "0s"}
+    return {"image": IMAGES[0], "deploy": deploy}

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from simswarm.testing import faults
+
 pytest_plugins = ["pytester"]
 PAGE = (Path(__file__).resolve().parents[3] / "docs/testing.md").read_text()
 CODE = re.findall(r"^```python (\w+)\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
@@ -36,10 +38,6 @@ def test_every_snippet_of_the_page_does_what_the_page_says(pytester):
     )
 
 
-@pytest.mark.parametrize("name", ["crash", "pause", "isolate", "partition", "link"])
-def test_the_page_names_every_kind_of_fault(name):
-    from simswarm.testing import faults
-
-    assert len(faults.all) == 5
-    assert hasattr(faults, name)
-    assert f"`{name}`" in PAGE or f"faults.{name}" in PAGE
+def test_the_page_names_every_kind_of_fault():
+    names = re.findall(r"^\| `faults\.(\w+)` \|", PAGE, re.MULTILINE)
+    assert tuple(getattr(faults, name) for name in names) == faults.all

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from types import MappingProxyType
+
 import pytest
 from hypothesis import Phase, settings
 from hypothesis.stateful import invariant, rule, run_state_machine_as_test
@@ -148,3 +150,38 @@ def test_rules_and_invariants_can_be_added():
     assert "two" in str(error)
     assert isinstance(remembered(), Promising)
     assert "name two" in remembered().scenario_text("it", None)
+    assert "expect" not in remembered().scenario_text("it", None)  # it ends where it failed
+
+
+class Shop(SwarmMachine):
+    managers, workers = 1, 1
+    stack = MappingProxyType(
+        {
+            "services": {
+                "shop": {
+                    "image": "shop:${TAG}",
+                    "deploy": {"replicas": 2, "placement": {"max_replicas_per_node": 1}},
+                }
+            }
+        }
+    )
+    env = MappingProxyType({"TAG": "7"})
+
+
+def test_a_stack_gets_its_replicas_back_at_the_end():
+    machine = Shop()
+    machine.form(seed=0)
+    machine.scale(which=0, replicas=5)
+    machine.update(which=0, image="app:2")
+    machine.advance("15s")
+    assert machine.swarm.services["shop"]["replicas"] == 5
+    machine.teardown()
+    assert machine.swarm.services["shop"]["running"] == 2
+    assert {task.spec.container.image for task in machine.swarm.tasks()} == {"shop:7"}
+    again, is_same = machine.swarm.replay(machine.scenario_text())
+    assert (again.verdict, is_same) == ("pass", True)
+
+
+@pytest.mark.slow
+def test_a_correct_swarm_passes_with_a_stack():
+    run_state_machine_as_test(Shop, settings=settings(QUICK, max_examples=15))

@@ -80,6 +80,44 @@ def test_few(new_swarm, replicas):
     swarm.advance(until="converged")
     assert len(swarm.tasks("web")) < 4
 """
+OWN_CHECKS = """
+from hypothesis import Phase, given, settings
+from hypothesis.stateful import invariant
+from simswarm.testing import SwarmMachine, faults, scenarios, simulate
+import os, pytest
+
+# when the command is repeated, a search would only try the simplest example, which passes
+SEARCH = settings(
+    max_examples=int(os.environ.get("EXAMPLES", 1)),
+    deadline=None,
+    database=None,
+    derandomize=True,
+    phases=[Phase.generate],
+)
+
+@given(scenarios(managers=1, workers=0, max_services=0, faults=[faults.pause], settle=None))
+@SEARCH
+def test_calm(scenario):
+    simulate(scenario)
+    assert not scenario.events, "something happened"
+
+class Mine(SwarmMachine):
+    managers, workers = 1, 0
+    deploy = drain = pause = advance = None
+
+    @invariant()
+    def nothing_is_down(self):
+        assert not self.down or self.swarm.seed == 0, "a node is down"
+
+TestMine = Mine.TestCase
+TestMine.settings = settings(SEARCH, stateful_step_count=3)
+
+@pytest.mark.simswarm(seedz=3)
+def test_key(swarm): ...
+
+@pytest.mark.simswarm(raft={"tik": "1s"})
+def test_inner_key(swarm): ...
+"""
 PLAN = Plan(seed=1, members=3, fault_phase=500)
 
 
@@ -109,7 +147,7 @@ class House(NamedTuple):
     def section(self, test):
         """Return the report of a failure."""
         found = re.search(
-            rf"^_+ {re.escape(test)} _+$\n(.*?)(?=^_{{10}}|^={{10}}|^simswarm: )",
+            rf"^_+ {re.escape(test)} _+$\n(.*?)(?=^_{{10}}|^={{10}}|^simswarm: \d+ failed)",
             self.text,
             re.MULTILINE | re.DOTALL,
         )
@@ -238,6 +276,36 @@ def test_hunts_are_scenario_files_too(house):
     assert "calm.swarm.yaml::calm PASSED" in house.text
     assert house.section("found").startswith("fail  ")
     assert house.three("found")[1] == "simswarm run found.swarm.yaml"
+
+
+@pytest.fixture(scope="module")
+def own_checks(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("own")
+    (folder / "test_own.py").write_text(OWN_CHECKS)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("EXAMPLES", "50")
+        return House(folder, run(folder).stdout)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("test", "message"),
+    [("test_calm", "something happened"), ("TestMine.runTest", "a node is down")],
+)
+def test_the_command_repeats_a_failure_of_the_tests_own_checks(own_checks, test, message):
+    lines = own_checks.three(test)
+    assert lines[1].startswith("pytest test_own.py::")
+    repeated = shell(own_checks.folder, lines[1])
+    assert f"AssertionError: {message}" in repeated.stdout
+    assert House(own_checks.folder, repeated.stdout).three(test) == lines
+
+
+@pytest.mark.slow
+def test_a_misspelt_key_of_the_marker_is_reported_at_the_test(own_checks):
+    place = r"^test_own\.py:\d+: marker simswarm: error\[E101\]: unknown key"
+    for rest in ("'seedz'; did you mean 'seeds?'", "'tik'; did you mean 'tick'"):
+        assert re.search(f"{place} {rest}", own_checks.text, re.MULTILINE), own_checks.text
+    assert "--set" not in own_checks.text
 
 
 @pytest.mark.slow

@@ -1,0 +1,56 @@
+"""Turns a test's arguments into settings of a scenario, and reports their errors at the test."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from simswarm.problems import Problem, ScenarioErrors, did_you_mean
+from simswarm.scenario.model.cluster import Cluster
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.printable import printable
+
+_BESIDE_CLUSTER = ("seed", "seeds", "stack", "env", "images")
+
+
+def stack_setting(stack: str | Path | Mapping[str, Any] | None) -> str | Mapping[str, Any] | None:
+    """Return a stack as a scenario's `stack` takes it."""
+    return str(stack) if isinstance(stack, Path) else stack
+
+
+def check_marker_keys(keys: Iterable[str], place: str) -> None:
+    """Check the names of a marker's arguments.
+
+    Raises:
+        ScenarioError: one of them is unknown.
+    """
+    of_cluster = (field.alias or name for name, field in Cluster.model_fields.items())
+    known = [*_BESIDE_CLUSTER, *of_cluster]
+    for key in keys:
+        if key not in known:
+            hint = did_you_mean(key, known) or f"there are {', '.join(known)}"
+            raise ScenarioError(f"{place}: error[E101]: unknown key '{key}'; {hint}")
+
+
+@contextmanager
+def errors_at(place: str) -> Iterator[None]:
+    """Report errors in settings at this place. Errors in stack files keep their own.
+
+    Raises:
+        ScenarioError: instead of `ScenarioErrors`, whose places would name the flag `--set`.
+    """
+    try:
+        yield
+    except ScenarioErrors as errors:
+        lines = [_described(problem, place) for problem in errors.problems]
+        raise ScenarioError(printable("\n".join(lines))) from None
+
+
+def _described(problem: Problem, place: str) -> str:
+    if not problem.file.startswith("--set"):
+        return problem.text()
+    hint = f"; {problem.hint}" if problem.hint else ""
+    settings = "".join(f"\n    in {text}" for _, text in problem.excerpt)
+    return f"{place}: {problem.severity}[{problem.code}]: {problem.message}{hint}{settings}"
