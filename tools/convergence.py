@@ -2,8 +2,8 @@
 
     python -m tools.convergence [--runs 1000] [-j 2] [--first 0] [--out results]
 
-A scenario is a swarm with services. For a minute and a half there are updates, drains, crashes,
-pauses, partitions and bad links; then all faults are undone. The swarm must converge within the
+A scenario is a swarm with services. For a minute and a half there are updates, drains and faults
+of all forms; then all faults but the loss of disks are undone. The swarm must converge within the
 time that its own settings allow (`simswarm/experiments/testing/bound.py`), and then create no more
 tasks. All invariants must hold. Scenarios that fail are written to `.simswarm/failures/`, and the
 command fails.
@@ -85,12 +85,15 @@ def outcome(scenario: Drawn) -> Outcome:
     except Exception as error:
         return Outcome(scenario.text, kinds, 0, bound, [f"{type(error).__name__}: {error}"])
     (judged,) = run.expectations
-    measured = judged.measured if isinstance(judged.measured, float) else bound
+    # a leader that needed no election passes without a measurement
+    unmeasured = 0.0 if judged.verdict == "pass" else bound
+    measured = judged.measured if isinstance(judged.measured, float) else unmeasured
     wrong = broken(run) + late_tasks(run, healed + measured)
     return Outcome(scenario.text, kinds, measured, bound, wrong)
 
 
-KINDS = ("crash", "pause", "partition", "link", "drain", "scale", "update", "rollback", "container")
+FAULTS = ("crash", "pause", "slow", "partition", "link", "disk", "clock")
+KINDS = (*FAULTS, "drain", "scale", "update", "rollback", "container")
 
 
 def late_tasks(run: Run, since: float) -> list[str]:

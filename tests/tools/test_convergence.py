@@ -32,6 +32,11 @@ def test_a_swarm_that_never_converges_is_reported(monkeypatch):
     assert "a task was created after the swarm had converged" in outcome(scenario).wrong[0]
 
 
+def test_a_leader_that_needed_no_election_took_no_time():
+    parts = {"cluster": PARTS["cluster"], "expect": [{"leader_elected": {"within": "5s"}}]}
+    assert outcome(Drawn(parts)).measured == 0
+
+
 def test_the_page_counts_what_was_wrong():
     outcomes = [Outcome("", Counter(crash=2), 5, 50), Outcome("", Counter(drain=1), 10, 50, ["x"])]
     text = page(outcomes)
