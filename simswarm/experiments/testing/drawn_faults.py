@@ -1,7 +1,7 @@
 """Draws the faults of `runner/faults/forms.py` with numbers from hypothesis.
 
-A fault is drawn as (time, duration, kind, form, the form's own choices). Leaving one fault out
-doesn't change the others, so a failure shrinks to a short list of events.
+A fault is drawn as (kept, time, duration, kind, form, the form's own choices). Leaving one fault
+out doesn't change the others, so a failure shrinks to a short list of events.
 
 Invariants:
     I1. Every fault is undone by `END`, except those of `faults.disk_loss`.
@@ -159,8 +159,10 @@ def _fault(
     draw: st.DrawFn, scope: Scope, kinds: Sequence[Kind], present: Sequence[Kind]
 ) -> list[EventData]:
     dice = Dice(DrawnNumbers(draw))
+    is_kept = dice.number(0, 7) > 0  # lowering one number is the easiest step of shrinking
     slot = TimeSlot(dice.number(0, SLOTS) * SLOT, dice.choice(SPANS))
     # the next kind that is present: so the fault stays the same when shrinking drops other kinds
     first = dice.number(0, len(kinds) - 1)
     kind = next(kind for kind in (*kinds[first:], *kinds) if kind in present)
-    return dice.choice(kind.forms)(dice, scope, slot)
+    events = dice.choice(kind.forms)(dice, scope, slot)
+    return events if is_kept else []

@@ -42,6 +42,7 @@ from simswarm.experiments.testing.workload import (
     images,
     long_running,
     operation,
+    without_endless_updates,
 )
 from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import EventData, drain_node, force_update, rescale
@@ -183,6 +184,7 @@ def _scenarios(draw: st.DrawFn, space: _Space) -> Drawn:
     elif space.operations and long_running(services):
         changes = Kind("operations", (partial(operation, services=services),))
         events += draw(timed_events(calm, [changes], MAX_OPERATIONS))
+    events = without_endless_updates(events)
     if behaviour := images(services, events):
         parts["images"] = behaviour | parts.get("images", {})
     last = final_commands(calm.services, events)

@@ -76,6 +76,18 @@ def operation(dice: Dice, scope: Scope, slot: TimeSlot, services: Services) -> l
     return [{"at": format_duration(slot.at), **action}]
 
 
+def without_endless_updates(events: Sequence[EventData]) -> list[EventData]:
+    """Leave out all changes of services if a node loses its disk. An update may start a task on
+    that node before it counts as down, and then waits for the task without a time limit."""
+    if any(map(_loses_disk, events)):
+        return [event for event in events if not _changed_services(event)]
+    return list(events)
+
+
+def _loses_disk(event: EventData) -> bool:
+    return event.get("crash", {}).get("lose") == "disk" or "corrupt" in event.get("disk", {})
+
+
 def final_commands(services: Sequence[ServiceSpec], events: Sequence[EventData]) -> list[EventData]:
     """Return an operator's last commands, each repeated until the swarm accepts it.
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from hypothesis.errors import NoSuchExample
 
 import simswarm
-from simswarm.experiments.testing.workload import final_commands
+from simswarm.experiments.testing.workload import final_commands, without_endless_updates
 from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import FORMS
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
@@ -67,8 +67,8 @@ def test_the_simplest_scenario_has_no_events():
 def test_each_kind_of_fault_is_drawn_alone_and_shrinks_to_one(kind):
     drawn = scenarios(faults=[kind], operations=False, max_services=0)
     smallest = find(drawn, lambda scenario: bool(scenario.events), settings=QUIET)
-    fault, healing, *_ = smallest.events
-    assert len(smallest.events) == (3 if "drain" in fault else 2)
+    (fault,) = [event for event in smallest.events if "for" in event]
+    (healing,) = [event for event in smallest.events if "heal" in event]
     assert (fault["at"], fault["for"]) == ("0s", "2s")
     assert healing["heal"] == "all"
     assert simulate(smallest).verdict == "pass"
@@ -151,6 +151,16 @@ def test_a_drain_that_arrives_after_its_undoing_is_undone_at_the_end():
     assert final_commands([], events) == [
         {"docker": {"command": "node update --availability active w1", "retry": "1s"}}
     ]
+
+
+def test_services_are_not_changed_if_a_node_is_lost_for_ever():
+    update = {"at": "0s", "update": {"service": "s1", "force": True}}
+    killed = {"at": "9s", "crash": {"target": "m1", "lose": "nothing"}}
+    erased = {"at": "9s", "crash": {"target": "m1", "lose": "disk"}}
+    corrupted = {"at": "9s", "disk": {"target": "m1", "corrupt": "1%"}}
+    assert without_endless_updates([update, killed]) == [update, killed]
+    for lost in (erased, corrupted):
+        assert without_endless_updates([update, lost]) == [lost]
 
 
 def test_a_stack_that_fits_no_node_fails():
