@@ -238,8 +238,9 @@ class _Wait:
     leadership: int
     """The number of the election whose winner began the wait."""
     lost: list[str]
-    """Those of `awaited` whose node was down already when an update began to wait for them. Swarm
-    only watches for changes of the node, so it waits until `OLD_TASK_TIMEOUT`."""
+    """Those of `awaited` that had no node, or one that was down already, when an update began to
+    wait for them. Swarm only watches for changes of that node, so it waits until
+    `OLD_TASK_TIMEOUT`."""
     was_free: bool = False
     """True if nothing prevented its start at the last check."""
 
@@ -276,7 +277,8 @@ class DelayedTasksAreStarted(HistoryInvariant):
         lost = [
             other.id
             for other in running
-            if other.spec_version != task.spec_version and is_lost(history, other)
+            if other.spec_version != task.spec_version
+            and (not other.node_id or is_lost(history, other))
         ]
         return _Wait([other.id for other in running], history.now, history.leadership, lost)
 
