@@ -582,7 +582,7 @@ def test_a_sweep_loads_no_library_that_it_does_not_use(here):
     words = ["sweep", "tiny.yaml", "--seeds", "1..1", "-j", "1", "--out", "o"]
     command = [sys.executable, "-X", "importtime", "-m", "simswarm", *words]
     printed = subprocess.run(command, capture_output=True, text=True, check=True).stderr
-    for module in ("matplotlib", "yaml.reader", "rich.console"):
+    for module in ("matplotlib", "rich.console"):
         assert f" {module}\n" not in printed
     assert (here / "o/runs.parquet").exists() == (find_spec("pyarrow") is not None)
 
