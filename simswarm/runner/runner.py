@@ -175,6 +175,7 @@ class ScenarioRunner:
         for name, driver in scenario.cluster.secret_drivers.items():
             provides = SecretDriver(driver.time, tuple(driver.missing), driver.reusable)
             world.install_secret_driver(name, provides)
+        self.simulation.traffic.prepare()
         world.mark_origin()
         first = self._stack_requests()
         if first is not None:

@@ -14,6 +14,7 @@ from simswarm.scenario.model.actions import LinkFault as FileLinkFault
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.machine.images import (
+    LISTEN,
     CannotCreate,
     CannotStart,
     Exit,
@@ -38,7 +39,9 @@ def simulated_image(image: FileImage) -> ImageBehaviour:
     if image.exit is not None and not isinstance(image.exit.after, str):
         exit = Exit(image.exit.after, image.exit.code)
     program = (image.entrypoint or (), image.command or ())
-    return ImageBehaviour(pull, create, start, healthy, stop, exit, image.listen, *program)
+    listen = None if isinstance(image.listen, str) else image.listen or LISTEN
+    sigterm = image.sigterm or ImageBehaviour().sigterm
+    return ImageBehaviour(pull, create, start, healthy, stop, exit, listen, sigterm, *program)
 
 
 def network_profile(cluster: Cluster) -> Profile:

@@ -32,6 +32,7 @@ from simswarm.runner.state.variables import snapshot
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.timeline import Timeline
 from simswarm.runner.traffic import TrafficRunner
+from simswarm.scenario.inference import infer
 from simswarm.scenario.model import Event, Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -53,6 +54,8 @@ class Simulation:
     def __init__(self, world: World, scenario: Scenario, seed: int) -> None:
         """Attach to a world that has not booted yet."""
         self._world = world
+        self.inferred = infer(scenario)
+        """The scenario's applications and flows, completed by inference."""
         self._origin: Instant | None = None
         self._is_scheduled = False
         self._uses_time = uses_time(scenario)

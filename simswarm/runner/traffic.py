@@ -105,6 +105,13 @@ class TrafficRunner:
         self.traced = 0
         """The number of a request that is recorded even if it succeeds; 0 once it is."""
 
+    def prepare(self) -> None:
+        """Start the applications and load balancers; call it before any container starts."""
+
+    def unsettled_reason(self) -> str:
+        """Return what a proxy, load balancer or client doesn't know yet; empty if nothing."""
+        return ""
+
     def begin(self) -> None:
         """Start to send."""
         for number, state in enumerate(self.flows):

@@ -25,7 +25,7 @@ from simswarm.swarm.base.trace import TraceRecord
 class Container:
     """One container that runs."""
 
-    __slots__ = ("healthy", "image", "node", "service", "slot", "task")
+    __slots__ = ("healthy", "image", "listening", "node", "service", "slot", "task")
 
     def __init__(self, record: TraceRecord) -> None:
         self.task: str = record.get("task", "")
@@ -34,6 +34,8 @@ class Container:
         self.image: str = record.get("image", "")
         self.node = record.node
         self.healthy = record.get("healthy") is not False
+        self.listening = record.get("listening") is not False
+        """True while it accepts connections. Live runs can't tell, and assume it."""
 
 
 class LeaderChange(NamedTuple):
@@ -54,6 +56,8 @@ class GroundTruth:
     """(Node, task) → container."""
     healthy: dict[str, int] = field(default_factory=dict)
     """Service → containers that run and are healthy."""
+    answering: Counter[str] = field(default_factory=Counter)
+    """Service → containers that run, are healthy and listen."""
     _healthy_on: dict[tuple[str, str], int] = field(default_factory=dict)
     down: dict[str, None] = field(default_factory=dict)
     """Nodes whose process has crashed."""
@@ -130,6 +134,8 @@ class GroundTruth:
                 self._on_container(record)
             case "engine.health":
                 self._on_health(record)
+            case "engine.listen":
+                self._on_listen(record)
             case "raft.role":
                 self._on_role(record)
             case "node.manager" if record.get("action") == "stop":
@@ -206,11 +212,19 @@ class GroundTruth:
             container.healthy = healthy
             self._adjust_healthy(container, 1)
 
+    def _on_listen(self, record: TraceRecord) -> None:
+        container = self.containers.get((record.node, record.get("task", "")))
+        if container is not None:
+            self._adjust_healthy(container, -1)
+            container.listening = bool(record.get("listening"))
+            self._adjust_healthy(container, 1)
+
     def _adjust_healthy(self, container: Container, sign: int) -> None:
         if container.healthy:
             service, place = container.service, (container.service, container.node)
             self.healthy[service] = self.healthy.get(service, 0) + sign
             self._healthy_on[place] = self._healthy_on.get(place, 0) + sign
+            self.answering[service] += sign * container.listening
 
     def _on_role(self, record: TraceRecord) -> None:
         role, term = str(record.get("role", "")), int(record.get("term", 0))

@@ -166,3 +166,26 @@ class SpreadOr(CustomSyntax):
             hint = f"'{self._word}' means: {self._meaning}"
             raise invalid("E104", f"{describe(value)} is neither a duration nor a known word", hint)
         return distribution(value)
+
+
+class SpanOr(CustomSyntax):
+    """Annotation of a field that holds a span longer than 0, or one of some words."""
+
+    def __init__(self, *words: str) -> None:
+        self._words = words
+        super().__init__(
+            self._read_either, self._write_either, {"anyOf": [{"enum": [*words]}, _TEXT]}
+        )
+
+    def _read_either(self, value: object) -> Duration | str:
+        hint = f"write {', '.join(self._words)} or a duration such as 15s"
+        if isinstance(value, str) and value.strip().isalpha():
+            if value.strip() in self._words:
+                return value.strip()
+            raise invalid("E104", f"{describe(value)} is neither a duration nor a known word", hint)
+        if span := duration(value):
+            return span
+        raise invalid("E104", "the duration must be longer than 0s", hint)
+
+    def _write_either(self, value: Duration | str) -> str:
+        return value if isinstance(value, str) else format_duration(value)

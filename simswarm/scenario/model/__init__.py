@@ -4,6 +4,7 @@
       cluster: Cluster            machines, zones, network, Raft's settings      (cluster)
       stack: (Stack, ...)         -> services: (ServiceSpec, ...)                (stack)
       images: {IMAGE: ImageBehaviour}                                            (images)
+      applications: {SERVICE: Application}                                       (applications)
       events: (Event, ...)        .trigger -> At | AfterEvent | Every | Condition
                                   .action  -> Crash | Scale | Docker | ...       (actions)
                                   .undo_after, .id, .verb, .line                 (event)

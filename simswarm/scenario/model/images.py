@@ -1,7 +1,7 @@
 """Describes the behaviour of the user's images, which the simulator can't know.
 
-An image that is not listed takes 2 s to pull and 500 ms to start, is healthy at once, stops at
-once when asked, and never ends by itself.
+An image that is not listed takes 2 s to pull, 500 ms to start and 2 s more to listen. It drops its
+open requests when it is asked to stop, and never ends by itself.
 """
 
 from typing import Annotated, ClassVar, Literal, Self
@@ -12,6 +12,7 @@ from simswarm.scenario.grammar.durations import Distribution, Fixed, Spread, Spr
 from simswarm.scenario.grammar.forms import FrozenModel, ShorthandModel
 from simswarm.scenario.grammar.quantities import AnyText, Integer
 from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.worlds.sim.machine.images import Sigterm
 
 Pull = Annotated[Distribution | Literal["missing"], SpreadOr("missing", "there is no such image")]
 Create = Annotated[
@@ -23,8 +24,7 @@ Start = Annotated[
 Healthy = Annotated[
     Distribution | Literal["never"], SpreadOr("never", "the health check never succeeds")
 ]
-
-
+Listen = Annotated[Distribution | Literal["never"], SpreadOr("never", "it accepts no connections")]
 After = Annotated[
     Distribution | Literal["never"], SpreadOr("never", "it doesn't end by itself any more")
 ]
@@ -46,7 +46,8 @@ class ImageChange(FrozenModel):
     create: Create | None = None
     start: Start | None = None
     healthy: Healthy | None = None
-    listen: Spread | None = None
+    listen: Listen | None = None
+    sigterm: Sigterm | None = None
     stop: Spread | None = None
     exit: Exit | None = None
 
@@ -57,10 +58,14 @@ class ImageBehaviour(FrozenModel):
     pull: Pull = Fixed(2 * SECOND)
     create: Create = Fixed(50 * MILLISECOND)
     start: Start = Fixed(500 * MILLISECOND)
-    healthy: Healthy = Fixed(0)
-    """From the start of the container to the first good health check."""
-    listen: Spread = Fixed(0)
-    """From the start of the container until it answers requests."""
+    healthy: Healthy | None = None
+    """From the start of the container until its health check succeeds; default: `listen`. If it is
+    written, the image has a health check even if the service has none."""
+    listen: Listen | None = None
+    """From the start of the container until it accepts connections; default: 2 s, a guess."""
+    sigterm: Sigterm | None = None
+    """`finish`: stop accepting, finish open requests, then exit. `drop`: exit after `stop` (the
+    default, a guess). `ignore`: go on until SIGKILL."""
     stop: Spread = Fixed(0)
     """From SIGTERM to the end; longer than the grace period means SIGKILL and exit code 137."""
     exit: Exit | None = None

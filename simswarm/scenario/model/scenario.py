@@ -24,6 +24,7 @@ from simswarm.scenario.grammar.quantities import (
     SeedsField,
     Text,
 )
+from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.cluster import Cluster
 from simswarm.scenario.model.environment import Variable, VariableField
 from simswarm.scenario.model.event import Event
@@ -118,6 +119,8 @@ class Scenario(Located):
     """Files with more of them; `env` counts where both have one."""
     cluster: Cluster = Cluster()
     images: Mapping[str, ImageBehaviour] = Field(default_factory=dict)
+    applications: Mapping[Text, Application] = Field(default_factory=dict)
+    """By service: what it does with others."""
     traffic: tuple[Flow, ...] = ()
     events: tuple[Event, ...] = ()
     nemesis: Nemesis | None = None

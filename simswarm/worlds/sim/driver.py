@@ -480,13 +480,22 @@ class Host:
         fields: Fields = (*config.trace_fields, ("action", action), ("exit_code", exit_code))
         if action == "start":
             # A container with a health check isn't healthy before the first success.
-            fields = (*fields, ("healthy", self.engine.health_of(config.name)))
+            fields = (
+                *fields,
+                ("healthy", self.engine.health_of(config.name)),
+                ("listening", False),
+            )
         self._shared.recorder.record(self.name, "engine.container", fields)
 
     def engine_health(self, config: ContainerConfig, *, healthy: bool) -> None:
         """Record the result of a health check."""
         fields = (*config.trace_fields, ("healthy", healthy))
         self._shared.recorder.record(self.name, "engine.health", fields)
+
+    def engine_listening(self, config: ContainerConfig, *, listening: bool) -> None:
+        """Record that a container begins or ceases to accept connections."""
+        fields = (*config.trace_fields, ("listening", listening))
+        self._shared.recorder.record(self.name, "engine.listen", fields)
 
     def set_drift(self, drift: int) -> None:
         """Let the monotonic clock run at another rate."""

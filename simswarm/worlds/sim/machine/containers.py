@@ -16,6 +16,7 @@ Not here: commands and their order (`engine.py`), readers of the log (`logreader
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from simswarm.swarm.base.engine import (
@@ -42,7 +43,6 @@ EXEC_ERROR = (
     "failed to create shim task: OCI runtime create failed: runc create failed: "
     "unable to start container process: exec: {}: unknown"
 )
-_WITHOUT_CHECK = ImageBehaviour().healthy
 
 
 class EngineSink(Protocol):
@@ -68,6 +68,36 @@ class EngineSink(Protocol):
         """Record the result of a health check in the trace."""
         ...
 
+    def engine_listening(self, config: ContainerConfig, *, listening: bool) -> None:
+        """Record in the trace that a running container begins or ceases to accept connections."""
+        ...
+
+
+class Program(Protocol):
+    """The application in a running container. Only runs with requests have one (`sim/traffic/`)."""
+
+    @property
+    def open_requests(self) -> int:
+        """The number of requests that it has accepted and not answered."""
+        ...
+
+    @property
+    def health_depends_on_others(self) -> bool:
+        """True if each health check has to ask `check_health`."""
+        ...
+
+    def start(self, on_result: Callable[[bool], None]) -> None:
+        """Look for what it needs at its start; report, now or later, False if it exits with 1."""
+        ...
+
+    def check_health(self, timeout: Duration, on_result: Callable[[bool], None]) -> None:
+        """Ask what it needs to be healthy; report within `timeout` True if all of it answers."""
+        ...
+
+    def end(self) -> None:
+        """Drop its open requests, because the container has ended."""
+        ...
+
 
 class OutputLine(NamedTuple):
     """A line of a container's log, with its simulated time."""
@@ -91,8 +121,9 @@ class Container:
         self.healthy: bool | None = None
         """None if it has no health check, or has not started."""
         self.started: Instant | None = None
-        self.listens_at: Instant = 0
-        """The time from which it answers requests."""
+        self.listening = False
+        """True while it accepts connections."""
+        self.program: Program | None = None
         self.checked_at: Instant | None = None
         """The time of the last result of its health check."""
         self.sigterm_at: Instant | None = None
@@ -107,7 +138,12 @@ class Container:
         health = self.config.health
         if health is not None and health.test:
             return not health.is_off
-        return self.behaviour.healthy != _WITHOUT_CHECK
+        return self.behaviour.healthy is not None
+
+    @property
+    def answers(self) -> bool:
+        """True if it listens, and is healthy or has no health check."""
+        return self.listening and self.healthy is not False
 
     @property
     def start_error(self) -> str:
@@ -132,8 +168,11 @@ class Container:
 
     def end(self, exit_code: int, now: Instant) -> None:
         self.ended = now
-        self.running = False
+        self.running = self.listening = False
         self.exit_code = exit_code
+        if self.program is not None:
+            self.program.end()
+            self.program = None
 
     def fail_to_start(self, exit_code: int) -> None:
         """Note that its command can't be run."""

@@ -24,7 +24,7 @@ plugins (`plugins.py`).
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator
 from hashlib import blake2b
 from typing import Literal
 
@@ -59,6 +59,7 @@ from simswarm.worlds.sim.machine.containers import (
     LOST,
     Container,
     EngineSink,
+    Program,
     first_health_result,
 )
 from simswarm.worlds.sim.machine.images import (
@@ -76,6 +77,8 @@ LOOKUP_TIME: Duration = 20 * MILLISECOND
 """Time to look up an image or to list the containers."""
 REMOVE_TIME: Duration = 200 * MILLISECOND
 """Source: Docker 20.10.24, shortest times recorded between events."""
+DRAIN_POLL: Duration = 20 * MILLISECOND
+"""Time between two looks of a stopping server at its open requests."""
 RESTORE_GRACE: Duration = 10 * SECOND
 """Time that a restarted engine gives the containers that it stops."""
 
@@ -132,6 +135,8 @@ class Engine:
         self._sink = sink
         self._rules = rules
         self.containers: dict[str, Container] = {}
+        self.new_program: Callable[[Container], Program] | None = None
+        """Returns the application of a container that starts; None in runs without requests."""
         self._readers = LogReaders(env, self.containers, sink)
         self._plugins = plugins or Plugins()
         self._by_name: dict[str, Container] = {}
@@ -158,13 +163,6 @@ class Engine:
         return None if container is None else container.healthy
 
     # ── commands ─────────────────────────────────────────────────────────────────────────────
-
-    def listening(self) -> Iterator[Container]:
-        """Yield the containers that answer requests."""
-        for container in self.containers.values():
-            is_ready = container.running and container.healthy is not False
-            if is_ready and container.listens_at <= self._env.now:
-                yield container
 
     def run(self, id: int, command: EngineCommand) -> None:
         """Start a command, or queue it behind the others of its task."""
@@ -342,11 +340,7 @@ class Engine:
         if not container.running:
             yield LOOKUP_TIME
         else:
-            container.sigterm_at = self._env.now
-            self._readers.printed(container)
-            duration = self._draw(container.behaviour.stop, f"{container.config.task}/stop")
-            exit_code = 0 if duration <= grace else KILLED
-            yield min(duration, grace)
+            exit_code = yield from self._terminate(container, grace)
         if container.running:
             if exit_code == KILLED:
                 self._sink.engine_acted("kill", container.config, None)
@@ -356,6 +350,24 @@ class Engine:
             self._sink.engine_acted("stop", container.config, None)
         return Done(container=id)
 
+    def _terminate(self, container: Container, grace: Duration) -> Generator[Duration, None, int]:
+        """Send SIGTERM, wait until the container exits or `grace` is over; return its exit code."""
+        container.sigterm_at = self._env.now
+        self._readers.printed(container)
+        sigterm, kill_at = container.behaviour.sigterm, self._env.now + grace
+        if sigterm == "finish":
+            self._set_listening(container, listening=False)
+        duration = self._draw(container.behaviour.stop, f"{container.config.task}/stop")
+        if sigterm == "ignore" or duration > grace:
+            yield grace
+            return KILLED
+        yield duration
+        while sigterm == "finish" and container.program and container.program.open_requests:
+            if self._env.now >= kill_at:
+                return KILLED
+            yield min(DRAIN_POLL, kill_at - self._env.now)
+        return 0
+
     # ── running containers ───────────────────────────────────────────────────────────────────
 
     def _on_started(self, container: Container) -> None:
@@ -364,7 +376,12 @@ class Engine:
         self._readers.printed(container)
         self._sink.engine_acted("start", container.config, None)
         behaviour, task = container.behaviour, container.config.task
-        container.listens_at = self._env.now + self._draw(behaviour.listen, f"{task}/listen")
+        listen = None
+        if behaviour.listen is not None:
+            listen = self._draw(behaviour.listen, f"{task}/listen")
+            self._env.call_in(listen, self._on_listening, container)
+        if self.new_program is not None:
+            container.program = self.new_program(container)
         config, fails = container.config, False
         if self._images.runs_commands:
             process = Shell.of(container.id, config).run(config.command + config.args)
@@ -376,13 +393,25 @@ class Engine:
         if not container.is_checked:
             return
         ready = None
-        if not fails and not isinstance(behaviour.healthy, NeverHealthy):
+        if not fails and behaviour.healthy is None:
+            ready = listen
+        elif not fails and not isinstance(behaviour.healthy, NeverHealthy | None):
             ready = self._draw(behaviour.healthy, f"{task}/healthy")
         delay, healthy = first_health_result(container.config.health, ready, self._rules)
         if delay:
             self._env.call_in(delay, self._on_healthy if healthy else self._on_unhealthy, container)
         else:
             self._set_health(container, healthy=healthy)
+
+    def _on_listening(self, container: Container) -> None:
+        is_finishing = container.sigterm_at is not None and container.behaviour.sigterm == "finish"
+        if container.running and not is_finishing:
+            self._set_listening(container, listening=True)
+
+    def _set_listening(self, container: Container, *, listening: bool) -> None:
+        if container.listening != listening:
+            container.listening = listening
+            self._sink.engine_listening(container.config, listening=listening)
 
     def _plan_exit(self, container: Container) -> None:
         """Schedule the exit that the container's image declares."""

@@ -3,12 +3,14 @@
 Every duration is a distribution, drawn for each container from the seed. An image without a
 description behaves like `ImageBehaviour()`.
 
-Source of the defaults: the scenario format (pull 2 s, start 500 ms, healthy at once, no exit); an
+Source of the defaults: the scenario format (pull 2 s, start 500 ms, listen 2 s, no exit); an
 image that stops on SIGTERM took 0.12 s in the median on Docker 20.10.24.
 Not here: the engine (`engine.py`).
 """
 
 from __future__ import annotations
+
+from typing import Literal, TypeAlias
 
 from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
@@ -17,6 +19,10 @@ from simswarm.worlds.sim.distributions import Distribution, Fixed
 
 CREATE_TIME: Duration = 50 * MILLISECOND
 """Source: Docker 20.10.24, shortest time recorded between events."""
+LISTEN = Fixed(2 * SECOND)
+"""The guess for the time until a server listens."""
+
+Sigterm: TypeAlias = Literal["finish", "drop", "ignore"]
 
 
 class Missing(Value, frozen=True, tag="missing"):
@@ -48,17 +54,21 @@ class ImageBehaviour(Value, frozen=True):
     pull: Distribution | Missing = Fixed(2 * SECOND)
     create: Distribution | CannotCreate = Fixed(CREATE_TIME)
     start: Distribution | CannotStart = Fixed(500 * MILLISECOND)
-    healthy: Distribution | NeverHealthy = Fixed(0)
-    """Time from the start until the health check succeeds. Any value but the default means that
-    the image has a health check, even if the service specifies none.
+    healthy: Distribution | NeverHealthy | None = None
+    """Time from the start until the health check succeeds; None: until it listens. Any other value
+    means that the image has a health check, even if the service specifies none.
     """
     stop: Distribution = Fixed(100 * MILLISECOND)
     """Time from SIGTERM until it exits with code 0; if longer than the grace period, it gets
     SIGKILL and exits with code 137.
     """
     exit: Exit | None = None
-    listen: Distribution = Fixed(0)
-    """Time from the start until it answers requests."""
+    listen: Distribution | None = LISTEN
+    """Time from the start until it accepts connections; None: it never does."""
+    sigterm: Sigterm = "drop"
+    """`finish`: it stops accepting, and exits once its open requests are done. `drop`: it goes on
+    until `stop` is over. `ignore`: it goes on until SIGKILL.
+    """
     entrypoint: tuple[str, ...] = ()
     command: tuple[str, ...] = ()
     """Its `ENTRYPOINT` and `CMD`; both are empty if they aren't known."""

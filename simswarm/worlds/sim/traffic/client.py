@@ -159,8 +159,10 @@ class SimulatedClient:
     def _listener(self, request: Request, tables: NodeNetworks, route: Route) -> Container | None:
         """Return the container that accepts connections at the end of a route."""
         tasks = tables.discovery.endpoints_at(route.network, route.address)
-        for container in self.world.hosts[route.node].engine.listening():
+        for container in self.world.hosts[route.node].engine.containers.values():
             config = container.config
+            if not container.answers:
+                continue
             if config.service == request.service if request.via == "host" else config.task in tasks:
                 return container
         return None

@@ -1,0 +1,61 @@
+"""Describes what each service does with others: `applications` maps services to these models.
+
+A key that is None wasn't written. It is then inferred from the stack, or guessed.
+
+Not here: inference (`scenario/inference.py`), one version of a program (`images.py`).
+"""
+
+from collections.abc import Mapping
+from typing import Annotated, ClassVar, Literal
+
+from pydantic import Field
+
+from simswarm.scenario.grammar.durations import Fixed, Span, SpanOr, Spread
+from simswarm.scenario.grammar.forms import FrozenModel, Many, ManyOrNone, ShorthandModel
+from simswarm.scenario.grammar.quantities import Flag, Integer, Positive, Text
+from simswarm.swarm.base.time import MILLISECOND
+
+TAKES = Fixed(10 * MILLISECOND)
+"""The guess for `takes`."""
+
+Retries = Annotated[Integer, Field(ge=0, le=100)]
+Resolve = Annotated[Literal["always", "once"] | int, SpanOr("always", "once")]
+
+
+class Call(ShorthandModel):
+    """A request that a service sends for each request that it gets."""
+
+    short: ClassVar[str] = "to"
+    to: Text
+    """A name as the container resolves it: a service, an alias, or `tasks.NAME`."""
+    timeout: Annotated[Span, Field(gt=0)] | None = None
+    """Default: the time that the caller has left."""
+    connections: Literal["new", "kept"] = "new"
+    optional: Flag = False
+    """The caller answers even if this call fails."""
+
+
+class Quorum(FrozenModel):
+    """Several services that answer only while a majority of all their members is together."""
+
+    quorum: Many[Text]
+
+
+class Application(FrozenModel):
+    """What the tasks of one service do with a request."""
+
+    calls: ManyOrNone[Call] | None = None
+    """Called in turn for each request; default: inferred from the stack."""
+    needs: Mapping[Text, Literal["exit", "unhealthy"]] = Field(default_factory=dict)
+    """By name: unless it answers, the container exits at its start, or its health check fails."""
+    takes: Spread | None = None
+    """Its own time for a request; default: 10 ms, a guess."""
+    capacity: Positive | None = None
+    """The requests that one task works on at a time; others wait. Default: no limit."""
+    resolve: Resolve | None = None
+    """`always`: by DNS for each call (the default). `once`: at its start. A duration: it polls the
+    managers' list of running tasks."""
+    retries: Retries = 0
+    """Further attempts after a failed call, if there is time."""
+    state: Literal["none", "volume", "quorum"] | Quorum | None = None
+    """Default: `volume` if it writes to a named volume."""
