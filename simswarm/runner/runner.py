@@ -45,6 +45,7 @@ from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
+from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.lint import unused_images
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
@@ -95,6 +96,13 @@ def require_swarm(scenario: Scenario, planted: str | None = None) -> None:
         )
 
 
+def _needs_gossip(scenario: Scenario) -> bool:
+    """Return True if anything in a scenario depends on names and addresses in the nodes' tables."""
+    if scenario.traffic or asks_about_gossip(scenario):
+        return True
+    return bool(scenario.applications) and infer(scenario).has_dependencies
+
+
 class ScenarioRunner:
     """Runs one scenario: `form`, then `play` or `advance`, then `finish`."""
 
@@ -130,7 +138,7 @@ class ScenarioRunner:
         require_swarm(scenario, planted)
         self.seed = scenario.seed if seed is None else seed
         scenario = expand(scenario, self.seed)
-        if (scenario.traffic or asks_about_gossip(scenario)) and not scenario.cluster.gossip:
+        if not scenario.cluster.gossip and _needs_gossip(scenario):
             cluster = scenario.cluster.model_copy(update={"gossip": True})
             scenario = scenario.model_copy(update={"cluster": cluster})
         self.scenario = scenario

@@ -1,22 +1,49 @@
-"""Infers from a scenario's stacks what its services do with each other."""
+"""Infers from a scenario's stacks what its services do with each other.
+
+    depends_on, host names, flows from a service ──> calls
+    labels of Traefik and Caddy                  ──> through, via, resolve
+    named volumes                                ──> state
+
+Invariants:
+    I1. What is written is never changed, and a locked scenario gives the same result.
+    I2. Inferred calls close no circle.
+    I3. Without `traffic` and `applications` nothing is called, so only `state` is inferred.
+
+Not here: errors and warnings (`loading/applications.py`).
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from simswarm.scenario import proxies
 from simswarm.scenario.guesses import Guess
+from simswarm.scenario.host_names import Mention, mentions
 from simswarm.scenario.model import Flow, Scenario
-from simswarm.scenario.model.applications import Application
+from simswarm.scenario.model.applications import Application, Call, Quorum, Resolve
+from simswarm.scenario.services import KnownService, Services
+from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.model.secrets_configs import fingerprint
+from simswarm.swarm.model.specs import RestartCondition, RestartPolicy, ServiceSpec
+
+_ONE_SHOT = re.compile(r"migrat|(^|[^a-z])(init|seed|setup|bootstrap)($|[^a-z])")
+"""Words in the name or command of a service that does one thing and exits."""
+
+Graph = dict[str, list[str]]
+"""By service: the services that it calls."""
 
 
 class Inferred(NamedTuple):
     """A scenario's applications and flows, completed by inference."""
 
     applications: Mapping[str, Application]
-    """By service: as written, with `calls`, `resolve` and `state` added where inferred."""
+    """By service: as written, with `calls`, `resolve` and `state` added where inferred. The
+    members of a quorum are names of services, even if they were written as aliases."""
     flows: tuple[Flow, ...]
-    """Those of `traffic` in order, with `through` added where inferred."""
+    """Those of `traffic` in order, with `through` and `via` set where inferred. `through` is the
+    name of a service, even if it was written as an alias."""
     guesses: tuple[Guess, ...]
     """One for each value that was added."""
 
@@ -27,6 +54,287 @@ class Inferred(NamedTuple):
         return calls or any(flow.through for flow in self.flows)
 
 
+class _Evidence(NamedTuple):
+    """A reason to think that a service calls a name."""
+
+    name: str
+    reason: str
+
+
 def infer(scenario: Scenario) -> Inferred:
     """Complete a scenario's applications and flows."""
-    return Inferred(scenario.applications, scenario.traffic, ())
+    return _Inference(scenario).run()
+
+
+def flow_targets(flow: Flow, services: Services) -> list[KnownService]:
+    """Return the services that a flow's `to` can mean at some time."""
+    if flow.service is not None:
+        return services.meant(flow.service)
+    return [one for one in services if any(map(flow.selects, one.versions))]
+
+
+def named_hosts(spec: ServiceSpec, services: Services) -> Iterator[Mention]:
+    """Yield the mentions of services in a spec's variables and command."""
+    hidden: dict[str, str] | None = None
+    for mention in mentions(spec.task.container):
+        if services.named(mention.host):
+            yield mention
+            continue
+        # of the values in an `env_file`, a simulation has only the fingerprints
+        hidden = hidden or {fingerprint(name.encode()): name for name in services.aliases}
+        if name := hidden.get(mention.host):
+            yield Mention(name, mention.place, name)
+
+
+def path_between(graph: Mapping[str, Sequence[str]], start: str, end: str) -> list[str]:
+    """Return a shortest path in a graph, with both ends; empty if there is none."""
+    paths, queue = {start: [start]}, [start]
+    for here in queue:
+        if here == end:
+            return paths[here]
+        for other in graph.get(here, ()):
+            if other not in paths:
+                paths[other] = [*paths[here], other]
+                queue.append(other)
+    return []
+
+
+class _Inference:
+    def __init__(self, scenario: Scenario) -> None:
+        self._scenario, self._services = scenario, Services(scenario)
+        self._applications = {
+            name: self._with_members(one) for name, one in scenario.applications.items()
+        }
+        self._guesses: list[Guess] = []
+        self._flows: list[Flow] = []
+        self._behind: dict[str, list[KnownService]] = {}
+        """By proxy of any flow: the services that it passes requests to."""
+
+    def run(self) -> Inferred:
+        for index, flow in enumerate(self._scenario.traffic):
+            self._flows.append(self._completed(flow, f"traffic.{index}"))
+        if self._scenario.traffic or self._scenario.applications:
+            self._add_calls()
+            for service in self._services:
+                self._add_resolve(service)
+        for service in self._services:
+            self._add_state(service)
+        return Inferred(self._applications, tuple(self._flows), tuple(self._guesses))
+
+    def _application(self, service: KnownService) -> Application:
+        return self._applications.get(service.name) or Application()
+
+    def _set(self, service: KnownService, key: str, value: object, text: str, reason: str) -> None:
+        self._applications[service.name] = self._application(service).model_copy(
+            update={key: value}
+        )
+        self._guesses.append(Guess(f"applications.{service.name}.{key}", text, reason))
+
+    # ── the way in ───────────────────────────────────────────────────────────────────────────
+
+    def _completed(self, flow: Flow, path: str) -> Flow:
+        """Return a flow with its proxy, and with the mode of that proxy's ports."""
+        targets = flow_targets(flow, self._services)
+        if flow.through is not None:
+            proxy = next(iter(self._services.meant(flow.through)), None)
+        else:
+            proxy = self._implied_proxy(flow, targets, path)
+        if proxy is None:
+            return flow
+        self._behind.setdefault(proxy.name, []).extend(targets)
+        via = flow.via
+        if via == "ingress" and {port.mode for port in proxy.ports} == {"host"}:
+            via = "host"
+            reason = f"{proxy.name} publishes its ports in host mode"
+            self._guesses.append(Guess(f"{path}.via", via, reason))
+        return flow.model_copy(update={"through": proxy.name, "via": via})
+
+    def _implied_proxy(
+        self, flow: Flow, targets: Sequence[KnownService], path: str
+    ) -> KnownService | None:
+        if not flow.is_from_outside or any(target.ports for target in targets):
+            return None
+        found = [
+            (proxy, target, label)
+            for proxy in self._services
+            for target in targets
+            if proxy.ports and (label := proxies.routing_label(proxy, target))
+        ]
+        if not found:
+            return None
+
+        def misfit(proxy: KnownService, target: KnownService) -> tuple[bool, bool]:
+            has_port = flow.port in (None, *(port.published for port in proxy.ports))
+            return not has_port, not proxy.shares_network(target)
+
+        proxy, target, label = min(found, key=lambda one: misfit(*one[:2]))
+        reason = f"{target.name} has the label {label}"
+        self._guesses.append(Guess(f"{path}.through", proxy.name, reason))
+        return proxy
+
+    def _add_resolve(self, service: KnownService) -> None:
+        application = self._application(service)
+        if application.resolve is not None:
+            return
+        behind = self._behind.get(service.name, [])
+        called = [
+            one
+            for call in application.calls or ()
+            for one in self._services.resolved(call.to, service)
+        ]
+        routed = [one for one in (*behind, *called) if proxies.routing_label(service, one)]
+        resolve: Resolve
+        if routed and proxies.program(service) == "traefik":
+            if not all(map(proxies.uses_virtual_ip, routed)):
+                resolve = proxies.refresh_interval(service)
+                reason = "Traefik polls the list of tasks"
+                self._set(service, "resolve", resolve, format_duration(resolve), reason)
+        elif behind and proxies.program(service) == "nginx" and self._outlasts_names(service):
+            self._set(service, "resolve", "once", "once", "nginx resolves names at its start")
+
+    def _outlasts_names(self, proxy: KnownService) -> bool:
+        """Return True if a proxy that exits while a name is unknown will run in the end."""
+        restart = proxy.spec.task.restart or RestartPolicy()
+        flows = [flow for flow in self._flows if flow.through == proxy.name]
+        return (
+            restart.condition != RestartCondition.NONE
+            and not restart.max_attempts
+            and all(flow.service is not None for flow in flows)
+            and all(
+                one.created <= proxy.created and one.shares_network(proxy) and self._serves(one)
+                for one in self._behind[proxy.name]
+            )
+        )
+
+    # ── calls ────────────────────────────────────────────────────────────────────────────────
+
+    def _add_calls(self) -> None:
+        """Add the calls that the stack suggests, those nearest to the customers first."""
+        graph: Graph = {name: [one.name for one in to] for name, to in self._behind.items()}
+        suggested: dict[str, list[_Evidence]] = {}
+        for service in self._services:
+            written = self._application(service).calls
+            if written is None and service.name not in self._behind:
+                suggested[service.name] = self._suggested_calls(service)
+            for call in written or ():
+                graph.setdefault(service.name, []).extend(self._callees(call.to, service))
+        for service in self._from_the_outside_in(graph, suggested):
+            kept = []
+            for one in suggested.get(service.name, ()):
+                callees = self._callees(one.name, service)
+                if not any(path_between(graph, callee, service.name) for callee in callees):
+                    graph.setdefault(service.name, []).extend(callees)
+                    kept.append(one)
+            if kept:
+                calls = tuple(Call(to=one.name) for one in kept)
+                text = f"[{', '.join(one.name for one in kept)}]"
+                reasons = dict.fromkeys(one.reason for one in kept)
+                self._set(service, "calls", calls, text, ", ".join(reasons))
+
+    def _callees(self, name: str, caller: KnownService) -> list[str]:
+        return [one.name for one in self._services.resolved(name, caller)]
+
+    def _from_the_outside_in(
+        self, graph: Graph, suggested: Mapping[str, Sequence[_Evidence]]
+    ) -> list[KnownService]:
+        """Order the services by their distance from the places where requests enter."""
+        known, order = self._services.by_name, dict[str, None]()
+        flows = sorted(self._flows, key=lambda flow: not flow.is_from_outside)
+        starts = [name for flow in flows for name in self._first_services(flow)]
+        starts += [one.name for one in self._services if one.ports]
+        for start in (*starts, *known):
+            queue = [start]
+            for name in queue:
+                if name in known and name not in order:
+                    order[name] = None
+                    queue += graph.get(name, ())
+                    for one in suggested.get(name, ()):
+                        queue += self._callees(one.name, known[name])
+        return [known[name] for name in order]
+
+    def _first_services(self, flow: Flow) -> list[str]:
+        targets = [one.name for one in flow_targets(flow, self._services)]
+        return [flow.source, flow.through or "", *targets]
+
+    def _suggested_calls(self, caller: KnownService) -> list[_Evidence]:
+        """Return one piece of evidence for each service that `caller` seems to call."""
+        found: dict[tuple[str, ...], _Evidence] = {}
+        for one in list(self._routes(caller)) or self._evidence(caller):
+            callees = self._services.resolved(one.name, caller)
+            is_peer = any(self._are_peers(caller, callee) for callee in callees)
+            if any(map(self._serves, callees)) and not is_peer:
+                found.setdefault(tuple(callee.name for callee in callees), one)
+        return list(found.values())
+
+    def _routes(self, proxy: KnownService) -> Iterator[_Evidence]:
+        """Yield the services that a proxy routes to, if a flow has the proxy as its `to`."""
+        if any(flow.service == proxy.name for flow in self._flows):
+            for one in self._services:
+                if one.created <= proxy.created and (label := proxies.routing_label(proxy, one)):
+                    yield _Evidence(one.name, f"{one.name} has the label {label}")
+
+    def _evidence(self, caller: KnownService) -> Iterator[_Evidence]:
+        services = self._services
+        for spec in caller.versions:
+            for mention in named_hosts(spec, services):
+                # calls hold for the whole run, so a later version adds none to a later service
+                is_there = any(
+                    one.created <= caller.created for one in services.named(mention.host)
+                )
+                if spec is caller.spec or is_there:
+                    yield _Evidence(mention.host, mention.evidence)
+        for name, key in caller.depends_on.items():
+            if not any(proxies.routing_label(one, caller) for one in services.named(name)):
+                yield _Evidence(name, key)
+        for flow in self._flows:
+            if flow.source == caller.name and flow.service and flow.through is None:
+                yield _Evidence(flow.service, f"a flow from {caller.name}")
+
+    def _serves(self, service: KnownService) -> bool:
+        """Return False for a service that answers no requests: a job, or one that never listens."""
+        container = service.spec.task.container
+        images = [self._scenario.image(one.task.container.image) for one in service.versions]
+        if service.is_job or all(image.listen == "never" for image in images):
+            return False
+        if (service.spec.task.restart or RestartPolicy()).condition == RestartCondition.ANY:
+            return True
+        if (exit := images[0].exit) is not None and exit.after != "never":
+            return exit.code != 0
+        words = " ".join((service.name, *container.command, *container.args))
+        is_named = _ONE_SHOT.search(service.name if container.health else words) is not None
+        return bool(service.ports) or not is_named
+
+    def _are_peers(self, one: KnownService, other: KnownService) -> bool:
+        """Return True for a service and itself, members of one quorum, and `zk1` and `zk2` if each
+        names the other."""
+        if one is other:
+            return True
+        for name, application in self._applications.items():
+            if isinstance(state := application.state, Quorum):
+                if {one.name, other.name} <= {name, *state.quorum}:
+                    return True
+        return re.sub("[0-9]+", "", one.name) == re.sub("[0-9]+", "", other.name) and any(
+            one in self._services.named(mention.host)
+            for mention in named_hosts(other.spec, self._services)
+        )
+
+    # ── state ────────────────────────────────────────────────────────────────────────────────
+
+    def _with_members(self, application: Application) -> Application:
+        if not isinstance(application.state, Quorum):
+            return application
+        meant = [
+            one.name for name in application.state.quorum for one in self._services.meant(name)
+        ]
+        state = application.state.model_copy(update={"quorum": tuple(dict.fromkeys(meant))})
+        return application.model_copy(update={"state": state})
+
+    def _add_state(self, service: KnownService) -> None:
+        volumes = [
+            mount.source
+            for spec in service.versions
+            for mount in spec.task.container.mounts
+            if mount.kind in ("volume", "cluster") and mount.source and not mount.read_only
+        ]
+        if volumes and self._application(service).state is None:
+            self._set(service, "state", "volume", "volume", f"it writes to the volume {volumes[0]}")

@@ -29,6 +29,7 @@ from simswarm.problems import (
     without_repeated_warnings,
 )
 from simswarm.scenario.grammar.moments import event_id
+from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import reference_problems
@@ -309,17 +310,22 @@ class _Loader:
 
     def _scenario(self, data: dict[str, Any]) -> Reading | None:
         prepared, stacks = self._prepare(_default_name(self._document.file), data)
-        self._problems += stacks.problems
         try:
             scenario = Scenario.model_validate(prepared)
         except ValidationError as error:
             translator = Translator(self._document, (), Scenario, prepared)
-            self._problems += translator.problems(error)
+            self._problems += [*stacks.problems, *translator.problems(error)]
             return self._partial_reading(prepared, error, stacks)
+        if _lacks_default_network(scenario, stacks):
+            prepared, stacks = self._prepare(scenario.name, data, default_network=True)
+            scenario = Scenario.model_validate(prepared)
+        self._problems += stacks.problems
         self._mark_origins(scenario, stacks)
         return Reading(scenario, self._document, data, tuple(stacks.read))
 
-    def _prepare(self, name: str, data: dict[str, Any]) -> tuple[dict[str, Any], StackReader]:
+    def _prepare(
+        self, name: str, data: dict[str, Any], *, default_network: bool = False
+    ) -> tuple[dict[str, Any], StackReader]:
         """Return data in the models' shape: with variables and stacks read."""
         prepared = _expand_shorthands({"name": name, **_without_notes(data)})
         environment = read_variables(prepared, self._named, self._document.problem)
@@ -330,7 +336,7 @@ class _Loader:
             variables=environment.values,
             client=client_choice(prepared.get("cluster")),
             real_paths=self._keep_secrets and not self._for_plan,
-            default_network=self._for_plan or _has_inner_traffic(prepared),
+            default_network=default_network or self._for_plan or _has_inner_traffic(prepared),
         )
         stacks = StackReader(self._document, settings)
         unread, prepared = prepared, stacks.replace(prepared)
@@ -362,7 +368,7 @@ class _Loader:
 
     def _mark_origins(self, scenario: Scenario, stacks: StackReader) -> None:
         file = self._document.file
-        has_no_effect = stacks.uses_networks and not scenario.traffic
+        has_no_effect = stacks.uses_networks and not (scenario.traffic or scenario.applications)
         warnings = (*([NO_EFFECT] if has_no_effect else []), *stacks.remarks)
         document = None if scenario.hunt is None else self._document
         scenario._origin = Origin(file, 1, warnings, document=document)
@@ -424,6 +430,16 @@ def _has_inner_traffic(data: Mapping[str, Any]) -> bool:
     traffic = data.get("traffic")
     return isinstance(traffic, list) and any(
         isinstance(flow, dict) and flow.get("via") in ("vip", "dnsrr") for flow in traffic
+    )
+
+
+def _lacks_default_network(scenario: Scenario, stacks: StackReader) -> bool:
+    """True if services reach each other, and some of them are on no network yet."""
+    services = (service for stack in stacks.read for service in stack.config.services)
+    return (
+        bool(scenario.traffic or scenario.applications)
+        and not all(service.networks for service in services)
+        and infer(scenario).has_dependencies
     )
 
 

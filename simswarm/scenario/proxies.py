@@ -1,0 +1,76 @@
+"""Recognises well-known proxies by their images, and the services whose labels they follow.
+
+Source: the documentation of Traefik (providers `docker` and `swarm`), of caddy-docker-proxy, and of
+nginx (`proxy_pass`).
+"""
+
+from __future__ import annotations
+
+import re
+
+from simswarm.scenario.services import KnownService
+from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.model.specs import ServiceSpec
+
+TRAEFIK_REFRESH: Duration = 15 * SECOND
+"""The default of `providers.swarm.refreshSeconds`."""
+_PROGRAMS = {
+    "traefik": "traefik",
+    "caddy": "caddy",
+    "caddy-docker-proxy": "caddy",
+    "nginx": "nginx",
+    "nginx-unprivileged": "nginx",
+}
+_CADDY_LABEL = re.compile(r"caddy(_[0-9]+)?(\.|$)")
+_REFRESH = re.compile(r"refreshseconds[= ]([0-9]{1,6})s?(\s|$)")
+_ONLY_ENABLED = re.compile(r"exposedbydefault[= ]false")
+
+
+def program(service: KnownService) -> str:
+    """Return `traefik`, `caddy` or `nginx` if a service runs it; otherwise an empty text."""
+    image = service.spec.task.container.image
+    name = image.partition("@")[0].rpartition("/")[2].partition(":")[0]
+    return _PROGRAMS.get(name, "traefik" if "--providers." in _settings(service) else "")
+
+
+def routing_label(proxy: KnownService, service: KnownService) -> str:
+    """Return the key of a label that makes a proxy route to a service; empty if there is none."""
+    if proxy is service:
+        return ""
+    for spec in service.versions:
+        labels = _labels(spec)
+        keys = [key for key in labels if key.startswith(("traefik.", "caddy"))]
+        match program(proxy) if keys else "":
+            case "traefik":
+                default = "false" if _ONLY_ENABLED.search(_settings(proxy)) else "true"
+                is_enabled = labels.get("traefik.enable", default) == "true"
+                keys = [key for key in keys if is_enabled and key.startswith("traefik.")]
+            case "caddy":
+                keys = [key for key in keys if _CADDY_LABEL.match(key)]
+            case _:
+                keys = []
+        if keys:
+            return "traefik.enable" if "traefik.enable" in keys else keys[0]
+    return ""
+
+
+def refresh_interval(traefik: KnownService) -> Duration:
+    """Return the time between two of Traefik's looks at the running tasks."""
+    found = _REFRESH.search(_settings(traefik))
+    return int(found[1]) * SECOND if found and int(found[1]) else TRAEFIK_REFRESH
+
+
+def uses_virtual_ip(service: KnownService) -> bool:
+    """Return True if a service's labels tell Traefik to leave the choice of a task to Swarm."""
+    labels = _labels(service.spec)
+    return "true" in (labels.get("traefik.docker.lbswarm"), labels.get("traefik.swarm.lbswarm"))
+
+
+def _labels(spec: ServiceSpec) -> dict[str, str]:
+    both = (*spec.task.container.labels, *spec.labels)
+    return {key.lower(): value.lower() for key, value in both}
+
+
+def _settings(service: KnownService) -> str:
+    container = service.spec.task.container
+    return " ".join((*container.command, *container.args, *container.env)).lower()
