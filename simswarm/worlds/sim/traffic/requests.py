@@ -5,24 +5,28 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Literal, NamedTuple, Protocol, TypeAlias
 
-from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.time import Duration, Instant
 
 Via: TypeAlias = Literal["ingress", "host", "vip", "dnsrr"]
 BY_PORT: tuple[Via, ...] = ("ingress", "host")
 """The ways over a published port; they have the names of the ports' modes."""
+ANSWER_SIZE = 4096
+"""The size of an answer in bytes, unless a flow gives another."""
 
 REFUSED = "connection refused"
 RESET = "connection reset"
 TIMED_OUT = "timed out"
 NO_ROUTE = "no route to host"
 UNKNOWN_HOST = "unknown host"
+SERVER_ERROR = "server error"
 NO_ENTRY = "no node is up where the request could enter"
 
 
 class Request(NamedTuple):
-    """A request to a service."""
+    """A request of a flow."""
 
     service: str
+    """The service that the client connects to; for `vip` and `dnsrr` any name of it."""
     via: Via
     port: int
     """A published port, 0 if there is none; for `vip` and `dnsrr` the containers' port."""
@@ -30,6 +34,10 @@ class Request(NamedTuple):
     """The ids of the networks that the service has in common with the client."""
     nodes: Sequence[str] | None
     """The nodes where it may enter; None: any."""
+    upstream: str = ""
+    """If `service` is a proxy: the name or selector to which it passes the request on."""
+    is_traced: bool = False
+    """True if its outcome must have all calls that it caused."""
 
 
 class Route(NamedTuple):
@@ -47,17 +55,37 @@ class Route(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """The outcome of a request. `error` is empty if it succeeded."""
+    """The outcome of a request or of a call. `error` is empty if it succeeded."""
 
     entry: str = ""
-    """The node where the request entered."""
+    """The node where it entered, or the caller's."""
     route: Route = Route()
     error: str = ""
     latency: Duration = 0
     cause: str = ""
-    """The reason for the error, if the trace doesn't show it otherwise."""
+    """The reason for the error; empty if that is the last of `calls`, or isn't known."""
     age: Duration = 0
-    """The time since its connection was opened; 0 for a new one."""
+    """The age of its connection when it was sent; 0 for a new one."""
+    caller: str = ""
+    """The service that sent it; empty for the client of a flow."""
+    callee: str = ""
+    """The service that it was sent to."""
+    task: str = ""
+    """The task that accepted it, such as `web.2`."""
+    is_callee_down: bool = False
+    """True if it failed while no container of `callee` answered."""
+    sent: Instant = 0
+    """In the kernel's time; only in simulated runs."""
+    calls: tuple[Outcome, ...] = ()
+    """The calls that the task made for it: all if it is traced, otherwise the last."""
+
+    @property
+    def origin_of_error(self) -> Outcome:
+        """The call, at any depth, with which the failure began."""
+        outcome = self
+        while not outcome.cause and outcome.calls and outcome.calls[-1].error:
+            outcome = outcome.calls[-1]
+        return outcome
 
 
 class Break(NamedTuple):

@@ -6,51 +6,85 @@ answers).
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from typing import NamedTuple, TypeAlias
+
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.gossip.discovery import LoadBalancer
 from simswarm.swarm.node.networks import NodeNetworks
-from simswarm.worlds.sim.traffic.requests import NO_ROUTE, REFUSED, UNKNOWN_HOST, Request, Route
+from simswarm.worlds.sim.traffic.requests import Route, Via
 
 
-def find_route(entry: str, tables: NodeNetworks, request: Request, entropy: Entropy) -> Route:
-    """Return the route that the entry node chooses; it has no `node` if a lookup fails."""
-    if request.via == "host":
-        return Route(node=entry if request.port else "")
-    if request.via == "ingress":
-        server = _next_server(tables.discovery.balancer_of_port(request.port))
-        route = Route("", f"port {request.port}", tables.discovery.ingress, server)
-    else:
-        route = _resolve(tables, request, entropy)
-    return find_peer(entry, tables, route)
+class PublishedPort(NamedTuple):
+    """The port that the service `name` publishes; `number` is 0 if it has none."""
+
+    name: str
+    mode: Via
+    number: int
 
 
-def find_peer(entry: str, tables: NodeNetworks, route: Route) -> Route:
-    """Add the node that has a route's address, if the entry node knows it."""
-    overlay = tables.overlays.get(route.network)
-    host = None if overlay is None or not route.address else overlay.host_of(route.address)
-    return route if host is None else route._replace(node=host or entry)  # "": on this node
+class Name(NamedTuple):
+    """A name to look up in DNS, on these networks in turn."""
+
+    name: str
+    networks: tuple[str, ...]
 
 
-def routing_error(route: Route) -> str:
-    """Return the error that a client gets from an incomplete route."""
-    if route.address:
-        return NO_ROUTE
-    return UNKNOWN_HOST if route.name and not route.balancer else REFUSED
+class Address(NamedTuple):
+    """An address that the caller knows for a name: a task's, or a virtual IP."""
+
+    name: str
+    network: str
+    address: str
+    is_virtual: bool = False
 
 
-def _resolve(tables: NodeNetworks, request: Request, entropy: Entropy) -> Route:
-    """Look the service up on each network in turn, and choose an address of a task."""
-    name = request.service if request.via == "vip" else f"tasks.{request.service}"
-    for network in filter(tables.is_on, request.networks):
-        addresses = tables.discovery.resolve(network, name)
-        if not addresses:
-            continue
-        address = entropy.choice(addresses)
-        if request.via == "dnsrr" or tables.discovery.endpoints_at(network, address):
-            return Route(name, "", network, address)
-        server = _next_server(tables.discovery.balancer_of(network, address))
-        return Route(name, address, network, server)
-    return Route(name)
+Destination: TypeAlias = PublishedPort | Name | Address
+
+
+def look_up(tables: NodeNetworks, name: str, networks: Iterable[str]) -> list[Address]:
+    """Return the addresses that DNS has for a name, on the first network that knows it."""
+    discovery = tables.discovery
+    for network in filter(tables.is_on, networks):
+        if found := discovery.resolve(network, name):
+            return [
+                Address(name, network, one, not discovery.reverse(network, one)) for one in found
+            ]
+    return []
+
+
+def find_route(entry: str, tables: NodeNetworks, to: Destination, entropy: Entropy) -> Route:
+    """Return the route that the entry node chooses, up to the address of a task."""
+    discovery = tables.discovery
+    match to:
+        case PublishedPort(_, "host", number):
+            return Route(node=entry if number else "")
+        case PublishedPort(_, _, number):
+            server = _next_server(discovery.balancer_of_port(number))
+            return Route("", f"port {number}", discovery.ingress, server)
+        case Name(name, networks):
+            found = look_up(tables, name, networks)
+            route = find_route(entry, tables, entropy.choice(found), entropy) if found else Route()
+            return route._replace(name=name)
+        case Address(_, network, address, is_virtual) if is_virtual:
+            server = _next_server(discovery.balancer_of(network, address))
+            return Route("", address, network, server)
+        case _:
+            return Route("", "", to.network, to.address)
+
+
+def find_peer(entry: str, tables: NodeNetworks, network: str, address: str) -> str:
+    """Return the node that has an address according to the entry node; empty if it has no entry."""
+    overlay = tables.overlays.get(network)
+    host = None if overlay is None else overlay.host_of(address)
+    if host is None:
+        return ""
+    return host or entry
+
+
+def is_forgotten(tables: NodeNetworks, route: Route) -> bool:
+    """True if the route's load balancer has removed its task, which ends its connections."""
+    return bool(route.balancer) and not tables.discovery.endpoints_at(route.network, route.address)
 
 
 def _next_server(balancer: LoadBalancer | None) -> str:

@@ -1,0 +1,79 @@
+"""Describes what the tasks of a service do with a request, and what they can ask about the swarm.
+
+Not here: doing it (`servers.py`), the keys of a scenario (`scenario/model/applications.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Literal, Protocol
+
+from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.networks import Attachment
+from simswarm.worlds.sim.distributions import Distribution
+from simswarm.worlds.sim.traffic.routing import Address
+
+
+class Call(Value, frozen=True):
+    """A request that a task sends for each request that it gets."""
+
+    to: str
+    """A name as containers resolve it; for a proxy's upstream also a selector."""
+    timeout: Duration | None = None
+    """None: the time that the caller has left."""
+    is_kept: bool = False
+    is_optional: bool = False
+
+
+class Application(Value, frozen=True):
+    """The behaviour of a service's tasks."""
+
+    takes: Distribution
+    calls: tuple[Call, ...] = ()
+    upstreams: tuple[Call, ...] = ()
+    """For a proxy: the destinations of the flows through it. A request goes to one of them."""
+    needs_to_start: tuple[str, ...] = ()
+    needs_for_health: tuple[str, ...] = ()
+    capacity: int | None = None
+    resolve: Literal["always", "once"] | Duration = "always"
+    """A duration is the time between two polls of the managers."""
+    retries: int = 0
+    quorum: tuple[str, ...] = ()
+    """The services of whose members a majority must be together."""
+
+
+class Directory(Protocol):
+    """The services of a swarm: their applications, and what the managers know of them."""
+
+    def application(self, service: str) -> Application:
+        """Return the behaviour of a service's tasks."""
+        ...
+
+    def attachments(self, service: str, task: str) -> Sequence[Attachment]:
+        """Return the networks of a task, by its id."""
+        ...
+
+    def selected(self, name: str) -> Sequence[str]:
+        """Return the services that a selector matches now; for any other name, only itself."""
+        ...
+
+    def service_named(self, name: str, networks: Sequence[str]) -> str:
+        """Return the service that has a name on these networks; the name itself if none has."""
+        ...
+
+    def running_tasks(self, name: str, node: str, networks: Sequence[str]) -> list[Address] | None:
+        """Ask the managers from a node for the tasks behind a name or selector.
+
+        Returns:
+            Their addresses on these networks; None if the managers don't answer.
+        """
+        ...
+
+    def members(self, services: Sequence[str]) -> int:
+        """Count the members of a quorum, those that are down included."""
+        ...
+
+    def mtu(self, network: str) -> int:
+        """Return the size of the largest packet that a network sends between nodes."""
+        ...
