@@ -26,7 +26,8 @@ from simswarm.swarm.model.specs import (
     task_count,
 )
 from simswarm.worlds.sim.distributions import U32, sampler
-from simswarm.worlds.sim.machine.containers import CHECK_INTERVAL, START_INTERVAL
+from simswarm.worlds.sim.machine.health import CHECK_INTERVAL, START_INTERVAL
+from simswarm.worlds.sim.machine.images import LISTEN
 
 ROUNDS = 2
 """Consecutive elections without a leader, or with one that is deposed at once."""
@@ -81,8 +82,9 @@ def _update(scenario: Scenario, service: ServiceSpec, start_time: Duration) -> D
     config = service.update or UpdateConfig(parallelism=1)
     at_once = config.parallelism or max(1, slots)
     grace = service.task.container.stop_grace
-    slowest_stop = max(_longest(image.stop) for image in _images(scenario))
-    stop = min(defaults.STOP_GRACE if grace is None else grace, slowest_stop)
+    stop = defaults.STOP_GRACE if grace is None else grace
+    if all(image.sigterm in (None, "drop") for image in _images(scenario)):
+        stop = min(stop, max(_longest(image.stop) for image in _images(scenario)))
     slot = stop + start_time + 2 * BATCHES + config.delay
     monitor = defaults.UPDATE_MONITOR if config.monitor is None else config.monitor
     return -(-slots // at_once) * slot + max(monitor, config.delay + SECOND)
@@ -106,13 +108,14 @@ def _images(scenario: Scenario) -> list[ImageBehaviour]:
 
 
 def _slowest_start(scenario: Scenario) -> Duration:
-    """Return the time from a task's assignment to a running, healthy container."""
+    """Return the time from a task's assignment to a container that is healthy and listens."""
     return max(
-        sum(_longest(part) for part in (image.pull, image.create, image.start, image.healthy))
+        sum(_longest(part) for part in (image.pull, image.create, image.start))
+        + max(_longest(image.listen or LISTEN), _longest(image.healthy))
         for image in _images(scenario)
     )
 
 
-def _longest(spread: Distribution | str) -> Duration:
+def _longest(spread: Distribution | str | None) -> Duration:
     """Return the longest value that can be drawn. (Missing or unhealthy images never converge.)"""
-    return 0 if isinstance(spread, str) else sampler(spread).at(U32 - 1)
+    return 0 if isinstance(spread, str | None) else sampler(spread).at(U32 - 1)

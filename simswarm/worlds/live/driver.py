@@ -217,6 +217,10 @@ class Driver:
         """Record the result of a health check."""
         self.observe("engine.health", **dict(config.trace_fields), healthy=healthy)
 
+    def engine_listening(self, config: ContainerConfig, *, listening: bool) -> None:
+        """Record that a container of the simulated engine begins or ceases to listen."""
+        self.observe("engine.listen", **dict(config.trace_fields), listening=listening)
+
     def wall(self, t: Instant) -> Instant:
         """Return the time of the wall clock at a time of the monotonic clock."""
         now = self._environment.clock.now()

@@ -21,14 +21,16 @@ from simswarm.worlds.sim.machine.containers import EngineSink
 from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
 
-AT_ONCE = ImageBehaviour(pull=Fixed(0), create=Fixed(0), start=Fixed(0), stop=Fixed(0))
+AT_ONCE = ImageBehaviour(
+    pull=Fixed(0), create=Fixed(0), start=Fixed(0), stop=Fixed(0), listen=Fixed(0)
+)
 
 
 class SimulatedEngine:
     """A simulated engine whose time follows the event loop's."""
 
     def __init__(self, images: Images | None = None) -> None:
-        """By default all images exist, and their containers start and stop at once."""
+        """By default all images exist, and their containers start, listen and stop at once."""
         self._images = images or Images(AT_ONCE)
         self._env = SimEnvironment()
         self._alarm: asyncio.TimerHandle | None = None

@@ -25,8 +25,8 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.model.versions import rules_of
 from simswarm.worlds.sim.distributions import Fixed, Uniform
 from simswarm.worlds.sim.kernel import SimEnvironment
-from simswarm.worlds.sim.machine.containers import first_health_result
 from simswarm.worlds.sim.machine.engine import LOOKUP_TIME, REMOVE_TIME, Engine
+from simswarm.worlds.sim.machine.health import first_health_result
 from simswarm.worlds.sim.machine.images import (
     CREATE_TIME,
     CannotCreate,
@@ -46,17 +46,18 @@ DAY = 86_400 * SECOND
 class Bench:
     """An engine, what it told its node, and what it did."""
 
-    def __init__(self, seed=1, **images):
+    def __init__(self, seed=1, engine="20.10", **images):
         self.env = SimEnvironment()
         self.images = Images()
         for name, behaviour in images.items():
             self.images.set(name, behaviour)
-        self.engine = Engine(self.env, self.images, Entropy(seed), self)
+        self.engine = Engine(self.env, self.images, Entropy(seed), self, rules=rules_of(engine))
         self.results = {}
         self.when = {}
         self.events = []
         self.order = []
         self.acts = []
+        self.listens = []
         self.last = 0
 
     def engine_result(self, id, outcome):
@@ -76,6 +77,9 @@ class Bench:
 
     def engine_health(self, config, *, healthy):
         self.acts.append(("healthy" if healthy else "unhealthy", config.task, None))
+
+    def engine_listening(self, config, *, listening):
+        self.listens.append((self.env.now, listening))
 
     def run(self, command):
         self.last += 1

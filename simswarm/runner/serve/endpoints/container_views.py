@@ -78,7 +78,9 @@ def health_of(state: Container) -> str:
     """Return Docker's word for a container's health."""
     if state.healthy is None:
         return "none"
-    return "healthy" if state.healthy else "starting" if state.checked_at is None else "unhealthy"
+    if state.healthy:
+        return "healthy"
+    return "starting" if state.unhealthy_at is None else "unhealthy"
 
 
 def _status_text(state: Container, now: Instant) -> str:

@@ -11,7 +11,8 @@ It logs one line for each change of state, except where a real program couldn't:
 killed logs no last line. The lines are generated when somebody reads them. A container whose
 command is interpreted (`shell.py`) logs that command's output instead.
 
-Not here: commands and their order (`engine.py`), readers of the log (`logreaders.py`).
+Not here: commands and their order (`engine.py`), health checks (`health.py`), readers of the log
+(`logreaders.py`).
 """
 
 from __future__ import annotations
@@ -23,18 +24,12 @@ from simswarm.swarm.base.engine import (
     ContainerConfig,
     ContainerInfo,
     EngineOccurrence,
-    HealthCheck,
     Outcome,
 )
-from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.model.versions import AS_IN_20_10, Rules
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.worlds.sim.machine.images import ImageBehaviour
 from simswarm.worlds.sim.machine.shell import Output, Process
 
-CHECK_INTERVAL: Duration = 30 * SECOND
-START_INTERVAL: Duration = 5 * SECOND
-CHECK_RETRIES = 3
-"""Defaults of a health check. Source: Docker's Dockerfile reference."""
 CANNOT_START = 127
 KILLED = 137
 LOST = 255
@@ -124,8 +119,11 @@ class Container:
         self.listening = False
         """True while it accepts connections."""
         self.program: Program | None = None
-        self.checked_at: Instant | None = None
-        """The time of the last result of its health check."""
+        self.awaits_needs = False
+        """True until its program has found what it needs at its start."""
+        self.healthy_at: Instant | None = None
+        self.unhealthy_at: Instant | None = None
+        """The times at which it became healthy and unhealthy. Unhealthy is final."""
         self.sigterm_at: Instant | None = None
         """The time at which it received SIGTERM."""
         self.ended: Instant | None = None
@@ -134,11 +132,21 @@ class Container:
 
     @property
     def is_checked(self) -> bool:
-        """True if it has a health check, from the service or from its image."""
+        """True if it has a health check: from the service, its image or its program's needs."""
         health = self.config.health
         if health is not None and health.test:
             return not health.is_off
-        return self.behaviour.healthy is not None
+        return self.behaviour.healthy is not None or self.health_depends_on_others
+
+    @property
+    def health_depends_on_others(self) -> bool:
+        """True if its program passes a health check only while other services answer."""
+        return self.program is not None and self.program.health_depends_on_others
+
+    @property
+    def is_finishing(self) -> bool:
+        """True if it accepts no more connections because it has received SIGTERM."""
+        return self.sigterm_at is not None and self.behaviour.sigterm == "finish"
 
     @property
     def answers(self) -> bool:
@@ -156,15 +164,22 @@ class Container:
             return EXEC_ERROR.format(f'"{words[0]}": executable file not found in $PATH')
         return ""
 
-    def start(self, now: Instant) -> None:
+    def start(self, now: Instant, new_program: Callable[[Container], Program] | None) -> None:
+        """Mark it as running, and give it its program if the run has programs."""
         assert not self.ran, "a container runs once"
         self.started = now
         self.running = self.ran = True
+        if new_program is not None:
+            self.program, self.awaits_needs = new_program(self), True
         self.healthy = False if self.is_checked else None
 
     def set_health(self, now: Instant, *, healthy: bool) -> None:
-        """Note the result of the health check."""
-        self.checked_at, self.healthy = now, healthy
+        """Note that it has become healthy or unhealthy."""
+        self.healthy = healthy
+        if healthy:
+            self.healthy_at = now
+        else:
+            self.unhealthy_at = now
 
     def end(self, exit_code: int, now: Instant) -> None:
         self.ended = now
@@ -204,9 +219,10 @@ class Container:
         lines = []
         if self.started is not None:
             lines.append(OutputLine(self.started, "started"))
-        if self.checked_at is not None:
-            result = "passed" if self.healthy else "failed"
-            lines.append(OutputLine(self.checked_at, f"health check {result}", not self.healthy))
+        if self.healthy_at is not None:
+            lines.append(OutputLine(self.healthy_at, "health check passed"))
+        if self.unhealthy_at is not None:
+            lines.append(OutputLine(self.unhealthy_at, "health check failed", True))
         if self.sigterm_at is not None:
             lines.append(OutputLine(self.sigterm_at, "SIGTERM received, stopping"))
         if self.ended is not None and self.started is not None:
@@ -219,37 +235,3 @@ class Container:
     def info(self) -> ContainerInfo:
         """Return its entry in the engine's list of containers."""
         return ContainerInfo(self.id, self.config.task, self.running, self.exit_code, self.healthy)
-
-
-def first_health_result(
-    check: HealthCheck | None, ready: Duration | None, rules: Rules = AS_IN_20_10
-) -> tuple[Duration, bool]:
-    """Return the time from the start until a container is healthy (True) or unhealthy (False).
-
-    Checks are one interval apart, the first comes one interval after the start; newer engines have
-    a separate interval for the start period. Failures count only after the start period. `ready` is
-    the time until the program passes the check; None: never. The interval of a check in the image
-    is unknown, so such a check passes as soon as the program is ready.
-
-    Source: moby daemon/health.go (monitor, handleProbeResult).
-    """
-    check = check or HealthCheck()
-    interval = check.interval or CHECK_INTERVAL
-    start_interval = interval
-    if check.start_period and rules.start_interval:
-        default = START_INTERVAL if rules.start_is_checked_every_5s else interval
-        start_interval = check.start_interval or default
-    # Time of the first check whose failure counts.
-    counted = max(1, -(-check.start_period // start_interval)) * start_interval
-    if check.start_period and rules.check_ends_start_period:
-        counted = check.start_period
-    unhealthy_at = counted + ((check.retries or CHECK_RETRIES) - 1) * interval
-    if ready is None:
-        return unhealthy_at, False
-    if not check.test and not check.interval:
-        return ready, True
-    if ready <= counted:
-        passed = min(max(1, -(-ready // start_interval)) * start_interval, counted)
-    else:
-        passed = counted - (counted - ready) // interval * interval
-    return min(passed, unhealthy_at), passed <= unhealthy_at

@@ -18,13 +18,14 @@ Invariants:
 Source: moby daemon/cluster/executor/container, daemon/daemon.go (restore: without live-restore,
 which Swarm refuses, running containers are shut down when the daemon returns); timings of Docker
 20.10.24 (see the model card).
-Not here: images (`images.py`), one container (`containers.py`), reading logs (`logreaders.py`),
-plugins (`plugins.py`).
+Not here: images (`images.py`), one container (`containers.py`), health checks (`health.py`),
+reading logs (`logreaders.py`), plugins (`plugins.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
+from functools import partial
 from hashlib import blake2b
 from typing import Literal
 
@@ -60,8 +61,8 @@ from simswarm.worlds.sim.machine.containers import (
     Container,
     EngineSink,
     Program,
-    first_health_result,
 )
+from simswarm.worlds.sim.machine.health import HealthMonitor
 from simswarm.worlds.sim.machine.images import (
     CannotCreate,
     CannotStart,
@@ -71,7 +72,7 @@ from simswarm.worlds.sim.machine.images import (
 )
 from simswarm.worlds.sim.machine.logreaders import LogReaders
 from simswarm.worlds.sim.machine.plugins import Plugins, ask
-from simswarm.worlds.sim.machine.shell import Process, Shell, UnknownCommand, always_fails
+from simswarm.worlds.sim.machine.shell import Process, Shell, UnknownCommand, health_check_passes
 
 LOOKUP_TIME: Duration = 20 * MILLISECOND
 """Time to look up an image or to list the containers."""
@@ -98,6 +99,8 @@ Script = Generator[Duration, None, Outcome | None]
 """Performs a command: yields the time until its next step, and returns the command's outcome. None:
 something else will end the command.
 """
+_Termination = Generator[Duration, None, int]
+"""Stops a container: yields the time until its next step, and returns the exit code."""
 
 
 class _Operation:
@@ -302,7 +305,10 @@ class Engine:
         return Done(container=id)
 
     def _list(self) -> Script:
-        yield max(0, (self._available_at or 0) - self._env.now) + LOOKUP_TIME
+        while True:  # Containers that finish their requests postpone `_available_at`.
+            yield max(0, (self._available_at or 0) - self._env.now) + LOOKUP_TIME
+            if (self._available_at or 0) <= self._env.now:
+                break
         return Done(containers=tuple(self.containers[id].info() for id in sorted(self.containers)))
 
     def _start(self, operation: _Operation, id: str) -> Script:
@@ -350,7 +356,7 @@ class Engine:
             self._sink.engine_acted("stop", container.config, None)
         return Done(container=id)
 
-    def _terminate(self, container: Container, grace: Duration) -> Generator[Duration, None, int]:
+    def _terminate(self, container: Container, grace: Duration) -> _Termination:
         """Send SIGTERM, wait until the container exits or `grace` is over; return its exit code."""
         container.sigterm_at = self._env.now
         self._readers.printed(container)
@@ -371,41 +377,60 @@ class Engine:
     # ── running containers ───────────────────────────────────────────────────────────────────
 
     def _on_started(self, container: Container) -> None:
-        """Mark a container as running, and schedule its exit and the result of its health check."""
-        container.start(self._env.now)
+        """Mark a container as running, and start its command, its program and its health check."""
+        container.start(self._env.now, self.new_program)
         self._readers.printed(container)
         self._sink.engine_acted("start", container.config, None)
-        behaviour, task = container.behaviour, container.config.task
-        listen = None
-        if behaviour.listen is not None:
-            listen = self._draw(behaviour.listen, f"{task}/listen")
+        config, listen = container.config, None
+        if container.behaviour.listen is not None:
+            listen = self._draw(container.behaviour.listen, f"{config.task}/listen")
             self._env.call_in(listen, self._on_listening, container)
-        if self.new_program is not None:
-            container.program = self.new_program(container)
-        config, fails = container.config, False
         if self._images.runs_commands:
             process = Shell.of(container.id, config).run(config.command + config.args)
             self._resume((container, process))
-            if config.health is not None:
-                fails = always_fails(Shell.of(container.id, config), config.health.test)
         else:
             self._plan_exit(container)
-        if not container.is_checked:
+        monitor = None
+        if container.is_checked:
+            ready = self._time_until_ready(container, listen)
+            monitor = HealthMonitor(
+                self._env, container, self._rules, ready, self._is_available, self._on_health
+            )
+            monitor.begin()
+        if container.program is not None:
+            listens_at = None if listen is None else self._env.now + listen
+            container.program.start(partial(self._on_needs, container, listens_at, monitor))
+
+    def _time_until_ready(self, container: Container, listen: Duration | None) -> Duration | None:
+        """Return the time from the start until a container would pass a probe; None: never."""
+        config, healthy, passes = container.config, container.behaviour.healthy, None
+        if self._images.runs_commands and config.health is not None:
+            passes = health_check_passes(Shell.of(container.id, config), config.health.test)
+        if passes is False or isinstance(healthy, NeverHealthy):
+            return None
+        if healthy is not None:
+            return self._draw(healthy, f"{config.task}/healthy")
+        return 0 if passes else listen  # No command that is understood asks a server.
+
+    def _on_needs(
+        self,
+        container: Container,
+        listens_at: Instant | None,
+        monitor: HealthMonitor | None,
+        found: bool,
+    ) -> None:
+        """Let a program go on that has found what it needs at its start, or else exit with 1."""
+        if not found:
+            self._env.call_in(LOOKUP_TIME, self._on_exit, (container, 1))
             return
-        ready = None
-        if not fails and behaviour.healthy is None:
-            ready = listen
-        elif not fails and not isinstance(behaviour.healthy, NeverHealthy | None):
-            ready = self._draw(behaviour.healthy, f"{task}/healthy")
-        delay, healthy = first_health_result(container.config.health, ready, self._rules)
-        if delay:
-            self._env.call_in(delay, self._on_healthy if healthy else self._on_unhealthy, container)
-        else:
-            self._set_health(container, healthy=healthy)
+        container.awaits_needs = False
+        if listens_at is not None and listens_at <= self._env.now:
+            self._on_listening(container)
+        if monitor is not None:
+            monitor.on_needs_found()
 
     def _on_listening(self, container: Container) -> None:
-        is_finishing = container.sigterm_at is not None and container.behaviour.sigterm == "finish"
-        if container.running and not is_finishing:
+        if container.running and not container.is_finishing and not container.awaits_needs:
             self._set_listening(container, listening=True)
 
     def _set_listening(self, container: Container, *, listening: bool) -> None:
@@ -433,27 +458,15 @@ class Engine:
             self._plan_exit(container)
         self._readers.printed(container)
 
-    def _set_health(self, container: Container, *, healthy: bool) -> None:
-        """Set and report the result of the health check."""
+    def _on_health(self, container: Container, healthy: bool) -> None:
+        """Report that a running container has become healthy or unhealthy."""
         container.set_health(self._env.now, healthy=healthy)
         self._readers.printed(container)
         self._sink.engine_health(container.config, healthy=healthy)
-
-    def _on_healthy(self, container: Container) -> None:
-        if container.running:
-            self._set_health(container, healthy=True)
-            waiting = self._starting(container)
-            if waiting is not None:
-                self._end(waiting, _running(container))
-
-    def _on_unhealthy(self, container: Container) -> None:
-        if not container.running:
-            return
-        self._set_health(container, healthy=False)
         waiting = self._starting(container)
         if waiting is not None:
-            self._end(waiting, Failed(_UNHEALTHY_TEXT))
-        elif self._is_available:
+            self._end(waiting, _running(container) if healthy else Failed(_UNHEALTHY_TEXT))
+        elif not healthy and self._is_available():
             self._sink.engine_event(ContainerUnhealthy(container.id, container.config.task))
 
     def _on_exit(self, ending: tuple[Container, int]) -> None:
@@ -477,7 +490,7 @@ class Engine:
         if waiting is not None:
             waiting.delayed_events.append(occurrence)
             self._end(waiting, _exited(container))
-        elif self._is_available:
+        elif self._is_available():
             self._sink.engine_event(occurrence)
 
     def exit(self, task: str, exit_code: int) -> bool:
@@ -490,7 +503,6 @@ class Engine:
 
     # ── the node's crashes and boots ─────────────────────────────────────────────────────────
 
-    @property
     def _is_available(self) -> bool:
         return self._available_at is not None and self._available_at <= self._env.now
 
@@ -516,17 +528,22 @@ class Engine:
     def boot(self) -> None:
         """Start the engine again. If it has to stop containers first, it answers after that."""
         self._available_at = self._env.now
-        if self._fate != "stop":
+        if self._fate == "stop":
+            for container in self.containers.values():
+                if container.running:
+                    self._stop_at_boot((container, self._terminate(container, RESTORE_GRACE)))
+
+    def _stop_at_boot(self, stopping: tuple[Container, _Termination]) -> None:
+        """Take the next step in stopping a container that has outlived its engine."""
+        container, termination = stopping
+        try:
+            delay = next(termination)
+        except StopIteration as end:
+            self._on_exit((container, end.value))
             return
-        for container in self.containers.values():
-            if not container.running:
-                continue
-            duration = self._draw(container.behaviour.stop, f"{container.config.task}/stop")
-            container.sigterm_at = self._env.now
-            end = self._env.now + min(duration, RESTORE_GRACE)
-            exit_code = 0 if duration <= RESTORE_GRACE else KILLED
-            self._env.call_at(end, self._on_exit, (container, exit_code))
-            self._available_at = max(self._available_at, end + 1)
+        self._env.call_in(delay, self._stop_at_boot, stopping)
+        if self._available_at is not None:
+            self._available_at = max(self._available_at, self._env.now + delay + 1)
 
     def _draw(self, distribution: Distribution, name: str) -> Duration:
         """Draw a duration from a random stream of this name, which no other draw affects."""

@@ -252,17 +252,17 @@ class Shell:
         return self.variables.get(found[4] or found[5], "")
 
 
-def always_fails(shell: Shell, test: Sequence[str]) -> bool:
-    """Return True if the command of a health check is understood and fails."""
+def health_check_passes(shell: Shell, test: Sequence[str]) -> bool | None:
+    """Return True if the command of a health check succeeds; None if it isn't understood."""
     words = ("sh", "-c", *test[1:]) if test and test[0] == "CMD-SHELL" else test[1:]
     process = shell.run(words)
     try:
         while True:
             next(process)
     except StopIteration as end:
-        return bool(end.value)
+        return not end.value
     except UnknownCommand:
-        return False
+        return None
 
 
 def _tokens(text: str) -> deque[str]:

@@ -1,0 +1,167 @@
+"""Health checks: the time at which a container becomes healthy or unhealthy.
+
+    starting ──a probe passes──> healthy
+        └──`retries` probes in a row fail──┴──> unhealthy
+
+Most programs pass every probe from some time on, so the result is calculated and no probe is
+simulated. Probes run one by one only where they ask other services (`needs: unhealthy`).
+
+Invariants:
+    I1. Unhealthy is final, because Swarm stops the container.
+    I2. No probe passes before the program has found what it needs at its start.
+
+Source: moby daemon/health.go (monitor, handleProbeResult).
+Not here: what the engine reports (`engine.py`), and what the agent does then (`agent/task.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+
+from simswarm.swarm.base.engine import HealthCheck
+from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.model.versions import AS_IN_20_10, Rules
+from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.machine.containers import Container
+
+CHECK_INTERVAL: Duration = 30 * SECOND
+CHECK_TIMEOUT: Duration = 30 * SECOND
+START_INTERVAL: Duration = 5 * SECOND
+CHECK_RETRIES = 3
+"""Defaults of a health check. Source: Docker's Dockerfile reference."""
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class HealthMonitor:
+    """The health check of one container that has just started."""
+
+    env: SimEnvironment
+    container: Container
+    rules: Rules
+    ready: Duration | None
+    """The time from the start until the program itself would pass a probe; None: never."""
+    is_engine_up: Callable[[], bool]
+    on_change: Callable[[Container, bool], None]
+    """Called when the container becomes healthy (True) or unhealthy (False)."""
+    _failures: int = 0
+
+    def begin(self) -> None:
+        """Schedule the first probe, or the result if it can be calculated."""
+        if self.container.health_depends_on_others:
+            self._schedule_probe()
+        elif self.container.awaits_needs:
+            delay, _ = first_health_result(self._check, None, self.rules)
+            self.env.call_in(delay, HealthMonitor._on_deadline, self)
+        else:
+            self._schedule_result(self.ready)
+
+    def on_needs_found(self) -> None:
+        """Continue after the program has found what it needs, some time after `begin`."""
+        if self._is_active and not self.container.health_depends_on_others:
+            self._schedule_result(None if self.ready is None else max(self.ready, self._age))
+
+    @property
+    def _check(self) -> HealthCheck:
+        return self.container.config.health or HealthCheck()
+
+    @property
+    def _age(self) -> Duration:
+        return self.env.now - (self.container.started or 0)
+
+    @property
+    def _is_active(self) -> bool:
+        return self.container.running and self.container.unhealthy_at is None
+
+    def _report(self, healthy: bool) -> None:
+        if self._is_active:
+            self.on_change(self.container, healthy)
+
+    # ── a calculated result ──────────────────────────────────────────────────────────────────
+
+    def _schedule_result(self, ready: Duration | None) -> None:
+        age, healthy = first_health_result(self._check, ready, self.rules)
+        if age > self._age:
+            self.env.call_in(age - self._age, self._report, healthy)
+        else:
+            self._report(healthy)
+
+    def _on_deadline(self) -> None:
+        if self.container.awaits_needs:
+            self._report(False)
+
+    # ── probes, one by one ───────────────────────────────────────────────────────────────────
+
+    def _schedule_probe(self) -> None:
+        delay, start_interval = _intervals(self._check, self.rules)
+        remaining = self._check.start_period - self._age
+        if remaining > 0 and not self.container.healthy:
+            delay = start_interval
+            if self.rules.check_ends_start_period:
+                delay = min(delay, remaining)
+        self.env.call_in(delay, HealthMonitor._probe, self)
+
+    def _probe(self) -> None:
+        program = self.container.program
+        if program is None or not self._is_active:
+            return
+        on_result = partial(self._on_probed, self._age)
+        is_ready = self.ready is not None and self.ready <= self._age
+        if is_ready and not self.container.awaits_needs and self.is_engine_up():
+            program.check_health(self._check.timeout or CHECK_TIMEOUT, on_result)
+        else:
+            on_result(False)
+
+    def _on_probed(self, began: Duration, passed: bool) -> None:
+        """Count the result of a probe that began at this age. Only a running engine counts."""
+        was_healthy = self.container.healthy
+        if not self.is_engine_up():
+            pass
+        elif passed:
+            self._failures = 0
+            if not was_healthy:
+                self._report(True)
+        elif was_healthy or began >= self._check.start_period:
+            self._failures += 1
+            if self._failures >= (self._check.retries or CHECK_RETRIES):
+                self._report(False)
+        if self._is_active:
+            self._schedule_probe()
+
+
+def first_health_result(
+    check: HealthCheck | None, ready: Duration | None, rules: Rules = AS_IN_20_10
+) -> tuple[Duration, bool]:
+    """Return the time from the start until a container is healthy (True) or unhealthy (False).
+
+    Checks are one interval apart, the first comes one interval after the start; newer engines have
+    a separate interval for the start period. Failures count only after the start period. `ready` is
+    the time until the program passes the check; None: never. The interval of a check in the image
+    is unknown, so such a check passes as soon as the program is ready.
+    """
+    check = check or HealthCheck()
+    interval, start_interval = _intervals(check, rules)
+    # Time of the first check whose failure counts.
+    counted = max(1, -(-check.start_period // start_interval)) * start_interval
+    if check.start_period and rules.check_ends_start_period:
+        counted = check.start_period
+    unhealthy_at = counted + ((check.retries or CHECK_RETRIES) - 1) * interval
+    if ready is None:
+        return unhealthy_at, False
+    if not check.test and not check.interval:
+        return ready, True
+    if ready <= counted:
+        passed = min(max(1, -(-ready // start_interval)) * start_interval, counted)
+    else:
+        passed = counted - (counted - ready) // interval * interval
+    return min(passed, unhealthy_at), passed <= unhealthy_at
+
+
+def _intervals(check: HealthCheck, rules: Rules) -> tuple[Duration, Duration]:
+    """Return the time between two probes: as a rule, and during the start period."""
+    interval = check.interval or CHECK_INTERVAL
+    if not (check.start_period and rules.start_interval):
+        return interval, interval
+    default = START_INTERVAL if rules.start_is_checked_every_5s else interval
+    return interval, check.start_interval or default
