@@ -16,7 +16,7 @@ from typing import Any
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import write_target
-from simswarm.scenario.model.traffic import OUTSIDE, Flow
+from simswarm.scenario.model.traffic import OUTSIDE, Flow, flow_names
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.model.networks import DEFAULT_MTU
@@ -54,6 +54,7 @@ class FlowState:
     """A flow and its requests so far."""
 
     flow: Flow
+    name: str
     client: Client = field(init=False)
     service: Service | None = None
     """The service of the last request: clients go on when it has been removed."""
@@ -99,7 +100,7 @@ class TrafficRunner:
     ) -> None:
         self._world, self._view, self._entropy = world, view, entropy
         self._resolver = Resolver(view, entropy.fork("traffic"))
-        self.flows = [FlowState(flow) for flow in flows]
+        self.flows = list(map(FlowState, flows, flow_names(flows)))
         self._sent = 0
         """Number of requests of all flows; also the number of the last one."""
         self.traced = 0
@@ -139,12 +140,20 @@ class TrafficRunner:
         if services:
             state.service = services[state.sent % len(services)]
         request = None if state.service is None else self._request(flow, state.service)
+        counts_for = (state.service.spec.name,) if state.service else ()
+        if not services and flow.service is None:
+            counts_for = ()
         if request is None:
+            if state.service is not None:
+                reason = f"its client {flow.source} didn't run"
+                self._view.requests.skip(state.name, counts_for, self._world.t, reason)
             return
         state.sent += 1
         self._sent += 1
-        self._view.requests[request.service].begin(self._world.t)
-        on_outcome = partial(self._on_outcome, state, self._sent, self._world.t, request.service)
+        self._view.requests.begin(state.name, counts_for, self._world.t)
+        on_outcome = partial(
+            self._on_outcome, state, self._sent, self._world.t, request.service, counts_for
+        )
         if not services and flow.service is None:
             on_outcome(Outcome(error="no service matches the selector"))
         elif flow.via not in BY_PORT and not request.networks:
@@ -187,9 +196,17 @@ class TrafficRunner:
     # ── outcomes ─────────────────────────────────────────────────────────────────────────────
 
     def _on_outcome(
-        self, state: FlowState, number: int, sent: Instant, service: str, outcome: Outcome
+        self,
+        state: FlowState,
+        number: int,
+        sent: Instant,
+        service: str,
+        counts_for: tuple[str, ...],
+        outcome: Outcome,
     ) -> None:
-        self._view.requests[service].add(sent, None if outcome.error else outcome.latency)
+        self._view.requests.add(
+            state.name, counts_for, sent, None if outcome.error else outcome.latency
+        )
         if outcome.error:
             self._on_failure(state, service, sent, outcome.error)
         else:
@@ -254,7 +271,7 @@ class TrafficRunner:
 
     def _on_break(self, state: FlowState, broken: Break) -> None:
         state.broken += 1
-        self._view.requests[broken.service].add_break(self._world.t)
+        self._view.requests.add_break(state.name, (broken.service,), self._world.t)
         self._world.observe(
             broken.entry,
             "connection.broken",

@@ -567,7 +567,7 @@ def test_a_window_that_never_opens_or_ends_leaves_it_undecided(stage, expectatio
 @pytest.mark.parametrize(("ends", "verdict"), [(False, "undecided"), (True, "fail")])
 def test_a_window_is_whole_once_its_slowest_request_has_ended(stage, ends, verdict):
     stage.expect(availability={"service": "web", "latency": {"p99": "1s"}, "during": "0s..10s"})
-    log = stage.view.requests["web"]
+    log = stage.view.requests.by_service["web"]
     stage.look()
     log.add(SECOND, 1000)
     log.begin(9 * SECOND)

@@ -462,7 +462,7 @@ class Available(AlwaysChecker):
 
     @property
     def _requests(self) -> RequestLog:
-        return self.view.requests[self.check.service]
+        return self.view.requests.by_service[self.check.service]
 
     @property
     def _latency_limits(self) -> dict[int, Duration]:

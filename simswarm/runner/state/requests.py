@@ -1,10 +1,10 @@
-"""Keeps the requests of `traffic` to one service, for expectations about a window of time."""
+"""Keeps the requests of `traffic`, for expectations about a window of time."""
 
 from __future__ import annotations
 
 from array import array
 from bisect import bisect_left, bisect_right, insort
-from collections import Counter
+from collections import Counter, defaultdict
 from typing import TypeAlias
 
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -14,6 +14,40 @@ Span: TypeAlias = tuple[Instant | None, Instant | None]
 WHOLE_RUN: Span = (None, None)
 SHORTEST_OUTAGE: Duration = SECOND
 """Failures in a row that end sooner are no outage: one bad task among good ones causes them too."""
+
+
+class Requests:
+    """The requests of all flows.
+
+    `flow` is a name from `flow_names`. `services` are those that a request counts for: the one that
+    `to` selected when it was sent, and the proxy of `through`.
+    """
+
+    def __init__(self) -> None:
+        self.by_service: defaultdict[str, RequestLog] = defaultdict(RequestLog)
+
+    def begin(self, flow: str, services: tuple[str, ...], sent: Instant) -> None:
+        """Note that a request was sent; `add` follows when it has ended."""
+        for service in services:
+            self.by_service[service].begin(sent)
+
+    def add(
+        self, flow: str, services: tuple[str, ...], sent: Instant, latency: Duration | None
+    ) -> None:
+        """Add a request that has ended, perhaps after later ones; without latency if it failed."""
+        for service in services:
+            self.by_service[service].add(sent, latency)
+
+    def add_break(self, flow: str, services: tuple[str, ...], now: Instant) -> None:
+        """Add a kept connection that was found broken now."""
+        for service in services:
+            self.by_service[service].add_break(now)
+
+    def skip(self, flow: str, services: tuple[str, ...], now: Instant, reason: str) -> None:
+        """Note a request that was due and wasn't sent or simulated.
+
+        `reason` completes "… were not sent: ", such as "its client api didn't run".
+        """
 
 
 class RequestLog:

@@ -115,8 +115,12 @@ _SERVICE: dict[str, Compute] = {
     "min_per_zone": _min_per_zone,
     "max_per_node": lambda view, service: max(service.per_node.values(), default=0),
     "min_per_node": _min_per_node,
-    "failed_requests": lambda view, service: view.requests[service.name].failed(WHOLE_RUN),
-    "broken_connections": lambda view, service: view.requests[service.name].broken(WHOLE_RUN),
+    "failed_requests": lambda view, service: view.requests.by_service[service.name].failed(
+        WHOLE_RUN
+    ),
+    "broken_connections": lambda view, service: view.requests.by_service[service.name].broken(
+        WHOLE_RUN
+    ),
 }
 
 

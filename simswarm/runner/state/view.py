@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-
 from simswarm.check.monitor import Monitor
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
-from simswarm.runner.state.requests import RequestLog
+from simswarm.runner.state.requests import Requests
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.node.node import Node
@@ -35,8 +33,8 @@ class ClusterView:
         self.local_networks: dict[str, LocalNetworks] = {}
         """The networks that commands have created on single nodes, by node."""
         self.now: Instant = 0
-        self.requests: defaultdict[str, RequestLog] = defaultdict(RequestLog)
-        """The requests of `traffic` by service."""
+        self.requests = Requests()
+        """The requests of `traffic`."""
         self.host_fault = ""
         """In a live run, a disturbance by the machine it runs on, such as a stalled disk, since
         which the swarm has not converged; else empty."""

@@ -1,0 +1,37 @@
+"""Counts the members of services whose `state` is a quorum."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from simswarm.runner.state.view import ClusterView
+from simswarm.swarm.model.constraints import satisfies
+from simswarm.swarm.model.specs import Availability
+
+
+def members(view: ClusterView, services: Iterable[str]) -> int:
+    """Count the members of the quorum that these services form, running or not.
+
+    They are a service's replicas, or for a global service its eligible nodes. A node that is down
+    counts, and so does a drained one that has had a task. A service counts as at least one member,
+    since the others still wait for one that was removed or scaled to 0.
+    """
+    return sum(max(1, _members_of(view, name)) for name in services)
+
+
+def _members_of(view: ClusterView, name: str) -> int:
+    service = view.committed.services_by_name.get(name)
+    if service is None:
+        return 0
+    if not service.has_node_tasks:
+        return service.desired
+    constraints = service.service.spec.task.placement.constraints
+    used = {task.node_id for task in service.tasks.values()}
+    # By name: a node that has joined again after the loss of its disk has two objects.
+    eligible = {
+        facts.node.name
+        for id, facts in view.committed.nodes.items()
+        if (id in used or facts.node.spec.availability == Availability.ACTIVE)
+        and satisfies(constraints, facts.node)
+    }
+    return len(eligible)
