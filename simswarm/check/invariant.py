@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Value
 
 KEPT = 20
@@ -23,7 +23,7 @@ KEPT = 20
 
 
 class Violation(Value, frozen=True):
-    """A violation of an invariant. `at`: nanoseconds since the swarm was up."""
+    """A violation of an invariant. `at`: nanoseconds since t = 0."""
 
     at: Instant
     message: str
@@ -39,6 +39,8 @@ class Invariant:
         """`clock` returns nanoseconds since the swarm was up."""
         self.name = name
         self.clock = clock
+        self._origin: Instant = 0
+        """The time of `clock` at t = 0."""
         self.checked = 0
         self.violations: list[Violation] = []
         self.suppressed = 0
@@ -57,10 +59,15 @@ class Invariant:
         if len(self.violations) >= KEPT:
             self.suppressed += 1
             return
-        violation = Violation(self.clock(), message)
+        violation = Violation(self.clock() - self._origin, message)
         self.violations.append(violation)
         if self.announce is not None:
             self.announce(self, violation)
+
+    def move_origin(self, delay: Duration) -> None:
+        """Date all violations from a later t = 0. The clock, which rules measure by, runs on."""
+        self._origin += delay
+        self.violations = [Violation(one.at - delay, one.message) for one in self.violations]
 
     def on_deadline(self, key: str) -> None:
         """Check whether the change that `Deadlines.expect` waited for is missing and still

@@ -42,15 +42,18 @@ def progress_bar(columns: Callable[[Any], Any], **task: Any) -> Iterator[Callabl
 @contextmanager
 def simulated_time(verb: str = "simulated") -> Iterator[Callable[[int, int], None]]:
     """Show how far a run is. Yields a function of the simulated time and the expected end,
-    which is 0 while the swarm forms."""
+    which is 0 while the swarm forms, and while `begin: converged` waits."""
 
     def columns(rich: Any) -> Any:
         return rich.TextColumn("{task.description}"), rich.BarColumn(), rich.TimeElapsedColumn()
 
     def update(now: int, end: int) -> None:
         seconds = f"{now / 1e9:.1f}".removesuffix(".0")
-        line = f"{verb} {seconds} of {end / 1e9:.0f} s" if end else "forming the swarm"
-        tell(f"  {line}", description=line, completed=now, total=max(end, 1))
+        before = (
+            f"waiting until the swarm has converged: {seconds} s" if now else "forming the swarm"
+        )
+        line = f"{verb} {seconds} of {end / 1e9:.0f} s" if end else before
+        tell(f"  {line}", description=line, completed=now if end else 0, total=max(end, 1))
 
     with progress_bar(columns, total=1) as tell:
         yield update

@@ -103,10 +103,7 @@ def _show_state(scenario: Any, to: int) -> None:
     if scenario.hunt is not None:
         raise InvalidUsage("--to shows tasks, which a hunt doesn't have: use simswarm view")
     with bug_of(scenario):
-        runner = ScenarioRunner(scenario, until=to, planted=scenario.x_mutant)
-        runner.form()
-        runner.play()
-    runner.simulation.view.now = runner.end
+        runner = ScenarioRunner.replayed(scenario, to, scenario.x_mutant)
     found: dict[str, Any] = {"t": runner.end / 1e9, "digest": runner.world.digest}
     found |= state_json(runner.simulation.view)
     if state.format != "text":

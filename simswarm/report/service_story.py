@@ -116,6 +116,10 @@ class ServiceTelling:
         for service in self._services.values():
             service.told_wanted = service.wanted
             service.settled = service.running == service.wanted
+            service.failures = service.runs = 0
+            service.burst_at = service.given_up = None
+            service.reasons.clear()
+            service.waits.clear()
         self._open.clear()
         self._changed.clear()
 

@@ -101,6 +101,7 @@ class Story:
         self._tellers: dict[str, Callable[[TraceRecord], None]] = {
             "event": self._on_event,
             "swarm.up": self._on_up,
+            "swarm.converged": self._on_converged,
             "raft.role": self._on_role,
             "process.crash": self._on_crash,
             "process.restart": self._on_restart,
@@ -243,6 +244,17 @@ class Story:
             return
         self._managers[self._leader] = None
         self._say(record.t, f"swarm is up, leader {self._leader}, term {record.get('term')}")
+
+    def _on_converged(self, record: TraceRecord) -> None:
+        """Replace the story of the first deploy by its result. Violated invariants stay."""
+        self._services.swarm_is_up()
+        self._told.clear()
+        self.lines[:] = [line for line in self.lines if line.alarm and not line.without_outcome]
+        running = [one.split("=") for one in record.get("tasks")]
+        parts = [f"{name} runs {plural(int(count), 'task')}" for name, count in running]
+        parts += [f"{name} is done" for name in record.get("jobs")]
+        what = ", ".join(parts) or "no service runs"
+        self._say(record.t, f"swarm has converged, leader {record.get('leader')}: {what}")
 
     def _on_event(self, record: TraceRecord) -> None:
         text, id = str(record.get("text", "")), record.get("id") or ""

@@ -111,7 +111,7 @@ class Clients:
         conversation = request.make()
         target = self.some_manager() if request.host is None else request.host
         was_down = target in self._view.truth.down
-        attempt = _Attempt(request, number, conversation, target, self._world.t, was_down)
+        attempt = _Attempt(request, number, conversation, target, self._world.now, was_down)
         if target in self._view.nodes:
             self._continue(attempt, conversation.start())
         else:
@@ -148,7 +148,7 @@ class Clients:
             target=attempt.target,
             result=without_secrets(done.output),
             error=without_secrets(done.error) or None,
-            duration=(self._world.t - attempt.started_at) / 1e9,
+            duration=(self._world.now - attempt.started_at) / 1e9,
         )
         request.undecided |= is_undecided(done.error)
         if (

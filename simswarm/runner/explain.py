@@ -54,14 +54,14 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     Raises:
         ScenarioError: there is no such task then.
     """
-    runner = _replay_until(scenario, at)
+    runner = ScenarioRunner.replayed(scenario, at)
     changes = _state_changes(runner.world.trace, name, at)
     last = changes[-1]
     placed = next((one for one in changes if one.get("to") == "assigned"), None)
     decided = at if placed is None else placed.t - 1
     decision = None
     if placed is not None or last.get("to") == "pending":
-        at_decision = runner if placed is None else _replay_until(scenario, decided)
+        at_decision = runner if placed is None else ScenarioRunner.replayed(scenario, decided)
         decision = _decide(at_decision, str(last.get("task")))
     entered = next(one for one in changes if one.get("to") == last.get("to"))
     records = [one for one in runner.world.trace if one.get("task") == last.get("task")]
@@ -93,12 +93,6 @@ def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[st
     while traffic.traced and runner.end < end:
         runner.advance(runner.end + SECOND)
     return [json.loads(record.line()) for record in runner.world.trace]
-
-
-def _replay_until(scenario: Scenario, at: Instant) -> ScenarioRunner:
-    runner = ScenarioRunner(scenario, until=at)
-    runner.run()
-    return runner
 
 
 def _state_changes(trace: Sequence[TraceRecord], name: str, at: Instant) -> list[TraceRecord]:

@@ -2,6 +2,9 @@
 
     formation ──> t = 0: the stacks are deployed, the timeline begins ──> … ──> the end ──> verdict
 
+With `begin: converged`, t = 0 is moved to the time at which the stacks are ready. If they never are,
+it stays where it was, no event fires, and the run fails.
+
 A run ends at `until` if that is given. Otherwise it covers all events and expectations, and then
 continues until the swarm has converged, for 60 s at most.
 
@@ -17,12 +20,14 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import Self
 
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
 from simswarm.docker.client import Done
 from simswarm.docker.client.deploy import deploy
 from simswarm.report.left_data import left_data
+from simswarm.report.story import span
 from simswarm.runner.bootstrap import SwarmBootstrap, build_world
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.expectations.checker import ExpectationResult
@@ -45,6 +50,7 @@ from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
+from simswarm.runner.waiting import POLL_INTERVAL, is_ready, time_limit, unready_reason
 from simswarm.scenario.loading.lint import unused_images
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
@@ -70,7 +76,7 @@ NOT_FOUND = ("not found", "could not be found")
 """Errors of a deploy that lacks an external network, secret or config."""
 
 Progress = Callable[[Instant, Instant], None]
-"""Called with the simulated time so far and the expected end."""
+"""Called with the simulated time so far and the expected end; that is 0 before t = 0."""
 
 
 def require_swarm(scenario: Scenario, planted: str | None = None) -> None:
@@ -148,6 +154,8 @@ class ScenarioRunner:
         self._next_view: Instant | None = 0 if views else None
         self._view_period = VIEW_PERIOD
         self._refused = ""
+        self.begin_failure = ""
+        """With `begin: converged`, the reason why the scenario never began; else empty."""
         self._begun = time.perf_counter()
 
     def form(self, progress: Progress | None = None) -> None:
@@ -155,7 +163,17 @@ class ScenarioRunner:
 
         Raises:
             FormationFailed: it does not come up.
+            ScenarioError: with `begin: converged`, the swarm refused the scenario's own stack.
         """
+        self._deploy(progress)
+        if self.scenario.begin is not None:
+            self._wait_until_ready(progress)
+        if not self.begin_failure:
+            self.simulation.begin()
+        self._save_summary()
+
+    def _deploy(self, progress: Progress | None) -> None:
+        """Form the swarm, set t = 0, and start the deploys."""
         scenario, world = self.scenario, self.world
         self._share_objects_if_large()
         # a small swarm is up at once, so that even the earliest Ctrl-C leaves a run to keep
@@ -180,8 +198,41 @@ class ScenarioRunner:
         first = self._stack_requests()
         if first is not None:
             self.simulation.clients.ask(first)
-        self.simulation.begin()
-        self._save_summary()
+        self.simulation.on_swarm_up()
+
+    def _wait_until_ready(self, progress: Progress | None) -> None:
+        """Run until the stacks are ready and move t = 0 there, or set `begin_failure`."""
+        world, simulation = self.world, self.simulation
+        limit = time_limit(world, self.scenario.services)
+        while not self._is_ready():
+            if world.t >= limit:
+                self.end = world.t
+                self.begin_failure = f"not converged after {span(limit)}: {self._unready_reason()}"
+                return
+            if progress is not None:
+                progress(world.t, 0)
+            self._run_before(world.t + POLL_INTERVAL)
+        simulation.move_origin(world.t)
+        services = sorted(simulation.view.committed.services_by_name.items())
+        tasks = tuple(f"{name}={facts.running}" for name, facts in services if not facts.is_job)
+        jobs = tuple(name for name, facts in services if facts.is_job)
+        truth = simulation.view.truth
+        world.observe("", "swarm.converged", leader=truth.leader, tasks=tasks, jobs=jobs)
+
+    def _is_ready(self) -> bool:
+        view = self.simulation.view
+        if self.simulation.clients.open or view.action_results.not_deployed or not is_ready(view):
+            return False
+        return not self.simulation.unknown_routes()
+
+    def _unready_reason(self) -> str:
+        view = self.simulation.view
+        refused = [
+            f"{deployment.words} was not deployed: {error}"
+            for deployment, error in view.action_results.not_deployed.items()
+        ]
+        reason = "; ".join(refused) or unready_reason(self.world, view)
+        return reason or self.simulation.unknown_routes() or "the deploy hasn't ended"
 
     def _stack_requests(self) -> ClientRequest | None:
         """Request one deploy for each stack: return the first, which the others follow."""
@@ -220,13 +271,33 @@ class ScenarioRunner:
         Raises:
             ScenarioError: the swarm refused the scenario's own stack.
         """
-        self._share_objects_if_large()
-        self.world.run(self.world.origin + to + 1)
+        self._run_before(to + 1)
         self.end = to
-        if self._refused:
-            raise ScenarioError(f"the stack was refused: {self._refused}")
         if self._next_view is not None and to >= self._next_view:
             self._save_summary()
+
+    def _run_before(self, time: Instant) -> None:
+        self._share_objects_if_large()
+        self.world.run(self.world.origin + time)
+        if self._refused:
+            raise ScenarioError(f"the stack was refused: {self._refused}")
+
+    @classmethod
+    def replayed(cls, scenario: Scenario, to: Instant, planted: str | None = None) -> Self:
+        """Return a runner that has run a scenario up to and including a time, which may lie within
+        the wait for `begin: converged`."""
+        runner = cls(scenario, until=to, planted=planted)
+        runner.form()
+        if runner.end <= to:
+            runner.play()
+        else:
+            origin = runner.world.origin
+            runner = cls(scenario, planted=planted)
+            runner._deploy(None)
+            runner.simulation.move_origin(origin - runner.world.origin)
+            runner.advance(to)
+        runner.simulation.view.now = runner.end
+        return runner
 
     def play(self, progress: Progress | None = None) -> None:
         """Run to the end."""
@@ -250,7 +321,7 @@ class ScenarioRunner:
 
     def run(self, progress: Progress | None = None) -> Run:
         """Form the swarm, run to the end, and return the result."""
-        self.form()
+        self.form(progress)
         self.play(progress)
         return self.finish()
 
@@ -284,6 +355,8 @@ class ScenarioRunner:
     def _is_over(self, known_end: Instant) -> bool:
         """True if the run should end now. Without `until` it ends only after a whole slice, so that
         the end doesn't depend on earlier calls of `advance`."""
+        if self.begin_failure:
+            return True
         if self.until is not None:
             return self.end >= self.until
         if self.end < known_end or self.end % SLICE:
@@ -304,12 +377,14 @@ class ScenarioRunner:
     def finish(self) -> Run:
         """Decide the remaining expectations, and return the finished run."""
         self.simulation.view.now = self.end
-        self.expectations = self.simulation.expectations.finish(self.end)
+        if self.begin_failure:
+            abandoned = self.simulation.expectations.abandon("the scenario never began")
+            self.expectations = [self._failure("begin", self.begin_failure), *abandoned]
+        else:
+            self.expectations = self.simulation.expectations.finish(self.end)
         refused = "; ".join(self._refused_stacks())
         if refused and all(result.verdict != "fail" for result in self.expectations):
-            self.expectations.append(
-                ExpectationResult("deployed", "deployed", "fail", self.end, None, None, refused, 0)
-            )
+            self.expectations.append(self._failure("deployed", refused))
         self._save_summary()
         return Run(
             self.scenario,
@@ -323,6 +398,10 @@ class ScenarioRunner:
             self.views,
             self.simulation.actions.resolved,
         )
+
+    def _failure(self, kind: str, message: str) -> ExpectationResult:
+        """Return the failure of something that a scenario expects without saying so."""
+        return ExpectationResult(kind, kind, "fail", self.end, None, None, message, 0)
 
     # ── the result ───────────────────────────────────────────────────────────────────────────
 

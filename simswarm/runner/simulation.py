@@ -27,6 +27,7 @@ from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.checks import build_checkers
 from simswarm.runner.expectations.converged import StableSpan
 from simswarm.runner.expectations.monitor import ExpectationMonitor
+from simswarm.runner.state.readiness import stale_tables
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import snapshot
 from simswarm.runner.state.view import ClusterView
@@ -56,12 +57,14 @@ class Simulation:
         self._world = world
         self.inferred = infer(scenario)
         """The scenario's applications and flows, completed by inference."""
-        self._origin: Instant | None = None
+        self._up_at: Instant | None = None
+        """The world's time at which the swarm was up."""
+        self._has_begun = False
         self._is_scheduled = False
         self._uses_time = uses_time(scenario)
         self._next_wakeup: Instant | None = None
         self._injections = 0
-        self.monitor = Monitor(self._clock, self._on_violation)
+        self.monitor = Monitor(self._uptime, self._on_violation)
         view = self.view = ClusterView(world, scenario.cluster.manager_names, self.monitor)
         self.monitor.stream.on_first(self.on_committed)
         self.monitor.on_new_swarm = self._forget_swarm
@@ -85,15 +88,25 @@ class Simulation:
         self.on_crash = self.monitor.on_crash
         world.observers.append(self)
         if scenario.cluster.gossip:
-            gossip = GossipMonitor(self._clock, self._world_time, self._on_violation)
+            gossip = GossipMonitor(self._uptime, self._world_time, self._on_violation)
             self.monitor.gossip = gossip.invariants
             world.observers.append(gossip)
 
-    def begin(self) -> None:
-        """Start the timeline, when the swarm is up and t = 0 has been marked."""
-        self._origin = self._world.origin
+    def on_swarm_up(self) -> None:
+        """Start the clocks, when the swarm is up and t = 0 has been marked."""
+        self._up_at = self._world.origin
         leader = self.view.truth.leader
         self._world.observe("", "swarm.up", leader=leader, term=self.view.truth.term)
+
+    def move_origin(self, delay: Duration) -> None:
+        """Move t = 0 to a later time, before `begin`. What has happened gets negative times."""
+        view = self.view
+        for part in (self._world, view.committed, view.truth, *self.monitor.invariants):
+            part.move_origin(delay)
+
+    def begin(self) -> None:
+        """Start the traffic, the timeline and the expectations, at t = 0."""
+        self._has_begun = True
         self.traffic.begin()
         self.timeline.begin(snapshot(self.view))
         self._schedule_evaluation()
@@ -110,12 +123,20 @@ class Simulation:
         self._next_wakeup = None
         self._schedule_wakeup()
 
+    def unknown_routes(self) -> str:
+        """Describe what a node, proxy or load balancer doesn't know yet; empty if nothing."""
+        return stale_tables(self.view) or self.traffic.unsettled_reason()
+
     def _world_time(self) -> Instant:
         return self._world.now
 
+    def _uptime(self) -> Instant:
+        """Nanoseconds since the swarm was up; 0 before. It never goes back, even if t = 0 moves."""
+        return 0 if self._up_at is None else self._world.env.now - self._up_at
+
     def _clock(self) -> Instant:
-        """Nanoseconds since the swarm was up; 0 before."""
-        return 0 if self._origin is None else self._world.env.now - self._origin
+        """Nanoseconds since t = 0; 0 before the swarm is up."""
+        return 0 if self._up_at is None else self._world.t
 
     # ── callbacks of the world ───────────────────────────────────────────────────────────────
 
@@ -153,7 +174,7 @@ class Simulation:
     def _schedule_evaluation(self) -> None:
         """Schedule an evaluation of the expectations at this instant, after all other events that
         are due now."""
-        if not self._is_scheduled and self._origin is not None:
+        if not self._is_scheduled and self._has_begun:
             self._is_scheduled = True
             self._world.env.call_in(0, self._on_scheduled, None)
 
@@ -181,8 +202,9 @@ class Simulation:
         at = max(now, min(known))
         if self._next_wakeup is None or at < self._next_wakeup:
             self._next_wakeup = at
-            assert self._origin is not None
-            self._world.env.call_at(self._origin + at, self._on_wakeup, (at, self._injections))
+            self._world.env.call_at(
+                self._world.origin + at, self._on_wakeup, (at, self._injections)
+            )
 
     def _on_wakeup(self, wakeup: tuple[Instant, int]) -> None:
         if wakeup != (self._next_wakeup, self._injections):

@@ -66,6 +66,13 @@ class ExpectationMonitor:
             self._report(checker)
         return [checker.outcome() for checker in self.checkers]
 
+    def abandon(self, why: str) -> list[ExpectationResult]:
+        """Leave all expectations undecided, because the scenario never began."""
+        for checker in self.checkers:
+            checker.overrule("undecided", why)
+            self._report(checker)
+        return [checker.outcome() for checker in self.checkers]
+
     def _report(self, checker: ExpectationChecker) -> None:
         if checker.verdict is not None and not checker.reported:
             checker.reported = True

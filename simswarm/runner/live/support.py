@@ -143,6 +143,9 @@ def _prints_secrets(action: actions.Docker) -> bool:
 
 def _settings(scenario: Scenario) -> Iterator[_Finding]:
     cluster = scenario.cluster
+    if scenario.begin is not None:
+        message = "a live run can't tell when every task listens and every node knows it"
+        yield "E402", ("begin",), message, "leave out begin, and let events and windows start later"
     if cluster.network not in (Network(profile="lan"), Network(profile="perfect")):
         message = "a live swarm's network is this machine's loopback"
         yield "E402", ("cluster", "network"), message, "use a link event"

@@ -20,10 +20,15 @@ _ENDED = {
 
 def shortage_notes(view: ClusterView, trace: Iterable[TraceRecord]) -> list[str]:
     """Return a note for each service that is short of tasks at the end of a run."""
+    return [f"{words} at the end: {reason}" for words, reason in shortages(view, trace).values()]
+
+
+def shortages(view: ClusterView, trace: Iterable[TraceRecord]) -> dict[str, tuple[str, str]]:
+    """Return by name of each service that is short of tasks: how many it has, and the reason."""
     services = sorted(view.committed.services_by_name.items())
     short = [(service, words) for _, service in services if (words := _shortage(view, service))]
     causes = _causes_on_nodes(trace) if short else {}
-    return [f"{words} at the end: {_reason(view, service, causes)}" for service, words in short]
+    return {service.name: (words, _reason(view, service, causes)) for service, words in short}
 
 
 def _shortage(view: ClusterView, service: ServiceFacts) -> str:

@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import label, replace
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.objects import (
@@ -234,6 +234,13 @@ class CommittedState:
                     del self.networks[item.id]
             elif type(item) is Cluster:
                 self.cluster = item
+
+    def move_origin(self, delay: Duration) -> None:
+        """Count the times of tasks from a later t = 0."""
+        for times in self.times.values():
+            times.created -= delay
+            times.started = None if times.started is None else times.started - delay
+            times.ended = None if times.ended is None else times.ended - delay
 
     def _on_service(self, service: Service, *, deleted: bool) -> None:
         facts = self.services.get(service.id)

@@ -18,7 +18,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 
 
@@ -122,6 +122,10 @@ class GroundTruth:
     def changes_since_up(self) -> int:
         """The number of elections won after the swarm has formed (t = 0)."""
         return sum(change.at > 0 for change in self.leader_changes)
+
+    def move_origin(self, delay: Duration) -> None:
+        """Count the times so far from a later t = 0."""
+        self.leader_changes = [one._replace(at=one.at - delay) for one in self.leader_changes]
 
     def leader_since(self, instant: Instant) -> LeaderChange | None:
         """Return the first election won at or after this time."""

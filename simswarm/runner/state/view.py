@@ -64,6 +64,10 @@ class ClusterView:
         node = None if host is None else host.node
         return node.lifecycle.networks if isinstance(node, Node) else None
 
+    def is_server(self, image: str) -> bool:
+        """True if the containers of a simulated image ever accept connections."""
+        return self._world.images.of(image).listen is not None
+
     def can_talk(self, a: str, b: str) -> bool:
         """True if no partition separates two nodes."""
         return not self._world.is_cut(a, b) and not self._world.is_cut(b, a)

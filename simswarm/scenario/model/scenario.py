@@ -109,6 +109,9 @@ class Scenario(Located):
     look_for: AnyText = ""
     """The answer, and where the run shows it; printed after the verdict."""
     seed: Annotated[Integer, Field(ge=0)] = 1
+    begin: Literal["converged"] | None = None
+    """`converged`: time 0 is when every task listens and every node knows it; default: when the
+    stacks are deployed."""
     until: Span | None = None
     """The end of the run; default: the last event and window, then converged or 60 s more."""
     stack: StacksField = ()

@@ -70,6 +70,10 @@ class BaseWorld(Generic[AnyMachine]):
         """Set the current time as t = 0, because the swarm is up."""
         self._recorder.mark_origin()
 
+    def move_origin(self, delay: Duration) -> None:
+        """Move t = 0 to a later time. Observers must correct the times that they have kept."""
+        self._recorder.move_origin(delay)
+
     @property
     def trace(self) -> Sequence[TraceRecord]:
         """The records so far; empty before t = 0 is marked."""

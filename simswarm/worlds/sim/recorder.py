@@ -1,7 +1,8 @@
 """The trace of a simulation: records of observations and faults, with times relative to t = 0.
 
 Records from before the origin (t = 0, when the scenario starts) are buffered until `mark_origin` is
-called, and then get negative times; later records are stamped and passed on at once.
+called, and then get negative times; later records are stamped and passed on at once. `move_origin`
+dates them anew, for a scenario that starts only when its stacks have converged.
 
 Invariants:
     I1. Records of the kinds in `FULL_ONLY` are kept only at level `full`. They aren't part of the
@@ -18,8 +19,10 @@ from collections.abc import Iterable, Sequence
 from hashlib import sha256
 from typing import Literal, NamedTuple, Protocol
 
+from msgspec.structs import replace
+
 from simswarm.swarm.base.effects import Field
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import DuplicateFilter, TraceRecord, record_of
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.trace_store import TraceStore
@@ -86,6 +89,14 @@ class Recorder:
         buffered, self._buffer = self._buffer, []
         for at, node, kind, fields in buffered:
             self._keep(record_of(at - self.origin, node, kind, fields))
+
+    def move_origin(self, delay: Duration) -> None:
+        """Move t = 0 to a later time, and date the records so far accordingly. Sinks aren't told."""
+        assert self.origin is not None, "t = 0 has not been marked yet"
+        self.origin += delay
+        earlier, self.records = self.records, TraceStore()
+        for record in earlier:
+            self.records.append(replace(record, t=record.t - delay))
 
     def _keep(self, record: TraceRecord) -> None:
         self.records.append(record)

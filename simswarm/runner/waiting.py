@@ -1,0 +1,65 @@
+"""Limits the time for which `begin: converged` and `patch` wait, and says what is missing then."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from simswarm.runner.results.shortages import shortages
+from simswarm.runner.state.readiness import unready_services
+from simswarm.runner.state.view import ClusterView
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
+from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec
+from simswarm.worlds.sim.distributions import Fixed, Quantiles, Uniform
+from simswarm.worlds.sim.world import World
+
+POLL_INTERVAL: Duration = 100 * MILLISECOND
+PATIENCE: Duration = 5 * 60 * SECOND
+"""The time allowed beyond that which images and services are known to need. It covers elections,
+gossip, and tasks that fail until another service is up."""
+
+
+def time_limit(world: World, services: Iterable[ServiceSpec]) -> Duration:
+    """Return the time by which services must be ready, even if each has to wait for all others."""
+    return PATIENCE + sum(_time_to_start(world, service) for service in services)
+
+
+def _time_to_start(world: World, service: ServiceSpec) -> Duration:
+    """Return the time that a service is known to need until it is ready, after one restart."""
+    task, mode = service.task, service.mode
+    image = world.images.of(task.container.image)
+    steps = image.pull, image.create, image.start
+    total = sum(map(_longest, steps)) + max(_longest(image.listen), _longest(image.healthy))
+    if task.container.health is not None:
+        total += task.container.health.interval
+    if task.restart is not None:
+        total += task.restart.delay or 0
+    if image.exit is not None and isinstance(mode, ReplicatedJob | GlobalJob):
+        total += _longest(image.exit.after)
+    if isinstance(mode, ReplicatedJob):
+        total *= -(-mode.total_completions // max(1, mode.max_concurrent))
+    return total
+
+
+def _longest(time: object) -> Duration:
+    """Return the upper end of a distribution; 0 for a step that fails or never happens."""
+    match time:
+        case Fixed(longest) | Uniform(high=longest) | Quantiles(p99=longest):
+            return longest
+    return 0
+
+
+def is_ready(view: ClusterView) -> bool:
+    """True if there is a leader, the nodes are ready, and all tasks run and listen."""
+    return view.is_cluster_ready() and not unready_services(view)
+
+
+def unready_reason(world: World, view: ClusterView) -> str:
+    """Say why `is_ready` is false, with the reason of a task for each service; else empty."""
+    short = shortages(view, world.trace)
+    parts = [
+        ": ".join(short[name]) if name in short else words
+        for name, words in unready_services(view).items()
+    ]
+    if not parts and not view.is_cluster_ready():
+        return "a node is not ready" if view.has_working_leader() else "there is no leader"
+    return "; ".join(parts)
