@@ -39,8 +39,8 @@ class Inferred(NamedTuple):
     """A scenario's applications and flows, completed by inference."""
 
     applications: Mapping[str, Application]
-    """By service: as written, with `calls`, `resolve` and `state` added where inferred. The
-    members of a quorum are names of services, even if they were written as aliases."""
+    """By service: as written, with `calls`, `resolve` and `state` added where inferred. Each
+    member of a `Quorum` has it as its state, with the names of services in place of aliases."""
     flows: tuple[Flow, ...]
     """Those of `traffic` in order, with `through` and `via` set where inferred. `through` is the
     name of a service, even if it was written as an alias."""
@@ -102,15 +102,14 @@ def path_between(graph: Mapping[str, Sequence[str]], start: str, end: str) -> li
 class _Inference:
     def __init__(self, scenario: Scenario) -> None:
         self._scenario, self._services = scenario, Services(scenario)
-        self._applications = {
-            name: self._with_members(one) for name, one in scenario.applications.items()
-        }
+        self._applications = dict(scenario.applications)
         self._guesses: list[Guess] = []
         self._flows: list[Flow] = []
         self._behind: dict[str, list[KnownService]] = {}
         """By proxy of any flow: the services that it passes requests to."""
 
     def run(self) -> Inferred:
+        self._join_quorums()
         for index, flow in enumerate(self._scenario.traffic):
             self._flows.append(self._completed(flow, f"traffic.{index}"))
         if self._scenario.traffic or self._scenario.applications:
@@ -124,10 +123,12 @@ class _Inference:
     def _application(self, service: KnownService) -> Application:
         return self._applications.get(service.name) or Application()
 
+    def _change(self, service: KnownService, key: str, value: object) -> None:
+        changed = self._application(service).model_copy(update={key: value})
+        self._applications[service.name] = changed
+
     def _set(self, service: KnownService, key: str, value: object, text: str, reason: str) -> None:
-        self._applications[service.name] = self._application(service).model_copy(
-            update={key: value}
-        )
+        self._change(service, key, value)
         self._guesses.append(Guess(f"applications.{service.name}.{key}", text, reason))
 
     # ── the way in ───────────────────────────────────────────────────────────────────────────
@@ -309,10 +310,8 @@ class _Inference:
         names the other."""
         if one is other:
             return True
-        for name, application in self._applications.items():
-            if isinstance(state := application.state, Quorum):
-                if {one.name, other.name} <= {name, *state.quorum}:
-                    return True
+        if isinstance(state := self._application(one).state, Quorum) and other.name in state.quorum:
+            return True
         return re.sub("[0-9]+", "", one.name) == re.sub("[0-9]+", "", other.name) and any(
             one in self._services.named(mention.host)
             for mention in named_hosts(other.spec, self._services)
@@ -320,14 +319,16 @@ class _Inference:
 
     # ── state ────────────────────────────────────────────────────────────────────────────────
 
-    def _with_members(self, application: Application) -> Application:
-        if not isinstance(application.state, Quorum):
-            return application
-        meant = [
-            one.name for name in application.state.quorum for one in self._services.meant(name)
-        ]
-        state = application.state.model_copy(update={"quorum": tuple(dict.fromkeys(meant))})
-        return application.model_copy(update={"state": state})
+    def _join_quorums(self) -> None:
+        """Give all members of a quorum of several services the same `state`."""
+        for name, written in self._scenario.applications.items():
+            if isinstance(written.state, Quorum):
+                names = (*written.state.quorum, name)
+                members = {one.name: one for name in names for one in self._services.meant(name)}
+                state = written.state.model_copy(update={"quorum": tuple(members)})
+                for member in members.values():
+                    if self._application(member).state not in ("none", "volume"):
+                        self._change(member, "state", state)
 
     def _add_state(self, service: KnownService) -> None:
         volumes = [

@@ -58,6 +58,10 @@ class KnownService:
         """True if its tasks run to completion."""
         return isinstance(self.spec.mode, ReplicatedJob | GlobalJob)
 
+    def has_name(self, name: str, network: str) -> bool:
+        """Return True if a name, which may be `tasks.NAME`, means this service on a network."""
+        return _plain(name) in self.names.get(network, ())
+
     def shares_network(self, other: KnownService) -> bool:
         """Return True if both are on one network at some time."""
         return not self.names.keys().isdisjoint(other.names)
@@ -92,11 +96,10 @@ class Services:
 
     def resolved(self, name: str, caller: KnownService) -> list[KnownService]:
         """Return the services that a name can resolve to in the containers of `caller`."""
-        plain = _plain(name)
         return [
             service
             for service in self.named(name)
-            if any(plain in service.names.get(network, ()) for network in caller.names)
+            if any(service.has_name(name, network) for network in caller.names)
         ]
 
     def _add_event(self, action: object, number: int) -> None:

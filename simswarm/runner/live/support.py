@@ -28,6 +28,7 @@ from simswarm.docker.client.spec_changes import ServiceChange, changed_service
 from simswarm.docker.errors import Refusal
 from simswarm.problems import Problem, sorted_problems
 from simswarm.runner.simulation import asks_about_gossip
+from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario, actions
@@ -81,6 +82,7 @@ def check_live(
     """
     found = [*_actions(reading.scenario), *_settings(reading.scenario)]
     found += _left_out(reading.scenario)
+    found += _applications(reading.scenario)
     if not allow_privileges:
         found += _privileges(reading.scenario)
     found += _traffic(reading.scenario, has_engine=has_image is not None)
@@ -95,6 +97,7 @@ def check_live(
 def live_differences(scenario: Scenario) -> list[str]:
     """Return the warnings of `check_live` as texts, for a run's result."""
     found = [*_actions(scenario), *_settings(scenario), *_left_out(scenario)]
+    found += _applications(scenario)
     return list(dict.fromkeys(message for code, _, message, _ in found if code.startswith("W")))
 
 
@@ -182,6 +185,31 @@ def _traffic(scenario: Scenario, *, has_engine: bool) -> Iterator[_Finding]:
         if flow.via not in BY_PORT and flow.source in names_of(scenario).nodes:
             message = "a live client on a node can't be attached to a network"
             yield "E402", ("traffic", index, "from"), message, "name a service, or leave it out"
+
+
+def _applications(scenario: Scenario) -> Iterator[_Finding]:
+    """Refuse the written models of applications, proxies and load balancers, and report those that
+    only a simulation would assume."""
+    inferred = infer(scenario)
+    if scenario.applications:
+        message = "'applications' can't be used live: real containers decide what they call"
+        yield "E402", ("applications",), message, "leave it out, or simulate the scenario"
+    elif callers := [name for name, one in inferred.applications.items() if one.calls]:
+        message = f"the calls of {', '.join(callers)} aren't modelled live: real containers decide"
+        yield "W401", ("traffic",), message, ""
+    for index, flow in enumerate(inferred.flows):
+        path: Path = ("traffic", index)
+        if flow.through is not None:
+            message = f"a live flow can't go through the proxy '{flow.through}'"
+            hint = f"send it to the proxy itself: to: {flow.through}"
+            key = "to" if scenario.traffic[index].through is None else "through"
+            yield "E402", (*path, key), message, hint
+        if flow.balancer not in (None, "perfect"):
+            message = "a live flow has no load balancer: its client avoids dead nodes at once"
+            yield "E402", (*path, "balancer"), message, "balancer: perfect"
+        elif flow.balancer is None and flow.is_from_outside:
+            message = "live clients avoid dead nodes at once, as with balancer: perfect"
+            yield "W401", path, message, "a simulated load balancer needs time to notice"
 
 
 def _missing_images(scenario: Scenario, has_image: Callable[[str], bool]) -> Iterator[_Finding]:

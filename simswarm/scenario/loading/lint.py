@@ -23,7 +23,8 @@ from simswarm.docker.client.objects import RemoveCommand
 from simswarm.docker.compose.stacks import declared_secrets_and_configs, scoped, used_networks
 from simswarm.problems import Problem, did_you_mean
 from simswarm.scenario.grammar import targets
-from simswarm.scenario.loading.networks import network_lints
+from simswarm.scenario.loading.applications import application_lints
+from simswarm.scenario.loading.networks import network_lints, unknown_service
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.loading.stack_files import ReadStack
@@ -64,6 +65,7 @@ def lint(reading: Reading) -> Iterator[Problem]:
     yield from _unknown_names(reading)
     yield from _unused_images(reading)
     yield from network_lints(reading, names_of(scenario).nodes)
+    yield from application_lints(reading)
     nodes = _nodes(scenario)
     for stack in reading.stacks:
         yield from service_lints(stack)
@@ -130,8 +132,9 @@ def _unknown_names(reading: Reading) -> Iterator[Problem]:
     known["node or service"] = (*names.services, *names.nodes)
     used: list[tuple[Path, Iterable[Named]]] = [
         (("cluster", "nodes"), [("node", name) for name in scenario.cluster.nodes]),
-        *((("traffic", index, "to"), [("service", one.service)] if one.service else [])
-          for index, one in enumerate(scenario.traffic)),
+        *((("traffic", index, "to"), [("service", name)])
+          for index, one in enumerate(scenario.traffic)
+          if (name := unknown_service(scenario, one))),
         *((("traffic", index, "from"), [("node or service", one.source)])
           for index, one in enumerate(scenario.traffic) if one.source != OUTSIDE),
         *((("traffic", index, "entry"), _names_in(one.entry or ()))

@@ -247,7 +247,7 @@ class _Loader:
             self._report("E004", "a scenario is keys and values", (), "begin with: simswarm: 1")
             return None, self._problems
         if _is_stack(data):
-            hint = "name it in a scenario: stack: FILE"
+            hint = f"write a scenario for it: simswarm init {self._document.file}"
             self._report("E004", "this is a stack file, not a scenario", (), hint)
         elif "simswarm" not in data:
             self._report("E004", "the version of the format is missing", (), "add: simswarm: 1")

@@ -8,12 +8,15 @@ from itertools import product
 from simswarm.problems import Problem, did_you_mean
 from simswarm.scenario.grammar.forms import shorten
 from simswarm.scenario.grammar.targets import is_name, write_target
+from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.reading import Reading
-from simswarm.scenario.model import Flow, actions
+from simswarm.scenario.model import Flow, Scenario, actions
 from simswarm.scenario.model.topology import Topology
 from simswarm.scenario.model.traffic import OUTSIDE
+from simswarm.scenario.services import Services
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
+from simswarm.worlds.sim.traffic.requests import BY_PORT
 from simswarm.yamltext import Path
 
 TOPOLOGY: Path = ("cluster", "topology")
@@ -113,19 +116,38 @@ def _single_points_of_failure(reading: Reading, nodes: Sequence[str]) -> Iterato
         yield reading.document.problem("W218", message, path, hint, key=True)
 
 
+def unknown_service(scenario: Scenario, flow: Flow) -> str:
+    """Return a flow's `to` if it names no service. If a container resolves the name, it may be an
+    alias or `tasks.NAME`."""
+    services = Services(scenario)
+    if flow.service is None or flow.service in services.by_name:
+        return ""
+    is_resolved = flow.through is not None or flow.via not in BY_PORT
+    return "" if is_resolved and services.named(flow.service) else flow.service
+
+
 def _unreachable(reading: Reading, nodes: Sequence[str]) -> Iterator[Problem]:
     scenario, problem = reading.scenario, reading.document.problem
     changes = (actions.Deploy, actions.Update, actions.Docker)
     may_change = any(isinstance(event.action, changes) for event in scenario.events)
     services = {spec.name: spec for spec in scenario.services if spec.name != OUTSIDE}
-    for index, flow in enumerate(scenario.traffic):
+    known = Services(scenario)
+    for index, flow in enumerate(infer(scenario).flows):
         path = ("traffic", index, "to")
         specs = list(filter(flow.selects, scenario.services))
         if not specs and flow.service is None and not may_change and not reading.is_incomplete:
             message = f"no service matches '{write_target(flow.to)}'"
             yield problem("W216", message, path, "a selector reads the labels under 'deploy'")
+        if flow.through is not None:
+            path = ("traffic", index, "through")
+            specs = [spec for spec in scenario.services if spec.name == flow.through]
+        elif flow.service is not None and flow.via not in BY_PORT:
+            meant = [one.name for one in known.meant(flow.service)]
+            specs = [spec for spec in scenario.services if [spec.name] == meant]
         client = None if may_change or flow.source in nodes else services.get(flow.source)
         for spec in specs:
+            if flow.through and flow.via in BY_PORT and not known.by_name[spec.name].ports:
+                continue  # an error: E182
             if found := _obstacle(flow, spec, client, may_change=may_change):
                 yield problem("W216", f"'{spec.name}' {found[0]}", path, found[1])
 
@@ -143,7 +165,7 @@ def _obstacle(
             hint = "give both a network in common, or use via: ingress"
             return f"is on no network of '{client.name}'", hint
         case "ingress" if not published:
-            hint = "use via: host" if ports else "publish a port, or use via: vip"
+            hint = "use via: host" if ports else "publish a port, or use through: PROXY or via: vip"
             return "publishes no port on every node", hint
         case "host" if not published:
             return "publishes no port in host mode", "give a port mode: host, or use via: ingress"

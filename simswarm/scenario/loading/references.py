@@ -33,6 +33,7 @@ from simswarm.scenario.grammar.moments import (
     Throughout,
     Window,
 )
+from simswarm.scenario.loading.applications import application_errors
 from simswarm.scenario.loading.networks import topology_errors
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
@@ -109,7 +110,8 @@ def reference_problems(reading: Reading) -> list[Problem]:
     checker.cycles()
     checker.expectations()
     checker.sweep()
-    return checker.problems + topology_errors(reading, names_of(reading.scenario).nodes)
+    nodes = names_of(reading.scenario).nodes
+    return checker.problems + topology_errors(reading, nodes) + application_errors(reading)
 
 
 class _Checker:

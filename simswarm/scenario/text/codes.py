@@ -36,7 +36,7 @@ EXPLANATIONS: dict[str, str] = {
     "E114": "An amount: memory 512m or 4g, processors 2 or 0.5, bandwidth 10mbit, drift 50ppm.",
     "E120": "No event has this id. `after` and `during` name events by their `id`.",
     "E121": "These events wait for each other; none of them can ever fire.",
-    "E122": "Two events have the same id, or two expectations the same name.",
+    "E122": "Two events have the same id, or two expectations or two flows the same name.",
     "E123": "An id is a word of letters, digits, - and _; `end` and `nemesis` are reserved.",
     "E124": "`for` undoes a fault after a time; this action can't be undone that way.",
     "E125": "This key has a meaning only with other kinds of expectations, or inside them.",
@@ -64,6 +64,11 @@ EXPLANATIONS: dict[str, str] = {
     "E171": "A sweep measures kinds or names of its expectations, or a known metric.",
     "E172": "A grid can't vary a variable that holds a secret: journals and tables show its "
     "values.",
+    "E180": "No service has this name or alias, at the start or later. The keys of `applications` "
+    "are the services' own names, with the prefix of a named stack.",
+    "E181": "These services call each other, so that a request would never end.",
+    "E182": "The service can't have this role. A proxy is one service with a published port, and "
+    "not the flow's `to`. A member of a quorum is no job, and is in one quorum only.",
     "W201": "The expectation can't hold with these settings: an election takes at least "
     "`election_tick` ticks, 10 s with Swarm's defaults.",
     "W202": "An even number of managers tolerates no more failures than one fewer, and splits "
@@ -88,8 +93,9 @@ EXPLANATIONS: dict[str, str] = {
     "W214": "A file that the scenario names seems private, and bundles hold its content: whoever "
     "gets the bundle can read it. Of secrets they hold a fingerprint only.",
     "W215": "The command will fail: a file that it names can't be read, or the swarm refuses it.",
-    "W216": "All requests will fail: from outside they need a port that the service publishes in "
-    "the mode of `via`, from a container a network of the service; a selector needs a match.",
+    "W216": "All requests will fail: from outside they need a port that the service, or its "
+    "proxy, publishes in the mode of `via`, from a container a network of the service; a selector "
+    "needs a match.",
     "W218": "The failure of one rack, zone, switch or link leaves no majority of the managers "
     "connected: nothing can be scheduled until it is repaired.",
     "W220": "Networks get their subnets, services their ports and addresses, but nothing travels "
@@ -98,6 +104,14 @@ EXPLANATIONS: dict[str, str] = {
     "`cluster.engine` nor `cluster.client`, so the file is read as by the client 28.",
     "W222": "No service runs this image, so its entry under `images` or `image` has no effect. "
     "Names include registry and tag; there are no patterns.",
+    "W230": "The service can't reach this name: containers resolve only the names on their own "
+    "networks, and an image with `listen: never` answers nobody.",
+    "W231": "Several services have this name on one network, so a call can reach any of them. "
+    "Each service of a named stack has its short name as an alias.",
+    "W232": "These `needs` don't work as they seem to: services that need each other may never "
+    "come up, and `unhealthy` has no effect where the health check is turned off.",
+    "W233": "The service names several members of a quorum, and each of them became a call that "
+    "must succeed. Most clients need only one member.",
 }
 _NOT_YET = {
     "301": "This part of the format can't be run yet.",

@@ -1,4 +1,4 @@
-# expect: W216 8:10 publish a port, or use via: vip
+# expect: W216 8:10 publish a port, or use through: PROXY or via: vip
 #
 #
 simswarm: 1

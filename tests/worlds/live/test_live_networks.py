@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from simswarm.runner.live.runner import LiveRunner, start_swarm
-from simswarm.runner.live.support import check_live
+from simswarm.runner.live.support import check_live, live_differences
 from simswarm.scenario.loading.load import load_scenario, read
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.worlds.live.supervisor.http_client import HTTPClient
@@ -160,6 +160,23 @@ def test_a_kept_connection_that_was_closed_is_counted_and_replaced():
             True,
             "a live client on a node can't be attached to a network",
         ),
+        (
+            "stack: {services: {web: {image: w}}}\napplications: {web: {takes: 1s}}",
+            True,
+            "'applications' can't be used live: real containers decide what they call",
+        ),
+        (
+            "stack: {services: {p: {image: traefik, ports: ['80:80']},\n"
+            "  web: {image: w, labels: {traefik.enable: 'true'}}}}\n"
+            "traffic: [{to: web, rate: 1/s}]",
+            True,
+            "a live flow can't go through the proxy 'p'",
+        ),
+        (
+            "traffic: [{to: web, rate: 1/s, balancer: dns}, {to: a, rate: 1/s, balancer: perfect}]",
+            True,
+            "a live flow has no load balancer: its client avoids dead nodes at once",
+        ),
         ("events: [{at: 1s, link: {loss: 5%, only: gossip}}]", True, "'only' can't be done live"),
     ],
 )
@@ -167,3 +184,12 @@ def test_what_live_networks_lack_is_refused(text, has_engine, message):
     reading, _ = read(f"simswarm: 1\n{text}\n", {})
     found = check_live(reading, (lambda _: True) if has_engine else None)
     assert [problem.message for problem in found if problem.is_error] == [message]
+
+
+def test_a_live_result_says_what_only_a_simulation_assumes():
+    stack = "stack: {services: {web: {image: w, depends_on: [db]}, db: {image: d}}}"
+    reading, _ = read(f"simswarm: 1\n{stack}\ntraffic: [{{to: web, rate: 1/s}}]\n", {})
+    assert live_differences(reading.scenario)[-2:] == [
+        "the calls of web aren't modelled live: real containers decide",
+        "live clients avoid dead nodes at once, as with balancer: perfect",
+    ]

@@ -1,0 +1,28 @@
+# expect: W230 14:32 no call is inferred; give both a network in common
+# expect: W233 21:1 if any of them will do, give them one alias, and write it in queue's calls
+# expect: W230 23:17 give both a network in common
+# expect: W231 23:25 requests can reach any of them; if that isn't meant, use a service's name
+# expect: W232 23:39 none of them may ever come up; leave out one of the needs
+# expect: W232 23:39 give it a health check, or write exit
+# expect: W230 26:10 give both a network in common
+# expect: W216 26:24 did you mean 80?
+# expect: W204 28:10 services: proxy, web, api, db, zk1, zk2, …
+simswarm: 1
+stack:
+  services:
+    proxy: {image: "traefik:3", ports: ["80:80"], networks: [front]}
+    web: {image: "shop/web:1", environment: {DB_HOST: db}, networks: {back: {aliases: [app]}}}
+    api: {image: "shop/api:1", healthcheck: {disable: true}, networks: [back]}
+    db: {image: "shop/db:1"}
+    zk1: {image: "zk:1", networks: {back: {aliases: [zk]}}}
+    zk2: {image: "zk:1", networks: {back: {aliases: [zk]}}}
+    queue: {image: "queue:1", environment: {ZK: "zk1:2181,zk2:2181"}, networks: {back: {aliases: [app]}}}
+  networks: {front: {}, back: {}}
+applications:
+  web: {needs: {api: exit}}
+  api: {calls: [db, zk, app], needs: {web: unhealthy}}
+  zk1: {state: {quorum: [zk]}}
+traffic:
+  - {to: web, through: proxy, port: 81, rate: 1/s}
+  - {to: tasks.api, via: dnsrr, rate: 1/s}
+  - {to: tasks.api, rate: 1/s}
