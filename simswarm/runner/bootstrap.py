@@ -26,9 +26,9 @@ from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.model.config import NodeConfig, RaftSettings
 from simswarm.swarm.model.networks import NetworkSpec
-from simswarm.swarm.model.objects import NodeDescription, NodeState
+from simswarm.swarm.model.objects import NodeState
 from simswarm.swarm.model.secrets_configs import KINDS, SecretOrConfigSpec
-from simswarm.swarm.model.specs import ClusterSpec, NodeRole, Resources
+from simswarm.swarm.model.specs import ClusterSpec, NodeRole
 from simswarm.swarm.wire.control import (
     CallFailed,
     ClusterResult,
@@ -49,9 +49,6 @@ from simswarm.worlds.sim.machine.clock import ClockModel
 from simswarm.worlds.sim.network.profiles import perfect
 from simswarm.worlds.sim.world import World
 
-DEFAULT_CPUS = 4
-DEFAULT_MEMORY = 8 * 2**30
-"""The defaults of a machine: an ordinary virtual machine."""
 TIMEOUT: Duration = 10 * 60 * SECOND
 """A formation that takes longer has failed."""
 POLL_INTERVAL: Duration = 50 * MILLISECOND
@@ -74,26 +71,17 @@ def node_configs(cluster: Cluster) -> list[NodeConfig]:
 
 def joining_config(cluster: Cluster, name: str) -> NodeConfig:
     """Return the settings of a machine that is added later."""
-    machine = next((known for known in cluster.machines if known.name == name), None)
-    config = _config(cluster, machine or replace(cluster.machines[-1], name=name))
-    return replace(config, role=NodeRole.WORKER)
+    return _config(cluster, cluster.machine(name, NodeRole.WORKER, 0))
 
 
 def _config(cluster: Cluster, machine: Machine) -> NodeConfig:
-    cpus = DEFAULT_CPUS * 10**9 if machine.nano_cpus is None else machine.nano_cpus
-    memory = DEFAULT_MEMORY if machine.memory_bytes is None else machine.memory_bytes
     raft = cluster.raft
     return NodeConfig(
         name=machine.name,
         address=machine.name,
         role=machine.role,
         managers=(),
-        description=NodeDescription(
-            hostname=machine.name,
-            resources=Resources(cpus, memory, machine.generic),
-            engine_version=cluster.engine,
-            plugins=cluster.plugins,
-        ),
+        description=machine.description,
         raft=RaftSettings(
             tick=raft.tick,
             election_ticks=raft.election_tick,

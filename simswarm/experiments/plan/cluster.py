@@ -13,8 +13,8 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from simswarm.docker.compose.stack_services import service_specs
-from simswarm.runner.bootstrap import DEFAULT_CPUS, DEFAULT_MEMORY
 from simswarm.runner.results.result import Json
+from simswarm.scenario.model.machines import DEFAULT_CPUS, DEFAULT_MEMORY
 from simswarm.scenario.model.stack import Stack
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.constraints import Constraint, Subject, node_matches, parse, satisfies
@@ -110,7 +110,7 @@ def _size(services: Sequence[ServiceSpec]) -> Json:
         for resource in wanted.generic:
             generic[resource.kind] += count * resource.count
     return {
-        "cpus": max(DEFAULT_CPUS, cpus),
+        "cpus": max(DEFAULT_CPUS // 10**9, cpus),
         "memory": f"{max(DEFAULT_MEMORY, memory) >> 10}k",
         "generic": dict(+generic),
     }

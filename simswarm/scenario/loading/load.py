@@ -50,6 +50,7 @@ Settings = Mapping[str, Any]
 LOCKED = "scenario.lock.yaml"
 _NODE = re.compile(r"[mw][1-9][0-9]{0,5}")
 _KNOWN_EXTENSIONS = (
+    "x-assumed",
     "x-trace",
     "x-live",
     "x-mutant",

@@ -279,6 +279,11 @@ class Crash(OnNodes):
             raise invalid("E102", "nth counts events: it needs on", "on: vote, nth: 2")
         return self
 
+    @property
+    def stops_machine(self) -> bool:
+        """True if the machine goes down and has to boot; false if only dockerd ends."""
+        return self.containers == "die" and not self.graceful
+
 
 class Restart(OnNodes):
     """Boot nodes that are down from their disks; one that is up is left alone."""

@@ -25,25 +25,34 @@ from simswarm.scenario.grammar.quantities import (
     AnyText,
     Bandwidth,
     Count,
-    Cpus,
     Drift,
     Flag,
-    Memory,
     Positive,
     Share,
     Switch,
     Text,
 )
+from simswarm.scenario.model.machines import (
+    DEFAULT_BOOT,
+    DEFAULT_CPUS,
+    DEFAULT_MEMORY,
+    Folder,
+    Hostname,
+    NodeDefaults,
+    Platform,
+    PlatformField,
+)
 from simswarm.scenario.model.topology import Topology
 from simswarm.swarm.base.engine import VolumeOperation
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.base.values import Labels, Value, labels
 from simswarm.swarm.manager.controlapi.secrets_configs import validate_secret_or_config
 from simswarm.swarm.manager.controlapi.validation import validate_name
 from simswarm.swarm.model import defaults
+from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.model.secrets_configs import SECRET_PROVIDER, SecretOrConfigSpec
-from simswarm.swarm.model.specs import GenericResource, NodeRole
+from simswarm.swarm.model.specs import GenericResource, NodeRole, Resources
 from simswarm.swarm.model.versions import version
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 
@@ -93,13 +102,17 @@ Amount = Annotated[
 """A generic resource: a count, or the names of the pieces."""
 
 
-class NodeSettings(FrozenModel):
-    """The settings of one node."""
+class NodeSettings(NodeDefaults):
+    """The settings of one node. They take precedence over `cluster.node`."""
 
     labels: Mapping[str, AnyText] = Field(default_factory=dict)
     zone: Text | None = None
-    cpus: Cpus | None = None
-    memory: Memory | None = None
+    hostname: Hostname | None = None
+    """The name that Docker sees. The scenario and its results go on using `w1`."""
+    platform: PlatformField | None = None
+    engine_labels: Mapping[str, AnyText] = Field(default_factory=dict)
+    folders: ManyOrNone[Folder] | None = None
+    """Bind mounts must have their source in one of these. None: every source exists."""
     generic: Mapping[str, Amount] = Field(default_factory=dict)
     """Generic resources."""
     clock: Clock = Clock()
@@ -159,9 +172,9 @@ class Machine(Value, frozen=True):
     zone: str | None
     labels: Labels
     """With the label `zone`, if there are zones."""
-    nano_cpus: int | None
-    memory_bytes: int | None
-    generic: tuple[GenericResource, ...]
+    description: NodeDescription
+    """Its host name, platform, size and engine."""
+    folders: tuple[str, ...] | None
     skew: int
     drift_ppm: int
     service_time: int
@@ -262,6 +275,8 @@ class Cluster(FrozenModel):
     managers: Annotated[Count, Field(ge=1, le=99)] = 3
     workers: Annotated[Count, Field(le=100_000)] = 3
     zones: tuple[Text, ...] = ()
+    node: NodeDefaults = NodeDefaults()
+    """For all nodes, also those that join later."""
     nodes: Mapping[str, NodeSettings] = Field(default_factory=dict)
     network: Network = Network()
     between_zones: Link | None = None
@@ -312,6 +327,18 @@ class Cluster(FrozenModel):
                 if node not in known:
                     message = f"the volume '{name}' can't be on '{node}': there is no such node"
                     raise invalid("E105", message, "nodes are m1 …, w1 …", key="existing")
+        return self
+
+    @model_validator(mode="after")
+    def _hostnames_are_distinct(self) -> Self:
+        named = {name: one.hostname for name, one in self.nodes.items() if one.hostname}
+        if not named:
+            return self
+        owners = {name: name for name in (*self.manager_names, *self.worker_names, *self.nodes)}
+        for name, hostname in named.items():
+            if (owner := owners.setdefault(hostname.lower(), name)) != name:
+                message = f"{name} can't have the host name '{hostname}': that means {owner}"
+                raise invalid("E105", message, "give each node a name of its own", key="nodes")
         return self
 
     @model_validator(mode="after")
@@ -378,13 +405,35 @@ class Cluster(FrozenModel):
             role=role,
             zone=zone,
             labels=labels(own),
-            nano_cpus=settings.cpus,
-            memory_bytes=settings.memory,
-            generic=_generic(settings.generic),
+            description=self._description(name, settings),
+            folders=settings.folders,
             skew=settings.clock.skew,
             drift_ppm=settings.clock.drift,
             service_time=settings.service_time,
         )
+
+    def boot_time(self, name: str) -> Duration:
+        """Return the time from power until a node's dockerd answers."""
+        return _first(self.nodes.get(name, _PLAIN_NODE).boot, self.node.boot, DEFAULT_BOOT)
+
+    def _description(self, name: str, settings: NodeSettings) -> NodeDescription:
+        cpus = _first(settings.cpus, self.node.cpus, DEFAULT_CPUS)
+        memory = _first(settings.memory, self.node.memory, DEFAULT_MEMORY)
+        platform, hostname = settings.platform or Platform(), settings.hostname or name
+        return NodeDescription(
+            hostname=hostname,
+            os=platform.os,
+            architecture=platform.architecture,
+            resources=Resources(cpus, memory, _generic(settings.generic)),
+            engine_version=self.engine,
+            engine_labels=labels(settings.engine_labels),
+            plugins=self.plugins,
+            machine="" if hostname == name else name,
+        )
+
+
+def _first(*values: int | None) -> int:
+    return next(value for value in values if value is not None)
 
 
 def _generic(kinds: Mapping[str, int | tuple[str, ...]]) -> tuple[GenericResource, ...]:

@@ -31,7 +31,7 @@ from simswarm.scenario.model.event import Event
 from simswarm.scenario.model.expect import Expectation
 from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.scenario.model.origin import Located
-from simswarm.scenario.model.stack import StacksField
+from simswarm.scenario.model.stack import Stack, StacksField
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.yamltext import Document
@@ -97,6 +97,15 @@ class Live(FrozenModel):
     """The real image to use for an image of the stack."""
 
 
+class Assumption(FrozenModel):
+    """A value that was made up for a scenario without `cluster`."""
+
+    key: Text
+    """Its path, as `--set` takes it."""
+    value: Text
+    reason: AnyText = ""
+
+
 class Scenario(Located):
     """One file: a swarm, what happens to it, and what is expected."""
 
@@ -126,6 +135,8 @@ class Scenario(Located):
     nemesis: Nemesis | None = None
     expect: tuple[Expectation, ...] = ()
     sweep: Sweep | None = None
+    assumed: Annotated[tuple[Assumption, ...], Field(alias="x-assumed")] = ()
+    """Written by simswarm: the values of `cluster` and `images` that it has made up."""
     x_trace: Annotated[Literal["normal", "full"], Field(alias="x-trace")] = "normal"
     x_live: Annotated[Live, Field(alias="x-live")] = Live()
     x_mutant: Annotated[Text | None, Field(alias="x-mutant")] = None
@@ -145,6 +156,12 @@ class Scenario(Located):
     def services(self) -> tuple[ServiceSpec, ...]:
         """The services that are deployed at 0, in the order of the file."""
         return tuple(service for stack in self.stack for service in stack.services)
+
+    @property
+    def all_stacks(self) -> tuple[Stack, ...]:
+        """The stacks that are deployed at 0, then those that events name."""
+        later = (getattr(event.action, "stack", None) for event in self.events)
+        return (*self.stack, *(stack for stack in later if isinstance(stack, Stack)))
 
     @property
     def all_variables(self) -> Mapping[str, Variable]:

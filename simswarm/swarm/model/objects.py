@@ -133,6 +133,8 @@ class NodeDescription(Value, frozen=True):
     """(type, name) pairs, such as ("Network", "overlay")."""
     tls: TLSInfo = TLSInfo()
     volume_plugins: tuple[VolumePlugin, ...] = ()
+    machine: str = ""
+    """The node's name in traces and scenarios, if that isn't its host name."""
 
 
 class NodeStatus(Value, frozen=True):
@@ -187,6 +189,13 @@ class Node(Value, frozen=True, tag=1):
 
     @property
     def name(self) -> str:
+        """The name in traces and scenarios: its machine's, else `hostname`."""
+        if self.description is not None and self.description.machine:
+            return self.description.machine
+        return self.hostname
+
+    @property
+    def hostname(self) -> str:
         """The host name, else the spec's name, else the id."""
         if self.description is not None and self.description.hostname:
             return self.description.hostname

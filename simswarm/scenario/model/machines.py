@@ -1,0 +1,92 @@
+"""The settings that describe a node's machine: its size, boot time, host name and platform."""
+
+import posixpath
+import re
+from typing import Annotated
+
+from simswarm.scenario.grammar.durations import Span
+from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid, text_of
+from simswarm.scenario.grammar.quantities import BILLION, Cpus, Memory
+from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.values import Value
+
+DEFAULT_CPUS = 4 * BILLION
+DEFAULT_MEMORY = 8 * 2**30
+"""The size of a machine unless the scenario says otherwise: an ordinary virtual machine."""
+DEFAULT_BOOT: Duration = 5 * SECOND
+"""Source: Docker 20.10.24, from switching a worker on until it was ready."""
+
+SYSTEMS = ("linux", "windows")
+ARCHITECTURES = (
+    *("x86_64", "aarch64", "armv7l", "armv6l", "i686"),
+    *("ppc64le", "s390x", "riscv64", "mips64", "loongarch64"),
+)
+"""As nodes report them, and constraints compare them: the output of `uname -m`."""
+REPORTED_AS = {
+    "amd64": "x86_64",
+    "arm64": "aarch64",
+    "arm64/v8": "aarch64",
+    "arm": "armv7l",
+    "armhf": "armv7l",
+    "arm/v7": "armv7l",
+    "arm/v6": "armv6l",
+    "386": "i686",
+}
+"""The architecture that a node reports, by the name that images have for it."""
+
+
+class Platform(Value, frozen=True):
+    """An operating system and an architecture, as a node reports them."""
+
+    os: str = SYSTEMS[0]
+    architecture: str = ARCHITECTURES[0]
+
+    def __str__(self) -> str:
+        return f"{self.os}/{self.architecture}"
+
+
+def _platform(value: object) -> Platform:
+    text = text_of(value).lower()
+    system, _, architecture = text.partition("/")
+    if system not in SYSTEMS:
+        system, architecture = SYSTEMS[0], text
+    elif not architecture:
+        return Platform(system)
+    architecture = REPORTED_AS.get(architecture, architecture)
+    if architecture not in ARCHITECTURES:
+        hint = "such as linux/arm64, aarch64, linux/arm/v7 or windows/amd64"
+        raise invalid("E110", f"{describe(value)} is no platform", hint)
+    return Platform(system, architecture)
+
+
+def is_hostname(text: str) -> bool:
+    """True if a machine can have this name."""
+    return re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,252}", text) is not None
+
+
+def _hostname(value: object) -> str:
+    if isinstance(value, bool) or value is None or not is_hostname(text_of(value)):
+        raise invalid("E110", f"{describe(value)} is no host name", "such as db01.example.com")
+    return text_of(value)
+
+
+def _folder(value: object) -> str:
+    if not isinstance(value, str) or not value.startswith("/"):
+        raise invalid("E110", f"{describe(value)} is no absolute path", "such as /srv/data")
+    return posixpath.normpath(value)
+
+
+PlatformField = Annotated[
+    Platform, CustomSyntax(_platform, str, {"type": "string", "examples": ["linux/arm64"]})
+]
+Hostname = Annotated[str, CustomSyntax(_hostname, None, {"type": ["string", "integer"]})]
+Folder = Annotated[str, CustomSyntax(_folder, None, {"type": "string", "pattern": "^/"})]
+
+
+class NodeDefaults(FrozenModel):
+    """The settings that all nodes can be given at once. None: not written, so it is guessed."""
+
+    cpus: Cpus | None = None
+    memory: Memory | None = None
+    boot: Span | None = None
+    """From power until dockerd answers."""
