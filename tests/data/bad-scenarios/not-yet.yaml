@@ -2,7 +2,7 @@
 # expect: W304 26:14 without --follow it prints what there is
 # expect: W304 27:14
 # expect: W304 28:14
-# expect: W216 22:16 publish a port, or use via: vip
+# expect: W216 22:16 publish a port, or use through: PROXY or via: vip
 #
 # expect-run: E301 21:11 known: 20.10 and later, such as 28.3
 # expect-run: E304 26:14 without --follow it prints what there is
