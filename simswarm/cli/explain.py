@@ -33,7 +33,7 @@ def explain(
 ) -> None:
     """Explain why a task was placed on its node, or why it is pending.
 
-    Shows every node with its filters and ranks. For a request: the table entries that routed it.
+    Shows every node with its filters and ranks. For a request: its route, and all its calls.
     """
     from simswarm.runner.explain import explain_task
     from simswarm.scenario.loading.load import load_locked
@@ -66,9 +66,10 @@ def _explain_request(bundle: str, number: str) -> None:
         raise InvalidUsage("this run has no requests: they need `traffic` in the scenario")
     if not number.isdecimal() or not 1 <= int(number) <= sent:
         raise InvalidUsage(f"there is no request {number}: this run has the numbers 1 to {sent}")
-    with reporting_damage(opened):
-        lines = explain_request(list(opened.records()), int(number))
-    if lines is None and "live" not in opened.result:
+    if "live" in opened.result:
+        with reporting_damage(opened):
+            lines = explain_request(list(opened.records()), int(number))
+    else:
         end = round(float(opened.result["simulated_seconds"]) * 1e9)
         records = trace_request(load_locked(opened.lock), int(number), end)
         lines = explain_request(records, int(number))

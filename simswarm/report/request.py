@@ -1,7 +1,9 @@
-"""Explains a request from the trace: the table entries that routed it, and what it found.
+"""Explains a request from the trace: the table entries that routed it, the calls that it caused,
+and what each of them found.
 
 The records are those of a bundle: dictionaries with `t` (seconds), `node`, `kind` and the kind's
-fields.
+fields. A repeated run has a record of each attempt and call (`request.call`); a live run has only
+that of the failed request.
 """
 
 from __future__ import annotations
@@ -16,68 +18,103 @@ WAYS = {
     "vip": "by the service's name",
     "dnsrr": "by the addresses of its tasks",
 }
+MOST_CALLS = 40
+"""Of a storm of retries, only so many calls are shown."""
 
 
 def explain_request(records: Sequence[Record], number: int) -> list[str] | None:
     """Return sentences about a request; None if the trace has no record of it."""
-    requests = (record for record in records if record["kind"].startswith("request."))
-    request = next((record for record in requests if record["request"] == number), None)
-    return None if request is None else list(_sentences(records, request))
+    own = [
+        one for one in records if one["kind"].startswith("request.") and one["request"] == number
+    ]
+    if not own:
+        return None
+    *calls, request = own
+    lines = [_summary(request)]
+    if not calls and request["node"]:
+        lines.append(f"it entered at {request['node']}, {WAYS[request['via']]}")
+    for call in calls[:MOST_CALLS]:
+        indent = "  " * call["depth"]
+        if call["depth"] or call["node"]:
+            lines.append(indent + _beginning(request, call))
+        lines += [f"{indent}  {line}" for line in _details(records, call)]
+    if len(calls) > MOST_CALLS:
+        lines.append(f"and {len(calls) - MOST_CALLS} more calls")
+    return lines
 
 
-def _sentences(records: Sequence[Record], request: Record) -> Iterator[str]:
-    at, entry, error = request["t"], request["node"], request["error"]
+def _summary(request: Record) -> str:
     subject = f"request {request['request']} to {request['service']}"
-    if error:
-        yield f"{subject} failed at {at:.1f} s: {error}"
-    else:
-        yield f"{subject} succeeded at {at:.1f} s, in {request['duration'] * 1e3:.1f} ms"
-    if not entry:
-        return
-    opened = at - request["age"]
-    kept = f", on a connection opened at {opened:.1f} s" if request["age"] else ""
-    yield f"it entered at {entry}, {WAYS[request['via']]}{kept}"
-    if request["via"] == "host":
-        yield f"{'no' if error else 'a'} task of {request['service']} listened on {entry} itself"
-        return
-    changes = _select(records, kind="overlay.record", node=entry, address=request["address"])
-    added = _last(_select(changes, action="add"), opened)
-    yield from _table_entries(request, added)
-    if not error or added is None or not request["target"]:
-        return
-    yield request["cause"] or _fate(records, request, added)
-    removed = next((one for one in changes if one["t"] > at and one["action"] != "add"), None)
-    if removed is not None:
-        yield f"{entry} stopped sending requests there at {removed['t']:.1f} s"
+    sent = f"sent at {request['t'] - request['duration']:.1f} s"
+    attempts = f" and {request['attempts']} attempts" if request["attempts"] > 1 else ""
+    after = f"after {_duration(request)}{attempts}"
+    if not request["error"]:
+        return f"{subject}, {sent}, succeeded {after}"
+    cause = "" if request["cause"] in (None, request["error"]) else f", because {request['cause']}"
+    return f"{subject}, {sent}, failed {after}: {request['error']}{cause}"
 
 
-def _table_entries(request: Record, added: Record | None) -> Iterator[str]:
-    """Yield a line for each table of the entry node that the request passed."""
-    entry, balancer, address = request["node"], request["balancer"], request["address"]
+def _beginning(request: Record, call: Record) -> str:
+    """Say who sent an attempt or a call, and how it ended."""
+    opened = call["sent"] - call["age"]
+    kept = f", on a connection opened at {opened:.1f} s" if call["age"] else ""
+    result = f"{call['error'] or 'answered'} after {_duration(call)}"
+    if call["depth"]:
+        return f"{call['caller']} on {call['node']} called {call['callee']}{kept}: {result}"
+    return f"it entered at {call['node']}, {WAYS[request['via']]}{kept}: {result}"
+
+
+def _details(records: Sequence[Record], call: Record) -> Iterator[str]:
+    """Yield the table entries that routed an attempt or a call, and why it failed."""
+    entry = call["node"]
+    changes = _select(records, kind="overlay.record", node=entry, address=call["address"])
+    added = _last(_select(changes, action="add"), call["sent"] + call["duration"] - call["age"])
+    yield from _table_entries(call, added)
+    if call["answerer"]:
+        yield f"{call['answerer']} on {call['target']} accepted it"
+    if not call["cause"]:
+        return
+    yield call["cause"] + _since(records, call, added)
+    later = (one for one in changes if one["t"] > call["sent"] and one["action"] != "add")
+    if not call["answerer"] and (removed := next(later, None)):
+        yield f"{entry} took that address out of its tables at {removed['t']:.1f} s"
+
+
+def _table_entries(call: Record, added: Record | None) -> Iterator[str]:
+    """Yield a line for each table of the caller's node that a request passed."""
+    entry, balancer, address = call["node"], call["balancer"], call["address"]
     task = address
     if added is not None:
         task = f"{address} ({_task_name(added)}, known since {added['t']:.1f} s)"
-    if request["name"]:
-        yield f"DNS of {entry}: {request['name']} -> {balancer or task or 'no entry'}"
+    if call["name"]:
+        yield f"DNS of {entry}: {call['name']} -> {balancer or task or 'no entry'}"
+    elif call["caller"] and (balancer or task):
+        yield f"{call['caller']} had the address from earlier: {balancer or task}"
     if balancer:
         yield f"load balancer of {entry}: {balancer} -> {task or 'no task'}"
     if address:
-        yield f"overlay peers of {entry}: {address} -> {request['target'] or 'no entry'}"
+        yield f"overlay peers of {entry}: {address} -> {call['target'] or 'no entry'}"
 
 
-def _fate(records: Sequence[Record], request: Record, added: Record) -> str:
-    """Say why the task didn't answer."""
-    at, target, name = request["t"], request["target"], _task_name(added)
-    there = _select(records, node=target)
-    down = _last([one for one in there if one["kind"] in ("process.crash", "process.restart")], at)
-    if down is not None and down["kind"] == "process.crash":
-        return f"{target} has been down since {down['t']:.1f} s"
-    container = _select(there, kind="engine.container", task=added["task"])
-    if died := _last(_select(container, action="die"), at):
-        return f"{name} had ended at {died['t']:.1f} s"
-    if started := _last(_select(container, action="start"), at):
-        return f"{name} started at {started['t']:.1f} s and didn't listen yet"
-    return f"{name} didn't run on {target}"
+def _since(records: Sequence[Record], call: Record, added: Record | None) -> str:
+    """Say when the node went down, or when the task started or ended, if that is the cause."""
+    at, cause = call["sent"] + call["duration"], call["cause"]
+    found = None
+    if cause.endswith(" is down"):
+        found = _last(_select(records, kind="process.crash", node=cause.split()[0]), at)
+    elif added is not None and cause.endswith(("has ended", "doesn't listen yet")):
+        action = "die" if cause.endswith("has ended") else "start"
+        container = _select(records, kind="engine.container", task=added["task"], action=action)
+        found = _last(container, at)
+    if found is None:
+        return ""
+    verb = "it started at" if found.get("action") == "start" else "since"
+    return f" ({verb} {found['t']:.1f} s)"
+
+
+def _duration(record: Record) -> str:
+    seconds = record["duration"]
+    return f"{seconds * 1e3:.1f} ms" if seconds < 1 else f"{seconds:.1f} s"
 
 
 def _select(records: Sequence[Record], **fields: object) -> list[Record]:

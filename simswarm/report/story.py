@@ -154,14 +154,16 @@ class Story:
             self._say_rarely(left.t, f"data {left.service}", left.message, "")
 
     def _on_traffic(self, record: TraceRecord) -> None:
-        service = record.get("service")
+        since = record.t - round(float(record.get("age") or 0) * SECOND)
+        subject = _flow_words(record)
         if record.get("state") == "failing":
-            self._say(record.t, f"requests to {service} fail: {record.get('message')}")
+            error, cause = record.get("message"), record.get("cause")
+            why = error if cause in (None, error) else f"{cause} ({error})"
+            self._say(since, f"{subject} fail: {why}", "")
             return
         failed, duration = record.get("failed"), float(record.get("duration") or 0)
         spell = f"{failed} failed within {duration:.1f} s" if duration else f"{failed} failed"
-        since = record.t - round(float(record.get("age") or 0) * SECOND)
-        self._say(since, f"requests to {service} succeed again: {spell}", "")
+        self._say(since, f"{subject} succeed again: {spell}", "")
 
     def _on_broken(self, record: TraceRecord) -> None:
         service, cause = record.get("service"), record.get("cause")
@@ -542,6 +544,14 @@ def only_words(record: TraceRecord) -> str:
     """Name the messages that a network fault affects, if not all."""
     kinds = record.get("only", ())
     return f" for {' and '.join(kinds)} traffic" if kinds else ""
+
+
+def _flow_words(record: TraceRecord) -> str:
+    """Name the requests of a flow: `customers of web`, `requests to web via vip`."""
+    flow, service = str(record.get("flow")), record.get("service")
+    if " via " in flow:  # the default name
+        return f"requests to {flow.removesuffix(' via ingress')}"
+    return f"{flow} of {service}" if flow.endswith("s") else f"{flow} requests to {service}"
 
 
 def _role_words(record: TraceRecord) -> str:

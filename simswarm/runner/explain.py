@@ -15,11 +15,14 @@ from typing import Any
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.manager.scheduler.explain import Decision
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.node.node import Node
+
+AFTERMATH: Duration = 30 * SECOND
+"""The time after a request in which gossip usually corrects a table that misled it."""
 
 
 @dataclass(frozen=True)
@@ -85,13 +88,15 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
 
 
 def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[str, Any]]:
-    """Repeat a run until a request has ended; return the trace with a record of the request."""
+    """Repeat a run until a request has ended and the tables have changed; return the trace with
+    records of the request and its calls."""
     runner = ScenarioRunner(scenario, digest=False)
     traffic = runner.simulation.traffic
     traffic.traced = number
     runner.form()
     while traffic.traced and runner.end < end:
         runner.advance(runner.end + SECOND)
+    runner.advance(min(end, runner.end + AFTERMATH))
     return [json.loads(record.line()) for record in runner.world.trace]
 
 

@@ -377,6 +377,7 @@ class ScenarioRunner:
     def finish(self) -> Run:
         """Decide the remaining expectations, and return the finished run."""
         self.simulation.view.now = self.end
+        self.simulation.traffic.finish()
         if self.begin_failure:
             abandoned = self.simulation.expectations.abandon("the scenario never began")
             self.expectations = [self._failure("begin", self.begin_failure), *abandoned]

@@ -35,6 +35,7 @@ from simswarm.runner.timeline import Timeline
 from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.inference import infer
 from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -82,7 +83,8 @@ class Simulation:
         checkers = build_checkers(scenario.expect, view, resolver)
         self.expectations = ExpectationMonitor(view, checkers, self._on_verdict)
         self.convergence = StableSpan(view, None)
-        self.traffic = TrafficRunner(world, view, scenario.traffic, entropy)
+        names = flow_names(scenario.traffic)
+        self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
         # only the monitor needs to see steps, so that one call for each is enough
         self.on_boot, self.on_step = self.monitor.on_boot, self.monitor.on_step
         self.on_crash = self.monitor.on_crash

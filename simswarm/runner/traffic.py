@@ -1,8 +1,9 @@
 """Sends the requests of a scenario's `traffic`, and counts their outcomes.
 
     flow ──> request ──> client, simulated or live ──> outcome ──> records, counts, expectations
+                            ^────── retries ──────────────┘
 
-Not here: the routing of requests (`sim/traffic/`).
+Not here: the way of a request and the servers (`sim/traffic/`), outages (`outages.py`).
 """
 
 from __future__ import annotations
@@ -13,40 +14,30 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+from simswarm.runner.applications import ServiceDirectory
+from simswarm.runner.outages import Outages, failure_fields
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import write_target
-from simswarm.scenario.model.traffic import OUTSIDE, Flow, flow_names
+from simswarm.scenario.inference import Inferred
+from simswarm.scenario.model.traffic import OUTSIDE, CheckingBalancer, Flow
+from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.model.networks import DEFAULT_MTU
 from simswarm.swarm.model.objects import Service
-from simswarm.worlds.sim.traffic.client import SimulatedClient, tables_of
+from simswarm.worlds.sim.traffic.balancer import Balancer, Checks
+from simswarm.worlds.sim.traffic.client import SimulatedClient
+from simswarm.worlds.sim.traffic.exchange import KeptConnections
 from simswarm.worlds.sim.traffic.requests import BY_PORT, Break, Client, Outcome, Request
+from simswarm.worlds.sim.traffic.servers import MOST_EXCHANGES, Servers
+from simswarm.worlds.sim.traffic.tcp import tables_of
 from simswarm.worlds.sim.world import World
 
-RECOVERED: Duration = SECOND
-RECOVERED_REQUESTS = 20
-"""Requests count as succeeding again after this time and this number without a failure."""
-RECOVERED_SLOW: Duration = 5 * SECOND
-"""At a low rate, this time is enough."""
 HTTP_PORT = 80
-
-
-@dataclass(slots=True, eq=False)
-class Failing:
-    """A span in which requests to a service fail."""
-
-    since: Instant
-    last: Instant
-    """The time of the last failure."""
-    count: int = 0
-    successes: int = 0
-    """Since the last failure."""
-    last_sent: Instant = 0
-    """The latest time at which a failed request was sent."""
-    served: list[Instant] = field(default_factory=list)
-    """The times at which successful requests were sent after that."""
+WARM_UP_PERIOD: Duration = SECOND
+"""Before t = 0, clients and load balancers look for their services in this period."""
+NO_MATCH = "no service matches the selector"
+NO_NETWORK = "client and service have no network in common"
 
 
 @dataclass(slots=True, eq=False)
@@ -55,9 +46,13 @@ class FlowState:
 
     flow: Flow
     name: str
+    outages: Outages
     client: Client = field(init=False)
     service: Service | None = None
     """The service of the last request: clients go on when it has been removed."""
+    proxy: Service | None = None
+    request: Request | None = None
+    """The last request; a load balancer checks its port."""
     sent: int = 0
     broken: int = 0
     """Number of kept connections that broke."""
@@ -65,13 +60,17 @@ class FlowState:
     """Number of failed requests by reason."""
     latencies: Counter[Duration] = field(default_factory=Counter)
     """Successful requests by latency, in whole tenths of a millisecond."""
-    failing: dict[str, Failing] = field(default_factory=dict)
-    """By service; a flow with a selector has several."""
+    answered_by: Counter[str] = field(default_factory=Counter)
+    """Successful requests by the service that answered, behind the proxy if there is one."""
+    reached: set[str] = field(default_factory=set)
+    """The services that its requests were sent to, directly or through calls."""
 
     def summary(self) -> dict[str, Any]:
         """Return the numbers for a result. Latencies are in seconds."""
         return {
+            "name": self.name,
             "to": write_target(self.flow.to),
+            "through": self.flow.through,
             "via": self.flow.via,
             "from": self.flow.source,
             "connections": self.flow.connections,
@@ -80,6 +79,8 @@ class FlowState:
             "broken_connections": self.broken,
             "errors": dict(sorted(self.errors.items())),
             "latency": {f"p{share}": self._latency(share) for share in (50, 99)},
+            "answered_by": dict(sorted(self.answered_by.items())),
+            "reached": sorted(self.reached),
         }
 
     def _latency(self, share: int) -> float | None:
@@ -92,97 +93,200 @@ class FlowState:
         return None
 
 
+@dataclass(slots=True, eq=False)
+class _Sent:
+    """A request that is under way."""
+
+    state: FlowState
+    number: int
+    at: Instant
+    request: Request
+    service: str
+    """The service that `to` selected."""
+    counts_for: tuple[str, ...]
+    """The services whose availability it measures."""
+    attempts: list[Outcome] = field(default_factory=list)
+
+
 class TrafficRunner:
-    """All requests of one run."""
+    """All requests of one run, and the applications that answer them."""
 
     def __init__(
-        self, world: World, view: ClusterView, flows: Sequence[Flow], entropy: Entropy
+        self,
+        world: World,
+        view: ClusterView,
+        inferred: Inferred,
+        names: Sequence[str],
+        entropy: Entropy,
     ) -> None:
-        self._world, self._view, self._entropy = world, view, entropy
+        """`names`: those of the flows, in order."""
+        self._world, self._view, self._inferred, self._entropy = world, view, inferred, entropy
         self._resolver = Resolver(view, entropy.fork("traffic"))
-        self.flows = list(map(FlowState, flows, flow_names(flows)))
+        self._directory = ServiceDirectory(view, inferred)
+        self._servers = Servers(world, self._directory, entropy.fork("servers"))
+        self.flows = [
+            FlowState(flow, name, Outages(world, name, flow.rate.interval))
+            for flow, name in zip(inferred.flows, names, strict=True)
+        ]
+        self._has_begun = False
         self._sent = 0
         """Number of requests of all flows; also the number of the last one."""
         self.traced = 0
-        """The number of a request that is recorded even if it succeeds; 0 once it is."""
+        """The number of a request that is recorded with all its calls; 0 once it is."""
 
     def prepare(self) -> None:
-        """Start the applications and load balancers; call it before any container starts."""
-
-    def unsettled_reason(self) -> str:
-        """Return what a proxy, load balancer or client doesn't know yet; empty if nothing."""
-        return ""
+        """Start the applications, clients and load balancers, before any container starts."""
+        if self._inferred.has_dependencies or self.flows:
+            self._start_applications()
+        for number, state in enumerate(self.flows):
+            on_break = partial(self._on_break, state) if state.flow.connections == "kept" else None
+            entropy = self._entropy.fork(f"traffic/{number}")
+            state.client = self._new_client(state, entropy, on_break)
+            self._world.env.call_in(WARM_UP_PERIOD, self._warm_up, state)
 
     def begin(self) -> None:
         """Start to send."""
+        self._has_begun = True
         for number, state in enumerate(self.flows):
-            flow, entropy = state.flow, self._entropy.fork(f"traffic/{number}")
-            on_break = partial(self._on_break, state) if flow.connections == "kept" else None
-            state.client = self._new_client(flow, entropy, on_break)
-            self._world.env.call_in(entropy.integer(1, flow.rate.interval), self._send, state)
+            first = self._entropy.fork(f"traffic/{number}/first")
+            self._world.env.call_in(first.integer(1, state.flow.rate.interval), self._send, state)
+
+    def finish(self) -> None:
+        """Record the outages that have ended shortly before the end of the run."""
+        for state in self.flows:
+            state.outages.finish()
+
+    def unsettled_reason(self) -> str:
+        """Return what a proxy, load balancer or client doesn't know yet; empty if nothing."""
+        for state in self.flows:
+            if state.request is not None:
+                if node := state.client.misjudged_node(state.request):
+                    return f"the load balancer of {state.name} is wrong about {node}"
+            elif not self._has_begun and self._is_deployed(state.flow):
+                return f"the client of {state.name} isn't ready"
+        return self._servers.unsettled_reason()
+
+    def _is_deployed(self, flow: Flow) -> bool:
+        """True if all services of a flow exist, and its client is no service."""
+        known = self._view.committed.services_by_name
+        has_client = flow.source == OUTSIDE or flow.source in self._world.hosts
+        return has_client and bool(self._services(flow)) and flow.through in (None, *known)
+
+    # ── clients ──────────────────────────────────────────────────────────────────────────────
+
+    def _start_applications(self) -> None:
+        self._world.use_programs(self._servers.start)
 
     def _new_client(
-        self, flow: Flow, entropy: Entropy, on_break: Callable[[Break], None] | None
+        self, state: FlowState, entropy: Entropy, on_break: Callable[[Break], None] | None
     ) -> Client:
-        return SimulatedClient(self._world, entropy, flow.timeout, flow.size, self._mtu, on_break)
+        flow, kept = state.flow, None if on_break is None else KeptConnections(on_break)
+        client = SimulatedClient(
+            self._servers, entropy, flow.timeout, flow.size, kept, state.reached
+        )
+        if not flow.is_from_outside or flow.balancer == "perfect":
+            return client
+        checks = None
+        if flow.balancer != "dns":
+            settings = flow.balancer or CheckingBalancer()
 
-    def _mtu(self, id: str) -> int:
-        network = self._view.committed.networks.get(id)
-        return DEFAULT_MTU if network is None else network.spec.mtu
+            def check(node: str, on_result: Callable[[bool], None]) -> None:
+                assert state.request is not None, "a request has named the node"
+                client.check(state.request, node, settings.check, on_result)
+
+            on_change = partial(self._on_balancer_change, state)
+            checks = Checks(settings.check, settings.failures, check, on_change)
+        client.balancer = Balancer(self._world.env, entropy.fork("balancer"), checks)
+        return client
+
+    def _warm_up(self, state: FlowState) -> None:
+        """Attach a client to its networks and start its load balancer, while t = 0 is to come."""
+        if not self._has_begun:
+            self._world.env.call_in(WARM_UP_PERIOD, self._warm_up, state)
+            self._choose_services(state)
+            if (request := self._request(state)) is not None:
+                state.client.expect(request)
+
+    def _on_balancer_change(self, state: FlowState, node: str, is_up: bool) -> None:
+        action = "restore" if is_up else "drop"
+        self._world.add_step(node, (state.name, action))
+        self._world.observe(node, "traffic.balancer", flow=state.name, action=action)
 
     # ── requests ─────────────────────────────────────────────────────────────────────────────
 
     def _send(self, state: FlowState) -> None:
         """Send a flow's next request, unless there is no client or has never been a service."""
-        flow = state.flow
+        flow, now = state.flow, self._world.t
         self._world.env.call_in(flow.rate.interval, self._send, state)
-        services = self._services(flow)
-        if services:
-            state.service = services[state.sent % len(services)]
-        request = None if state.service is None else self._request(flow, state.service)
-        counts_for = (state.service.spec.name,) if state.service else ()
-        if not services and flow.service is None:
-            counts_for = ()
-        if request is None:
-            if state.service is not None:
-                reason = f"its client {flow.source} didn't run"
-                self._view.requests.skip(state.name, counts_for, self._world.t, reason)
+        is_matched = self._choose_services(state) or flow.service is not None
+        if state.service is None:
+            return
+        service = state.service.spec.name
+        counts_for = tuple(filter(None, (service if is_matched else None, flow.through)))
+        request = self._request(state)
+        if request is None or self._servers.is_full:
+            self._view.requests.skip(state.name, counts_for, now, _why_not_sent(state, request))
             return
         state.sent += 1
         self._sent += 1
-        self._view.requests.begin(state.name, counts_for, self._world.t)
-        on_outcome = partial(
-            self._on_outcome, state, self._sent, self._world.t, request.service, counts_for
-        )
-        if not services and flow.service is None:
-            on_outcome(Outcome(error="no service matches the selector"))
+        self._view.requests.begin(state.name, counts_for, now)
+        state.outages.begin(self._sent, now)
+        request = request._replace(is_traced=self._sent == self.traced)
+        sent = _Sent(state, self._sent, now, request, service, counts_for)
+        if not is_matched and flow.through is None:
+            self._end(sent, Outcome(error=NO_MATCH, sent=self._world.now))
         elif flow.via not in BY_PORT and not request.networks:
-            on_outcome(Outcome(error="client and service have no network in common"))
+            self._end(sent, Outcome(error=NO_NETWORK, sent=self._world.now))
         else:
-            state.client.send(request, on_outcome)
+            state.client.send(request, partial(self._on_attempt, sent))
+
+    def _choose_services(self, state: FlowState) -> bool:
+        """Choose the service for the next request, and its proxy; False if `to` selects none."""
+        services = self._services(state.flow)
+        if services:
+            state.service = services[state.sent % len(services)]
+        if proxy := self._view.committed.services_by_name.get(state.flow.through or ""):
+            state.proxy = proxy.service
+        return bool(services)
 
     def _services(self, flow: Flow) -> list[Service]:
+        """Return the services that a flow's `to` stands for now."""
         known = self._view.committed.services_by_name
-        names = sorted(known) if flow.service is None else [flow.service]
-        services = (known[name].service for name in names if name in known)
-        return [service for service in services if flow.selects(service.spec)]
+        if flow.service is None:
+            names = self._directory.selected(write_target(flow.to))
+        else:
+            client = known.get(flow.through or flow.source)
+            networks = None if client is None else _networks(client.service)
+            names = [self._directory.service_named(flow.service, networks)]
+        return [known[name].service for name in names if name in known]
 
-    def _request(self, flow: Flow, service: Service) -> Request | None:
-        """Return the next request; None while its client doesn't run."""
-        view, networks = self._view, _networks(service)
-        request = partial(Request, service.spec.name, flow.via, _port(flow, service))
+    def _request(self, state: FlowState) -> Request | None:
+        """Return the next request; None while its client doesn't run, or it has no proxy."""
+        flow, view = state.flow, self._view
+        front = state.service if flow.through is None else state.proxy
+        if front is None or state.service is None:
+            return None
+        networks, nodes = _networks(front), None
         if flow.source == OUTSIDE:
-            entry = None if flow.entry is None else self._resolver.nodes(flow.entry)
-            return request(networks, entry)
-        nodes: list[str] = []
-        if flow.source in self._world.hosts:
-            if flow.via in BY_PORT or self._attach(flow.source, networks):
-                nodes = [flow.source]
+            nodes = None if flow.entry is None else self._resolver.nodes(flow.entry)
+        elif flow.source in self._world.hosts:
+            is_ready = flow.via in BY_PORT or self._attach(flow.source, networks)
+            nodes = (flow.source,) if is_ready and view.truth.is_up(flow.source) else ()
         elif client := view.committed.services_by_name.get(flow.source):
-            networks = tuple(id for id in networks if id in _networks(client.service))
-            nodes = [node for node in view.nodes if view.truth.healthy_on(flow.source, node)]
-        nodes = list(filter(view.truth.is_up, nodes))
-        return request(networks, nodes) if nodes else None
+            # It looks names up on all its networks: another service may have the same alias.
+            own = _networks(client.service)
+            networks = own if set(own) & set(networks) else ()
+            running = (node for node in view.nodes if view.truth.healthy_on(flow.source, node))
+            nodes = tuple(filter(view.truth.is_up, running))
+        if flow.source != OUTSIDE and not nodes:
+            return None
+        name, upstream = front.spec.name, ""
+        if flow.through is not None:
+            upstream = write_target(flow.to)
+        elif flow.via not in BY_PORT:
+            name = flow.service or name
+        state.request = Request(name, flow.via, _port(flow, front), networks, nodes, upstream)
+        return state.request
 
     def _attach(self, node: str, networks: Sequence[str]) -> bool:
         """Attach a client on a node to networks; True once it can send."""
@@ -195,83 +299,72 @@ class TrafficRunner:
 
     # ── outcomes ─────────────────────────────────────────────────────────────────────────────
 
-    def _on_outcome(
-        self,
-        state: FlowState,
-        number: int,
-        sent: Instant,
-        service: str,
-        counts_for: tuple[str, ...],
-        outcome: Outcome,
-    ) -> None:
-        self._view.requests.add(
-            state.name, counts_for, sent, None if outcome.error else outcome.latency
-        )
-        if outcome.error:
-            self._on_failure(state, service, sent, outcome.error)
+    def _on_attempt(self, sent: _Sent, outcome: Outcome) -> None:
+        if outcome.error and len(sent.attempts) < sent.state.flow.retries:
+            sent.attempts.append(outcome)
+            sent.state.client.send(sent.request, partial(self._on_attempt, sent))
         else:
-            self._on_success(state, service, sent, outcome.latency)
-        is_traced = number == self.traced
-        if is_traced:
+            self._end(sent, outcome)
+
+    def _end(self, sent: _Sent, outcome: Outcome) -> None:
+        """Count a request with the outcome of its last attempt."""
+        state = sent.state
+        sent.attempts.append(outcome)
+        latency = sum(attempt.latency for attempt in sent.attempts)
+        self._view.requests.add(
+            state.name, sent.counts_for, sent.at, None if outcome.error else latency
+        )
+        state.reached.add(sent.service)
+        if outcome.error:
+            state.errors[outcome.error] += 1
+        else:
+            state.latencies[latency // 100_000] += 1
+            last = outcome.calls[-1] if sent.request.upstream else outcome
+            state.answered_by[last.callee or sent.service] += 1
+        state.outages.add(sent.number, sent.service, outcome)
+        if sent.request.is_traced:
             self.traced = 0
-        if outcome.error or is_traced:
-            route = outcome.route
+            for attempt in sent.attempts:
+                self._observe_call(sent.number, attempt, 0)
+        if outcome.error or sent.request.is_traced:
             self._world.observe(
                 outcome.entry,
                 "request.failed" if outcome.error else "request.served",
-                request=number,
-                service=service,
+                request=sent.number,
+                flow=state.name,
+                service=sent.service,
                 via=state.flow.via,
-                name=route.name or None,
-                balancer=route.balancer or None,
-                address=route.address or None,
-                target=route.node or None,
-                error=outcome.error or None,
-                cause=outcome.cause or None,
-                duration=outcome.latency / SECOND,
-                age=outcome.age / SECOND,
+                **_route_fields(outcome),
+                **(failure_fields(outcome) if outcome.error else {}),
+                duration=latency / SECOND,
+                attempts=len(sent.attempts),
             )
 
-    def _on_failure(self, state: FlowState, service: str, sent: Instant, error: str) -> None:
-        now = self._world.t
-        state.errors[error] += 1
-        failing = state.failing.get(service)
-        if failing is None:
-            failing = state.failing[service] = Failing(now, now)
-            self._world.observe(
-                "", "traffic.state", service=service, state="failing", message=error
-            )
-        failing.last, failing.successes = now, 0
-        failing.count += 1
-        # In a live run, a request that times out fails after later ones have succeeded.
-        failing.last_sent = max(failing.last_sent, sent)
-        failing.served = [one for one in failing.served if one > failing.last_sent]
-
-    def _on_success(self, state: FlowState, service: str, sent: Instant, latency: Duration) -> None:
-        state.latencies[latency // 100_000] += 1
-        failing = state.failing.get(service)
-        if failing is None:
-            return
-        failing.successes += 1
-        if sent > failing.last_sent:
-            failing.served.append(sent)
-        quiet = self._world.t - failing.last
-        if quiet >= (RECOVERED if failing.successes >= RECOVERED_REQUESTS else RECOVERED_SLOW):
-            del state.failing[service]
-            recovered = max(failing.since, min(failing.served, default=failing.last))
-            self._world.observe(
-                "",
-                "traffic.state",
-                service=service,
-                state="ok",
-                failed=failing.count,
-                duration=(failing.last - failing.since) / SECOND,
-                age=(self._world.t - recovered) / SECOND,
-            )
+    def _observe_call(self, request: int, outcome: Outcome, depth: int) -> None:
+        """Record an attempt of a traced request, or one of its calls, and the calls it caused."""
+        self._world.observe(
+            outcome.entry,
+            "request.call",
+            request=request,
+            depth=depth,
+            caller=outcome.caller or None,
+            callee=outcome.callee or None,
+            **_route_fields(outcome),
+            answerer=outcome.task or None,
+            cause=outcome.cause or None,
+            sent=(outcome.sent - self._world.origin) / SECOND,
+            duration=outcome.latency / SECOND,
+        )
+        for call in outcome.calls:
+            self._observe_call(request, call, depth + 1)
 
     def _on_break(self, state: FlowState, broken: Break) -> None:
+        assert state.service is not None, "a request has opened the connection"
         state.broken += 1
-        self._view.requests.add_break(state.name, (broken.service,), self._world.t)
+        flow = state.flow
+        service = broken.service if flow.service is None else state.service.spec.name
+        counts_for = (service,) if flow.through is None else (state.service.spec.name, flow.through)
+        self._view.requests.add_break(state.name, counts_for, self._world.t)
         self._world.observe(
             broken.entry,
             "connection.broken",
@@ -280,6 +373,26 @@ class TrafficRunner:
             target=broken.route.node or None,
             cause=broken.cause,
         )
+
+
+def _why_not_sent(state: FlowState, request: Request | None) -> str:
+    if request is not None:
+        return f"{MOST_EXCHANGES:,} requests and calls were open, which is all that is simulated"
+    if state.flow.through is not None and state.proxy is None:
+        return f"its proxy {state.flow.through} didn't exist"
+    return f"its client {state.flow.source} didn't run"
+
+
+def _route_fields(outcome: Outcome) -> dict[str, Field]:
+    route = outcome.route
+    return {
+        "name": route.name or None,
+        "balancer": route.balancer or None,
+        "address": route.address or None,
+        "target": route.node or None,
+        "age": outcome.age / SECOND,
+        "error": outcome.error or None,
+    }
 
 
 def _networks(service: Service) -> tuple[str, ...]:

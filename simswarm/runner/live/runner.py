@@ -34,6 +34,7 @@ from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.scenario.loading.lint import NO_EFFECT
 from simswarm.scenario.model import Cluster, Scenario
+from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.effects import Write
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import FailedPrecondition
@@ -90,7 +91,8 @@ class LiveRunner(ScenarioRunner):
             from simswarm.runner.live.traffic import LiveTraffic  # needs the extra `live`
 
             view, entropy = self.simulation.view, Entropy(self.seed)
-            self.simulation.traffic = LiveTraffic(world, view, scenario.traffic, entropy)
+            inferred, names = self.simulation.inferred, flow_names(scenario.traffic)
+            self.simulation.traffic = LiveTraffic(world, view, inferred, names, entropy)
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
         world.on_applied = self.simulation.monitor.stream.applied

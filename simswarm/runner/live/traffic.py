@@ -17,8 +17,8 @@ from functools import partial
 from typing import cast
 
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.traffic import TrafficRunner
-from simswarm.scenario.model import Flow
+from simswarm.runner.traffic import FlowState, TrafficRunner
+from simswarm.scenario.inference import Inferred
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.node.networks import INGRESS
@@ -103,6 +103,13 @@ class LiveClient:
             self.http.pool.submit(self.http.get, key, find_host, request.port, now), on_answer
         )
 
+    def expect(self, request: Request) -> None:
+        """Do nothing: there is no load balancer, and the client knows which nodes are up."""
+
+    def misjudged_node(self, request: Request) -> str:
+        """Return an empty text, for the same reason."""
+        return ""
+
     def _entry(self, request: Request) -> str:
         """Choose a random running node as the request's entry node; empty if there is none."""
         hosts = self.world.hosts
@@ -117,16 +124,24 @@ class LiveTraffic(TrafficRunner):
     """All requests of one live run."""
 
     def __init__(
-        self, world: LiveWorld, view: ClusterView, flows: Sequence[Flow], entropy: Entropy
+        self,
+        world: LiveWorld,
+        view: ClusterView,
+        inferred: Inferred,
+        names: Sequence[str],
+        entropy: Entropy,
     ) -> None:
-        super().__init__(cast("World", world), view, flows, entropy)
+        super().__init__(cast("World", world), view, inferred, names, entropy)
         self._live, self._tasks = world, KnownTasks()
         self._containers = SwarmContainers(world.resources.enter_context(closing(connect())))
         world.observers.append(self._tasks)
 
+    def _start_applications(self) -> None:
+        """Do nothing: the real containers answer."""
+
     def _new_client(
-        self, flow: Flow, entropy: Entropy, on_break: Callable[[Break], None] | None
+        self, state: FlowState, entropy: Entropy, on_break: Callable[[Break], None] | None
     ) -> Client:
-        http = HTTPClient(flow.timeout, keeps_connections=on_break is not None)
+        http = HTTPClient(state.flow.timeout, keeps_connections=on_break is not None)
         self._live.resources.callback(http.close)
         return LiveClient(self._live, self._tasks, self._containers, http, entropy, on_break)

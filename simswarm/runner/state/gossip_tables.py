@@ -21,7 +21,7 @@ from collections.abc import Iterator, Mapping
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.model.networks import Attachment
 from simswarm.swarm.model.objects import Node, NodeState, Task
-from simswarm.swarm.node.networks import INGRESS, NodeNetworks
+from simswarm.swarm.node.networks import CLIENT, INGRESS, NodeNetworks
 
 NAME = "on {}, {} is {}"
 REVERSE = "on {}, {} has the name {}"
@@ -145,7 +145,7 @@ def _found(tables: NodeNetworks, node: str, networks: Mapping[str, str]) -> Iter
     for id, overlay in tables.overlays.items():
         for address in (*overlay.peers, *overlay.reachable):
             host = overlay.host_of(address)
-            if address and host is not None:  # A client that is no task has no address.
+            if host is not None and not address.startswith(CLIENT):
                 yield PEER.format(networks.get(id, id), address, host or node)
 
 

@@ -36,6 +36,8 @@ _NEXT = TimerKey(NETWORKS_OWNER, 0, "gossip")
 ENDPOINTS, PEERS = "endpoint_table", "overlay_peer_table"
 """Names of the gossiped tables, as in libnetwork."""
 INGRESS = "ingress"
+CLIENT = "client@"
+"""With a node's address, it stands for the address of a container there that is no task."""
 
 
 class EndpointRow(Value, frozen=True):
@@ -167,7 +169,7 @@ class NodeNetworks:
             if not is_attached:
                 self._enter(network)
                 self._clients[network] = True
-                self._overlay(network).join("", "client")
+                self._join(network, CLIENT + self._address, new_id(self._entropy))
 
     def _enter(self, network: str) -> None:
         if not self.is_on(network):
@@ -209,6 +211,11 @@ class NodeNetworks:
     def is_on(self, network: str) -> bool:
         """True if containers of this node can be on the network."""
         return network in self._balancers or self.has_client(network)
+
+    def own_address(self, network: str) -> str:
+        """Return the address that others need to answer this node; empty if it has none there."""
+        client = CLIENT + self._address if self.has_client(network) else ""
+        return self._balancers.get(network, client)
 
     def has_client(self, network: str) -> bool:
         """True if a client that is no task keeps this node on the network."""

@@ -21,7 +21,7 @@ Not here: the schedule of events (`runner/timeline.py`), the start of a swarm
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from simswarm.swarm.base.effects import Field
@@ -41,6 +41,7 @@ from simswarm.worlds.sim.external_cas import SimulatedCAs
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.log_tap import LogTap
 from simswarm.worlds.sim.machine.clock import WALL_EPOCH, ClockModel
+from simswarm.worlds.sim.machine.containers import Container, Program
 from simswarm.worlds.sim.machine.disk import DiskFault, Lose
 from simswarm.worlds.sim.machine.diskfaults import NO_FAULT
 from simswarm.worlds.sim.machine.engine import Fate
@@ -90,6 +91,7 @@ class World(BaseWorld[Host]):
         self.observers: list[Observer] = shared.observers
         """Append to this list before the first boot."""
         self.images = shared.images
+        self._new_program: Callable[[str, Container], Program] | None = None
         shared.digest = Digest(record_steps, hashes=hashes)
         shared.recorder = Recorder(env, level, shared.observers)
         shared.calls = calls = Calls(env, answers)
@@ -154,6 +156,8 @@ class World(BaseWorld[Host]):
         host.service_time = service_time
         if identity:
             host.disk.place(IDENTITY_FILE, identity)
+        if self._new_program is not None:
+            host.engine.new_program = partial(self._new_program, name)
         self.hosts[name] = host
         return host
 
@@ -234,6 +238,13 @@ class World(BaseWorld[Host]):
     def set_image(self, name: str, behaviour: ImageBehaviour) -> None:
         """Change an image's behaviour from now on."""
         self._shared.images.set(name, behaviour)
+
+    def use_programs(self, new_program: Callable[[str, Container], Program]) -> None:
+        """Give every container that starts from now on the program that this returns for it and
+        its node."""
+        self._new_program = new_program
+        for name, host in self.hosts.items():
+            host.engine.new_program = partial(new_program, name)
 
     def install_volume_plugin(self, name: str, plugin: VolumePlugin) -> None:
         """Install or change a plugin for cluster volumes on all machines."""

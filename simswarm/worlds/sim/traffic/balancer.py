@@ -8,7 +8,7 @@ Source: HAProxy (`inter`, `fall`, `rise`; servers start as up).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
@@ -38,7 +38,6 @@ class _Backend:
     is_up: bool
     streak: int = 0
     """The number of checks in a row that contradict `is_up`."""
-    is_checked: bool = False
 
 
 class Balancer:
@@ -49,7 +48,7 @@ class Balancer:
         self._backends: dict[str, _Backend] = {}
         self._has_begun = False
 
-    def add(self, nodes: Sequence[str]) -> None:
+    def add(self, nodes: Iterable[str]) -> None:
         """Make nodes known. It never forgets one; those that come later must first pass checks."""
         checks = self._checks
         for node in nodes:
@@ -64,11 +63,13 @@ class Balancer:
         nodes = [node for node, backend in self._backends.items() if backend.is_up]
         return self._entropy.choice(nodes) if nodes else ""
 
-    def undecided_nodes(self) -> list[str]:
-        """Return the nodes that it hasn't checked yet, or is about to drop or take back."""
+    def misjudged_node(self, accepts: Callable[[str], bool]) -> str:
+        """Return a node that it has yet to drop or take back; empty if there is none."""
         if self._checks is None:
-            return []
-        return [node for node, one in self._backends.items() if one.streak or not one.is_checked]
+            return ""
+        return next(
+            (node for node, one in self._backends.items() if one.is_up != accepts(node)), ""
+        )
 
     def _check(self, node: str) -> None:
         assert self._checks is not None, "only a balancer with checks sends them"
@@ -77,7 +78,6 @@ class Balancer:
 
     def _on_result(self, checks: Checks, node: str, is_good: bool) -> None:
         backend = self._backends[node]
-        backend.is_checked = True
         backend.streak = 0 if is_good == backend.is_up else backend.streak + 1
         if backend.streak >= (GOOD_CHECKS if is_good else checks.failures):
             backend.is_up, backend.streak = is_good, 0

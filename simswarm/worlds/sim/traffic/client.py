@@ -31,12 +31,15 @@ class SimulatedClient:
     """The size of an answer in bytes."""
     kept: KeptConnections | None
     """None: each request has a new connection."""
+    reached: set[str]
+    """Receives the name of each service that its requests are sent to."""
     balancer: Balancer | None = None
     """None: the client knows which nodes are up."""
 
     def send(self, request: Request, on_outcome: Callable[[Outcome], None]) -> None:
         """Send a request, and report its outcome."""
         self._drop_connections_of_lost_nodes()
+        self.expect(request)
         report = partial(self._report, on_outcome)
         entry = self._live_node(request) if self.balancer is None else self.balancer.choose()
         if not entry:
@@ -46,12 +49,24 @@ class SimulatedClient:
             entry,
             _destination(request),
             self.timeout,
-            Origin(request.is_traced),
+            Origin(request.is_traced, self.reached),
             kept=self.kept,
             size=self.size,
             upstream=request.upstream,
         )
         Exchange(self.servers, order, self.entropy, report).start()
+
+    def expect(self, request: Request) -> None:
+        """Let the load balancer in front begin to check the nodes for requests like this one."""
+        if self.balancer is not None:
+            self.balancer.add(self.servers.world.hosts if request.nodes is None else request.nodes)
+
+    def misjudged_node(self, request: Request) -> str:
+        """Return a node that the load balancer has yet to drop or take back; empty if none."""
+        if self.balancer is None:
+            return ""
+        port = PublishedPort(request.service, request.via, request.port)
+        return self.balancer.misjudged_node(lambda node: self.servers.accepts(node, port))
 
     def check(
         self, request: Request, node: str, timeout: Duration, on_result: Callable[[bool], None]

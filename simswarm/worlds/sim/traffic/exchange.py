@@ -160,6 +160,8 @@ class Origin:
     """The state that a request shares with all calls that it causes."""
 
     is_traced: bool = False
+    reached: set[str] = field(default_factory=set)
+    """Receives the name of each service that it is sent to."""
     calls: int = 0
 
 
@@ -291,7 +293,9 @@ class Exchange:
     def _report(self, error: str) -> None:
         if not self.is_over:
             self.is_over = True
-            self._on_outcome(self.outcome(error))
+            outcome = self.outcome(error)
+            self.order.origin.reached.add(outcome.callee)
+            self._on_outcome(outcome)
 
     def _blame(self, cause: str) -> None:
         self._cause = cause

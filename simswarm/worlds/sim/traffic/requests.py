@@ -103,3 +103,11 @@ class Client(Protocol):
     def send(self, request: Request, on_outcome: Callable[[Outcome], None]) -> None:
         """Send a request; `on_outcome` is called once, now or later."""
         ...
+
+    def expect(self, request: Request) -> None:
+        """Let the load balancer in front begin to check the nodes for requests like this one."""
+        ...
+
+    def misjudged_node(self, request: Request) -> str:
+        """Return a node that the load balancer has yet to drop or take back; empty if none."""
+        ...

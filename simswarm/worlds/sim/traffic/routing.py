@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from typing import NamedTuple, TypeAlias
 
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.gossip.discovery import LoadBalancer
+from simswarm.swarm.gossip.discovery import LoadBalancer, ServiceDiscovery
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.worlds.sim.traffic.requests import Route, Via
 
@@ -48,7 +48,7 @@ def look_up(tables: NodeNetworks, name: str, networks: Iterable[str]) -> list[Ad
     for network in filter(tables.is_on, networks):
         if found := discovery.resolve(network, name):
             return [
-                Address(name, network, one, not discovery.reverse(network, one)) for one in found
+                Address(name, network, one, _is_virtual(discovery, network, one)) for one in found
             ]
     return []
 
@@ -85,6 +85,11 @@ def find_peer(entry: str, tables: NodeNetworks, network: str, address: str) -> s
 def is_forgotten(tables: NodeNetworks, route: Route) -> bool:
     """True if the route's load balancer has removed its task, which ends its connections."""
     return bool(route.balancer) and not tables.discovery.endpoints_at(route.network, route.address)
+
+
+def _is_virtual(discovery: ServiceDiscovery, network: str, address: str) -> bool:
+    """True if an address isn't that of a container."""
+    return not (discovery.reverse(network, address) or discovery.endpoints_at(network, address))
 
 
 def _next_server(balancer: LoadBalancer | None) -> str:

@@ -50,7 +50,6 @@ class Servers:
     """The servers in all containers of a world."""
 
     def __init__(self, world: World, directory: Directory, entropy: Entropy) -> None:
-        """Give every container that starts from now on a server."""
         self.world, self.directory, self._entropy = world, directory, entropy
         self.open_exchanges = 0
         self._by_service: defaultdict[str, dict[Server, None]] = defaultdict(dict)
@@ -58,7 +57,6 @@ class Servers:
         """By node, network and address."""
         self._tables: dict[str, NodeNetworks] = {}
         """By node: the last tables that it was seen to have."""
-        world.use_programs(self._start)
 
     @property
     def is_full(self) -> bool:
@@ -73,7 +71,8 @@ class Servers:
                     return f"{server.task} doesn't know all tasks of {name} yet"
         return ""
 
-    def _start(self, node: str, container: Container) -> Server:
+    def start(self, node: str, container: Container) -> Server:
+        """Return the server of a container that starts."""
         server = Server(self, node, container, self._entropy.fork(container.config.task))
         self._by_service[server.service][server] = None
         for network, address in server.addresses.items():
@@ -143,6 +142,16 @@ class Servers:
     def is_down(self, service: str) -> bool:
         """True if no container of a service answers."""
         return not any(server.container.answers for server in self._by_service[service])
+
+    def accepts(self, node: str, port: PublishedPort) -> bool:
+        """True if a node should accept connections on a published port, as far as it can tell."""
+        host, tables = self.world.hosts[node], self.kernel_tables(node)
+        if tables is None or host.paused or not port.number:
+            return False
+        answering = [one.node for one in self._by_service[port.name] if one.container.answers]
+        if port.mode == "host":
+            return node in answering
+        return bool(answering) and tables.discovery.balancer_of_port(port.number) is not None
 
     def has_quorum(self, node: str, services: Sequence[str]) -> bool:
         """True if a node reaches a majority of the members of these services."""

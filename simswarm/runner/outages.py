@@ -1,0 +1,103 @@
+"""Finds the outages of a flow in the outcomes of its requests, and records them for the story.
+
+An outage begins with a failed request. It ends when requests have succeeded for `RECOVERED`, so
+that failures in quick succession are one outage. Requests end out of order: a span counts as free
+of failures only when all requests that were sent in it have ended.
+
+Not here: downtime, which expectations measure (`state/requests.py`).
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from dataclasses import dataclass, field
+
+from simswarm.swarm.base.effects import Field
+from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.worlds.sim.traffic.requests import Outcome
+from simswarm.worlds.sim.world import World
+
+RECOVERED: Duration = 5 * SECOND
+RECOVERED_AT_THE_END: Duration = SECOND
+"""At the end of a run, this shorter time without a failure ends an outage."""
+
+
+@dataclass(slots=True, eq=False)
+class _Outage:
+    service: str
+    first: Instant
+    last: Instant
+    """The times at which the first and the last failed request were sent."""
+    failed: int = 0
+    edges: set[tuple[str, str]] = field(default_factory=set)
+    """The callers and callees whose failure has been recorded."""
+
+
+def failure_fields(outcome: Outcome) -> dict[str, Field]:
+    """Return the fields of a record that say why a request failed, and between which services."""
+    origin = outcome.origin_of_error
+    cause = f"{origin.callee} is down" if origin.is_callee_down else origin.cause
+    return {
+        "cause": cause or None,
+        "caller": origin.caller or None,
+        "callee": origin.callee or None,
+    }
+
+
+class Outages:
+    """The outages of one flow."""
+
+    def __init__(self, world: World, flow: str, interval: Duration) -> None:
+        """`interval`: the time between two requests."""
+        self._world, self._flow, self._interval = world, flow, interval
+        self._under_way: OrderedDict[int, Instant] = OrderedDict()
+        """By number: the times at which the open requests were sent, in order."""
+        self._last_success: Instant = -1
+        self._outage: _Outage | None = None
+
+    def begin(self, number: int, sent: Instant) -> None:
+        """Note that a request was sent."""
+        self._under_way[number] = sent
+
+    def add(self, number: int, service: str, outcome: Outcome) -> None:
+        """Note that a request has ended."""
+        sent = self._under_way.pop(number)
+        if outcome.error:
+            self._on_failure(sent, service, outcome)
+        else:
+            self._last_success = max(self._last_success, sent)
+            self._end_outage(RECOVERED)
+
+    def finish(self) -> None:
+        """Record the end of an outage that was over shortly before the end of the run."""
+        self._end_outage(RECOVERED_AT_THE_END)
+
+    def _on_failure(self, sent: Instant, service: str, outcome: Outcome) -> None:
+        outage = self._outage = self._outage or _Outage(service, sent, sent)
+        outage.service, outage.failed = service, outage.failed + 1
+        outage.first, outage.last = min(outage.first, sent), max(outage.last, sent)
+        origin = outcome.origin_of_error
+        if (origin.caller, origin.callee) not in outage.edges:
+            outage.edges.add((origin.caller, origin.callee))
+            fields = {"message": outcome.error, **failure_fields(outcome)}
+            self._observe(service, "failing", sent, fields)
+
+    def _end_outage(self, quiet: Duration) -> None:
+        """End the outage if requests have succeeded for `quiet` since its last failure."""
+        outage = self._outage
+        if outage is None or self._last_success <= outage.last:
+            return
+        known_until = next(iter(self._under_way.values()), self._world.t)
+        if known_until - outage.last >= quiet:
+            self._outage = None
+            fields: dict[str, Field] = {
+                "failed": outage.failed,
+                "duration": (outage.last - outage.first) / SECOND,
+            }
+            self._observe(outage.service, "ok", outage.last + self._interval, fields)
+
+    def _observe(self, service: str, state: str, since: Instant, fields: dict[str, Field]) -> None:
+        age = (self._world.t - since) / SECOND
+        self._world.observe(
+            "", "traffic.state", flow=self._flow, service=service, state=state, **fields, age=age
+        )
