@@ -109,6 +109,8 @@ class ServiceTelling:
         self._unhealthy: dict[str, None] = {}
         """Tasks whose containers have failed their health checks."""
         self._up = False
+        self.is_brief = False
+        """True while tasks are expected to move: only what an operator asks for is counted."""
 
     def swarm_is_up(self) -> None:
         """Treat the present state as known: the story begins after it."""
@@ -281,7 +283,7 @@ class ServiceTelling:
             return
         wanted, running = service.wanted, service.running
         complete = running == wanted
-        if complete and not service.settled and wanted and not service.updating:
+        if complete and not service.settled and wanted and not (service.updating or self.is_brief):
             self._close(service)
             service.runs += 1
             if service.runs <= REPEATS:
@@ -308,7 +310,7 @@ class ServiceTelling:
         if at is None or service.is_job or service.updating or wanted == before:
             return
         service.told_wanted = wanted
-        if before is None:
+        if before is None or (self.is_brief and at - service.spec_at > BURST):
             return
         states = service.tasks.values()
         ended = any(state in ENDED and desired != "remove" for state, desired in states)

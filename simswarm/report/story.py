@@ -24,6 +24,7 @@ from itertools import pairwise
 from operator import attrgetter
 
 from simswarm.report.left_data import LeftDataFinder
+from simswarm.report.patch_story import PatchTelling
 from simswarm.report.service_story import SecretTelling, ServiceTelling
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import COMMITTED_KINDS, TraceRecord
@@ -82,6 +83,9 @@ class Story:
         self._services = ServiceTelling(self._say)
         self._secrets = SecretTelling(self._open_line)
         self._data = LeftDataFinder()
+        self._patches = PatchTelling()
+        self._is_covered = False
+        """True while a record is read that the sentences of a patch have told already."""
         self._leader = ""
         self._lost: Line | None = None
         self._event = ""
@@ -102,6 +106,7 @@ class Story:
             "event": self._on_event,
             "swarm.up": self._on_up,
             "swarm.converged": self._on_converged,
+            "patch.step": self._on_patch,
             "raft.role": self._on_role,
             "process.crash": self._on_crash,
             "process.restart": self._on_restart,
@@ -148,7 +153,9 @@ class Story:
                 del self._indexes[next(iter(self._indexes))]
         if teller is not None:
             self._services.catch_up(record.t)
+            self._is_covered = self._patches.covers(record)
             teller(record)
+            self._is_covered = False
         left = self._data.on_record(record)
         if left is not None:
             self._say_rarely(left.t, f"data {left.service}", left.message, "")
@@ -207,7 +214,7 @@ class Story:
     def _say(self, t: Instant, text: str, event: str | None = None) -> None:
         """Add a line in order of time. `event`: the event that caused it; empty if there was none;
         None if unknown, so that a recent event is taken."""
-        if not self._up:
+        if not self._up or self._is_covered:
             return
         remark = f"event {event}" if event else ""
         if event is not None:
@@ -269,6 +276,11 @@ class Story:
         if record.get("action") in TOLD_BY_THEMSELVES and not record.get("remark"):
             return
         self._say(record.t, str(record.get("remark") or text), self._event)
+
+    def _on_patch(self, record: TraceRecord) -> None:
+        if text := self._patches.sentence(record):
+            self._say(record.t, text, "")
+        self._services.is_brief = bool(self._patches.nodes)
 
     def _on_call(self, record: TraceRecord) -> None:
         error = record.get("error") or ""

@@ -92,6 +92,7 @@ class Cluster:
         stack: str | Mapping[str, Any] | None = None,
         env: Mapping[str, Any] | None = None,
         images: Mapping[str, Any] | None = None,
+        begin: Literal["converged"] | None = None,
         **cluster: Any,
     ) -> None:
         """Start a swarm.
@@ -104,10 +105,12 @@ class Cluster:
             stack: A stack file or its content, deployed at once.
             env: The variables of stack files, as in a scenario.
             images: How images behave, as in a scenario.
+            begin: `converged`: time 0 is when the stack's tasks listen, as in a scenario.
             cluster: More of a scenario's `cluster`: `zones`, `nodes`, `raft`, …
 
         Raises:
             ScenarioError: the settings are invalid.
+            NotConverged: with `begin`, the stack doesn't get there.
         """
         cluster_settings = {"managers": managers, "workers": workers, "network": network, **cluster}
         settings: dict[str, Any] = {"cluster": cluster_settings}
@@ -117,9 +120,13 @@ class Cluster:
             settings["env"] = env
         if images is not None:
             settings["images"] = images
+        if begin is not None:
+            settings["begin"] = begin
         scenario = load_scenario("simswarm: 1\nname: cluster\n", settings, runnable=True)
         self._runner = ScenarioRunner(scenario, seed=seed, shares_objects=self._shares_objects)
         self._runner.form()
+        if self._runner.begin_failure:
+            raise NotConverged(self._runner.begin_failure)
         self._action_count = 0
         self._files = NamedFiles(Path())
         self._env = SwarmEnvironment(self._run_swarm, self._send_line)
@@ -202,9 +209,11 @@ class Cluster:
     def _wait_until_converged(self, limit: Duration) -> None:
         convergence, end = self._runner.simulation.convergence, self._runner.end + limit
         self._advance_to(self._runner.end + STEP)  # let the last action take effect first
-        while not convergence.is_stable(self._runner.end):
+        patches = self._runner.simulation.actions.patches
+        while patches.under_way or not convergence.is_stable(self._runner.end):
             if self._runner.end >= end:
-                raise NotConverged(f"not converged: {convergence.unconverged_reason()}")
+                why = "a patch is under way" if patches.under_way else ""
+                raise NotConverged(f"not converged: {why or convergence.unconverged_reason()}")
             since, now = convergence.since, self._runner.end
             remaining = SECOND if since is None else since + convergence.monitor - now
             self._advance_to(min(end, self._runner.end + max(STEP, min(remaining, SECOND))))

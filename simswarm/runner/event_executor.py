@@ -21,6 +21,7 @@ from simswarm.runner.bootstrap import joining_config
 from simswarm.runner.client import ClientRequest, Clients, current_token, docker_request
 from simswarm.runner.node_faults import MachineFault, MachineFaults
 from simswarm.runner.operator import OperatorAction, operator_request, set_availability
+from simswarm.runner.patching import Patches
 from simswarm.runner.recorded_calls import RecordedCalls
 from simswarm.runner.sim_settings import link_fault, simulated_image
 from simswarm.runner.state.targets import Resolver, absent, is_random
@@ -67,6 +68,7 @@ class EventExecutor:
         self._view = view
         self._clients = clients
         self.calls = RecordedCalls(world)
+        self.patches = Patches(world, view, clients)
         self._entropy = entropy
         self._random_faults = scenario.drawn_events
         self._images: dict[str, ImageBehaviour] = dict(scenario.images)
@@ -215,6 +217,15 @@ class EventExecutor:
         self.commands_ended[number] += 1
         if done.error:
             self.failures.setdefault(number, without_secrets(done.error).strip())
+
+    def _patch(self, event: Event, action: actions.Patch) -> Undo:
+        nodes, remarks = self._resolve_targets(event, action.target)
+        if event in self.patches.under_way:
+            nodes, remarks = (), ["the previous patch is still under way: this one does nothing"]
+        self._record(event, nodes, "", remarks, idle=not nodes)
+        if nodes:
+            self.patches.start(event, nodes, partial(self._boot, event))
+        return Undo()
 
     def _join(self, event: Event, action: actions.Join) -> Undo:
         """Let a machine join: a new one, one that has left, or one with a new disk."""
@@ -520,6 +531,7 @@ HANDLERS: dict[type, Callable[[EventExecutor, Event, Any], Undo]] = {
     actions.LinkFault: EventExecutor._link,
     actions.Note: EventExecutor._note,
     actions.Partition: EventExecutor._partition,
+    actions.Patch: EventExecutor._patch,
     actions.Pause: EventExecutor._process_fault,
     actions.Restart: EventExecutor._process_fault,
     actions.Resume: EventExecutor._process_fault,

@@ -2,8 +2,8 @@
 
     formation ──> t = 0: the stacks are deployed, the timeline begins ──> … ──> the end ──> verdict
 
-With `begin: converged`, t = 0 is moved to the time at which the stacks are ready. If they never are,
-it stays where it was, no event fires, and the run fails.
+With `begin: converged`, t = 0 is moved to the time at which the stacks are ready. If they never
+are, it stays where it was, no event fires, and the run fails.
 
 A run ends at `until` if that is given. Otherwise it covers all events and expectations, and then
 continues until the swarm has converged, for 60 s at most.
@@ -385,6 +385,8 @@ class ScenarioRunner:
         refused = "; ".join(self._refused_stacks())
         if refused and all(result.verdict != "fail" for result in self.expectations):
             self.expectations.append(self._failure("deployed", refused))
+        if stopped := self.simulation.actions.patches.failures:
+            self.expectations.append(self._failure("patch", "; ".join(stopped)))
         self._save_summary()
         return Run(
             self.scenario,
@@ -452,6 +454,7 @@ class ScenarioRunner:
 
     def _warnings(self) -> list[str]:
         found = [*self.scenario.warnings, *self.simulation.actions.warnings]
+        found += self.simulation.actions.patches.warnings
         found += dict.fromkeys(
             f"no service runs the image '{image}', so its entry has no effect: {hint}"
             for image, _, hint in unused_images(self.scenario)

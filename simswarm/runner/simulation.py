@@ -45,7 +45,7 @@ CONDITION_PERIOD: Duration = SECOND
 """The period in which conditions that name `time` are evaluated, even if nothing changed."""
 
 
-_RELEVANT_KINDS = ("network.", "switch.", "request.", "connection.")
+_RELEVANT_KINDS = ("network.", "switch.", "request.", "connection.", "patch.")
 """Kinds of records that change what expectations see, beside changes of state."""
 
 
@@ -71,6 +71,7 @@ class Simulation:
         entropy = Entropy(seed).fork("scenario")
         self.clients = Clients(world, view)
         self.actions = EventExecutor(world, view, self.clients, scenario, entropy)
+        self.actions.patches.unknown_routes = self.unknown_routes
         self.timeline = Timeline(
             scenario.events,
             view.event_times,

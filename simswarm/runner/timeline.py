@@ -13,7 +13,7 @@ Invariants:
     I2. A `when` fires once, when it changes from false to true; being true at the start doesn't
         count.
     I3. `after` follows the first firing of its event; of a nemesis, the end of its window, when all
-        that it did is undone.
+        that it did is undone; of a `patch`, its completion.
 
 Not here: what actions do (`event_executor.py`), the clock (`simulation.py`).
 """
@@ -69,6 +69,7 @@ class Timeline:
         self._by_id = {one.event.id: one for one in self._plan.values() if one.event.id is not None}
         self._event_times = event_times
         self._executor = executor
+        executor.patches.on_end = self._on_patch_end
         self._entropy = entropy
         self._queue: list[tuple[Instant, int, int]] = []
         """A heap of (time, number of the event, UNDO or FIRE)."""
@@ -172,6 +173,20 @@ class Timeline:
 
         Endless events and those that wait for a condition don't prolong a run.
         """
+        patches = self._executor.patches
+        if any(not _is_endless(event) for event in patches.under_way):
+            return max(self._scheduled_until(), patches.expected_end())
+        return self._scheduled_until()
+
+    def _on_patch_end(self, event: Event, now: Instant) -> None:
+        """Count the end of a patch as the last action, and schedule the events that wait for it."""
+        self._required = None
+        if not _is_endless(event):
+            self._last = now
+        if event.id is not None and self._event_times.happened(event.id) == now:
+            self._schedule_followers(event.id, now)
+
+    def _scheduled_until(self) -> Instant:
         if self._required is not None:
             return self._required
         queue: dict[int, list[tuple[Instant, int]]] = {}
@@ -208,7 +223,7 @@ class Timeline:
             self._schedule(now + event.undo_after, planned, UNDO)
         if isinstance(event.trigger, Every):
             self._repeat(planned, event.trigger, now)
-        if first and event.id is not None:
+        if first and event.id is not None and self._event_times.happened(event.id) is not None:
             self._schedule_followers(event.id, now)
 
     def _repeat(self, planned: _Planned, trigger: Every, now: Instant) -> None:
@@ -234,7 +249,7 @@ class Timeline:
         while id not in seen:
             seen.add(id)
             if id in self._event_times.fired:
-                return self._event_times.fired[id] + delay
+                return self._event_times.moment(AfterEvent(id, delay))
             if id == NEMESIS and self._window is not None:
                 return self._window.end + delay
             planned = self._by_id.get(id)

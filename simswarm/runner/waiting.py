@@ -24,7 +24,7 @@ def time_limit(world: World, services: Iterable[ServiceSpec]) -> Duration:
 
 
 def _time_to_start(world: World, service: ServiceSpec) -> Duration:
-    """Return the time that a service is known to need until it is ready, after one restart."""
+    """Return the time that a service is known to need to stop, and to be ready again."""
     task, mode = service.task, service.mode
     image = world.images.of(task.container.image)
     steps = image.pull, image.create, image.start
@@ -35,6 +35,7 @@ def _time_to_start(world: World, service: ServiceSpec) -> Duration:
         total += task.restart.delay or 0
     if image.exit is not None and isinstance(mode, ReplicatedJob | GlobalJob):
         total += _longest(image.exit.after)
+    total += task.container.stop_grace or 0
     if isinstance(mode, ReplicatedJob):
         total *= -(-mode.total_completions // max(1, mode.max_concurrent))
     return total

@@ -50,8 +50,11 @@ class RecordedCluster(Cluster):
         """The events so far, as in a scenario."""
         self._stack = settings.pop("stack")
         given = {key: settings.pop(key, None) for key in ("env", "images")}
+        begin = settings.pop("begin", None)
         cluster = {"managers": managers, "workers": workers, **settings}
         self._parts: dict[str, Any] = {"seed": seed, "cluster": cluster}
+        if begin is not None:
+            self._parts["begin"] = begin
         self._parts |= {key: dict(value) for key, value in given.items() if value is not None}
         self._action_count = -1  # a scenario numbers its events from 0
 

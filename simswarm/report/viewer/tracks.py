@@ -157,6 +157,8 @@ class Tracks:
                 self._update_node(node, outage="")
             case "process.crash":
                 self._on_crash(record)
+            case "patch.step" if record.get("step") == "off":
+                self._update_node(node, outage="no power", remark="is being patched")
             case "raft.role":
                 self._update_node(node, role=record.get("role"), term=record.get("term"), remark="")
             case "node.manager" if record.get("action") == "stop":

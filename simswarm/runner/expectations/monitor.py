@@ -4,6 +4,7 @@ At the end, a verdict is replaced if what the expectation takes for granted didn
 
     its stack isn't deployed            fail, whatever was observed, with docker's message
     its event had no effect             undecided
+    its patch didn't come to its end    undecided, unless it has failed
     its event's command was refused     undecided, unless an expectation is about the answer
 
 Not here: recording what events and deploys did (`event_executor.py`, `client.py`).
@@ -63,6 +64,10 @@ class ExpectationMonitor:
             found = _corrected_verdict(checker.check, self._view.action_results, may_fail)
             if found is not None:
                 checker.overrule(*found)
+            elif checker.verdict != "fail":
+                unfinished = self._view.action_results.unfinished
+                for id in filter(unfinished.__contains__, _events_of(checker.check)):
+                    checker.overrule("undecided", unfinished[id])
             self._report(checker)
         return [checker.outcome() for checker in self.checkers]
 

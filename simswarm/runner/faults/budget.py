@@ -140,7 +140,7 @@ class _OutageFinder:
                 return start
             case AfterEvent(id, delay) if id not in seen:
                 for other in self._events:
-                    if other.id == id:
+                    if other.id == id and other.patch is None:  # Nobody knows when a patch ends.
                         before = self._firing_time(other, (*seen, id))
                         return None if before is None else before + delay
         return None
@@ -177,6 +177,8 @@ class _OutageFinder:
         match action:
             case actions.Crash(target=targets) | actions.Pause(target=targets):
                 return self._managers_among(targets)
+            case actions.Patch(target=targets):
+                return Managers((), int(self._managers_among(targets) != Managers(())))
             case actions.DiskFault(target=targets):
                 mild = not (action.full or action.error or action.corrupt is not None)
                 return Managers(()) if mild else self._managers_among(targets)

@@ -53,6 +53,7 @@ CAN_DO = (
 )
 UNSUPPORTED_ACTIONS = {
     "call": "a recorded request names the ids of its simulated swarm",
+    "patch": "a live node can't be shut down in order; use drain, crash and activate",
     "disk": "a real disk can't be made wrong",
     "clock": "this machine has one clock",
     "image": "real images behave as they do; let another image stand in for it under x-live",

@@ -19,6 +19,7 @@ from contextlib import contextmanager, suppress
 from heapq import heappop, heappush
 from itertools import count
 
+from simswarm.runner.cluster import NotConverged
 from simswarm.runner.results.recorded_digest import digest_lines
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.state.variables import snapshot
@@ -48,9 +49,15 @@ class Session:
     """A served simulation. `run` must be running for time to pass."""
 
     def __init__(self, scenario: Scenario, speed: float) -> None:
-        """Form the scenario's swarm. `speed`: simulated seconds per second, or `MAX`."""
+        """Form the scenario's swarm. `speed`: simulated seconds per second, or `MAX`.
+
+        Raises:
+            NotConverged: the scenario has `begin: converged`, and doesn't get there.
+        """
         self.runner = ScenarioRunner(scenario)
         self.runner.form()
+        if self.runner.begin_failure:
+            raise NotConverged(f"begin: {self.runner.begin_failure}")
         self.runner.advance(0)
         self.world, self.speed = self.runner.world, speed
         assert isinstance(self.world.trace, TraceStore)
@@ -210,15 +217,14 @@ class Session:
         view = self.runner.simulation.view
         if event.when is not None:
             return event.when.evaluate({**snapshot(view), "time": self.now / SECOND})
-        return event.after is not None and event.after.id in view.event_times.fired
+        return event.after is not None and view.event_times.moment(event.after) is not None
 
     def _fire_waiting(self) -> None:
         states = [(event, held, self._is_triggered(event)) for event, held in self.waiting]
         self.waiting = [(event, holds) for event, held, holds in states if held or not holds]
-        fired = self.runner.simulation.view.event_times.fired
+        times = self.runner.simulation.view.event_times
         for event in (due := [event for event, held, holds in states if holds and not held]):
-            after = event.after
-            self.inject(event, None if after is None else fired[after.id] + after.delay)
+            self.inject(event, None if event.after is None else times.moment(event.after))
         if due:
             self._fire_waiting()  # others may wait for these
 

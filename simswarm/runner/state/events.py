@@ -86,6 +86,8 @@ class ActionResults:
     """The events in `idle` whose commands failed."""
     not_deployed: dict[Deployment, str] = field(default_factory=dict)
     """Deployment → docker's error message."""
+    unfinished: dict[str, str] = field(default_factory=dict)
+    """Events that take time (`patch`) and haven't come to their end, by id, with the reason."""
     has_events: bool = False
     """True once any event has fired."""
     _effective: dict[str, None] = field(default_factory=dict)
@@ -140,6 +142,9 @@ class EventTimes:
     """The start of the random faults (`nemesis`). In `fired` and `undone`, the nemesis has the
     time at which they end."""
     end: Instant | None = None
+    _procedures: dict[str, Instant | None] = field(default_factory=dict)
+    """Events that take time (`patch`) → the time at which they were first complete, if they were.
+    `after` counts from then."""
 
     def fire(self, id: str, at: Instant) -> None:
         """Record that an event fires."""
@@ -148,6 +153,19 @@ class EventTimes:
     def undo(self, id: str, at: Instant) -> None:
         """Record that an event was undone."""
         self.undone.setdefault(id, at)
+
+    def start_procedure(self, id: str) -> None:
+        """Record that an event which has just fired takes time."""
+        self._procedures.setdefault(id, None)
+
+    def complete_procedure(self, id: str, at: Instant) -> None:
+        """Record that such an event is complete."""
+        if self._procedures[id] is None:
+            self._procedures[id] = at
+
+    def happened(self, id: str) -> Instant | None:
+        """Return the time from which `after: ID` counts; None while it is unknown."""
+        return self._procedures.get(id, self.fired.get(id))
 
     def moment(self, moment: Moment | None) -> Instant | None:
         """Resolve a scenario's time, such as 5 s after an event; None while it is unknown.
@@ -160,8 +178,8 @@ class EventTimes:
             case At(at):
                 return at
             case AfterEvent(id, delay):
-                fired = self.fired.get(id)
-                return None if fired is None else fired + delay
+                happened = self.happened(id)
+                return None if happened is None else happened + delay
             case AtEnd():
                 return self.end
 
@@ -204,7 +222,9 @@ class EventTimes:
         match part:
             case Throughout("nemesis"):
                 return NEMESIS if self.began is None else None
-            case AfterEvent(id) | Throughout(id):
+            case AfterEvent(id):
+                return id if self.happened(id) is None else None
+            case Throughout(id):
                 return None if id in self.fired else id
             case Between(start, end):
                 return self.missing(start) or self.missing(end)

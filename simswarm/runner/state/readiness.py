@@ -9,6 +9,8 @@ from __future__ import annotations
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.gossip_tables import first_difference
 from simswarm.runner.state.view import ClusterView
+from simswarm.swarm.model.objects import TaskState
+from simswarm.swarm.model.specs import RestartCondition
 
 
 def unready_services(view: ClusterView) -> dict[str, str]:
@@ -25,11 +27,22 @@ def unready_services(view: ClusterView) -> dict[str, str]:
     for name, service in sorted(view.committed.services_by_name.items()):
         if service.updating:
             found[name] = f"{name} is being updated"
+        elif _has_run_once(view, service):
+            continue
         elif not view.is_settled(service) or _lacks_node_tasks(view, service):
             found[name] = f"{name} is not complete" if service.is_job else f"{name} hasn't settled"
         elif name in silent:
             found[name] = f"{name} doesn't listen on {silent[name].node}"
     return found
+
+
+def _has_run_once(view: ClusterView, service: ServiceFacts) -> bool:
+    """True if a service is used as a job: its tasks have exited with 0 and aren't restarted."""
+    task, states = service.service.spec.task, [one.status.state for one in service.tasks.values()]
+    if service.is_job or task.restart is None or task.restart.condition is RestartCondition.ANY:
+        return False
+    is_over = not service.wanted and states.count(TaskState.COMPLETE) >= max(1, service.desired)
+    return is_over and view.ends_by_itself(task.container.image)
 
 
 def _lacks_node_tasks(view: ClusterView, service: ServiceFacts) -> bool:

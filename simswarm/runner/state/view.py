@@ -68,6 +68,11 @@ class ClusterView:
         """True if the containers of a simulated image ever accept connections."""
         return self._world.images.of(image).listen is not None
 
+    def ends_by_itself(self, image: str) -> bool:
+        """True if the containers of a simulated image exit with code 0 after some time."""
+        exit = self._world.images.of(image).exit
+        return exit is not None and exit.code == 0
+
     def can_talk(self, a: str, b: str) -> bool:
         """True if no partition separates two nodes."""
         return not self._world.is_cut(a, b) and not self._world.is_cut(b, a)

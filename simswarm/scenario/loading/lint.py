@@ -384,7 +384,7 @@ def _event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Ite
         case actions.Docker(parsed=(_, NodeUpdateCommand(node=name, change=settings))):
             drains = settings.availability == Availability.DRAIN
             drained = [node for node in nodes if drains and node.name == name]
-        case actions.Drain(target=wanted):
+        case actions.Drain(target=wanted) | actions.Patch(target=wanted):
             drained = [node for node in nodes if any(_may_mean(one, node) for one in wanted)]
     for stack in reading.stacks:
         for spec in stack.services:

@@ -1,9 +1,9 @@
 """Defines the actions that a scenario's events can perform, one class for each.
 
 Operator: Deploy Update Scale Rollback Remove Drain PauseNode Activate Label Promote Demote Join
-Leave Docker Call. Processes: Crash Restart Pause Resume Slow. Network: Partition LinkFault Heal.
-Nodes: DiskFault ClockFault. Containers: ChangeImages ExitContainer. And Note.
-Only in simulations of Raft without the rest of Swarm: Reset Replay RaftRequest.
+Leave Docker Call Patch. Processes: Crash Restart Pause Resume Slow.
+Network: Partition LinkFault Heal. Nodes: DiskFault ClockFault. Containers: ChangeImages
+ExitContainer. And Note. Only in simulations of Raft without the rest of Swarm: Reset Replay RaftRequest.
 
 An action is written as a mapping, or as one value if that is enough (`crash: leader`).
 Targets are resolved when the event fires.
@@ -52,6 +52,7 @@ from simswarm.scenario.model.service_actions import Scale as Scale
 from simswarm.scenario.model.service_actions import Update as Update
 from simswarm.scenario.model.stack import SecretOrConfigDataField, StackField
 from simswarm.swarm.base.errors import RemoteProtocolError, Unsupported
+from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import LocalRequest, Request
@@ -90,6 +91,13 @@ class PauseNode(OnNodes):
 
 class Activate(OnNodes):
     """Set the availability of nodes to active."""
+
+
+class Patch(OnNodes):
+    """Drain, reboot and activate nodes one after the other, and wait for convergence after each."""
+
+    down: Span = 60 * SECOND
+    """The time for which each machine is off."""
 
 
 class Label(FrozenModel):
@@ -538,6 +546,7 @@ Action: TypeAlias = (
     | Drain
     | PauseNode
     | Activate
+    | Patch
     | Label
     | Promote
     | Demote

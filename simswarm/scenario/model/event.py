@@ -85,6 +85,7 @@ class Event(Located):
     drain: actions.Drain | None = None
     pause_node: actions.PauseNode | None = None
     activate: actions.Activate | None = None
+    patch: actions.Patch | None = None
     label: actions.Label | None = None
     promote: actions.Promote | None = None
     demote: actions.Demote | None = None

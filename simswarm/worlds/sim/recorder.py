@@ -91,7 +91,7 @@ class Recorder:
             self._keep(record_of(at - self.origin, node, kind, fields))
 
     def move_origin(self, delay: Duration) -> None:
-        """Move t = 0 to a later time, and date the records so far accordingly. Sinks aren't told."""
+        """Move t = 0 to a later time, and date the records so far anew. Sinks aren't told."""
         assert self.origin is not None, "t = 0 has not been marked yet"
         self.origin += delay
         earlier, self.records = self.records, TraceStore()

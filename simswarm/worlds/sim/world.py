@@ -199,6 +199,12 @@ class World(BaseWorld[Host]):
         host.crash(lose, silent=silent, fate=containers)
         return True
 
+    def power_off(self, name: str) -> None:
+        """Switch off a machine whose node is down: it doesn't even refuse connections any more."""
+        host = self.host(name)
+        assert not host.up, "the node must have ended first"
+        host.port.powered = False
+
     def crash_at_effect(self, name: str, count: int, lose: Lose = "nothing") -> bool:
         """End a node just before it performs its `count`-th effect from now on (1: the next).
 

@@ -165,9 +165,8 @@ async def _inject(request: ApiRequest) -> Json:
     session, given = request.session, _mapping(request, "{crash: leader, for: 30s}")
     event = _event(session, given)
     end = event.at if "at" in given else None if event.every is None else event.every.until
-    fired = session.runner.simulation.view.event_times.fired
-    if event.after is not None and event.after.id in fired:
-        end = fired[event.after.id] + event.after.delay
+    if event.after is not None:
+        end = session.runner.simulation.view.event_times.moment(event.after)
     if end is not None and end < session.now:
         times = f"{end / SECOND:.3f}s is in the past: the time is {session.now / SECOND:.3f}s"
         raise ApiError(400, f"the event can't fire, because {times}")
