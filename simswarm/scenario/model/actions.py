@@ -3,7 +3,7 @@
 Operator: Deploy Update Scale Rollback Remove Drain PauseNode Activate Label Promote Demote Join
 Leave Docker Call Patch. Processes: Crash Restart Pause Resume Slow.
 Network: Partition LinkFault Heal. Nodes: DiskFault ClockFault. Containers: ChangeImages
-ExitContainer. And Note. Only in simulations of Raft without the rest of Swarm: Reset Replay RaftRequest.
+ExitContainer. And Note. Only in Raft without the rest of Swarm: Reset Replay RaftRequest.
 
 An action is written as a mapping, or as one value if that is enough (`crash: leader`).
 Targets are resolved when the event fires.
