@@ -35,6 +35,7 @@ from simswarm.runner.timeline import Timeline
 from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.inference import infer
 from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -45,7 +46,7 @@ CONDITION_PERIOD: Duration = SECOND
 """The period in which conditions that name `time` are evaluated, even if nothing changed."""
 
 
-_RELEVANT_KINDS = ("network.", "switch.", "request.", "connection.")
+_RELEVANT_KINDS = ("network.", "switch.", "request.", "connection.", "patch.")
 """Kinds of records that change what expectations see, beside changes of state."""
 
 
@@ -71,6 +72,7 @@ class Simulation:
         entropy = Entropy(seed).fork("scenario")
         self.clients = Clients(world, view)
         self.actions = EventExecutor(world, view, self.clients, scenario, entropy)
+        self.actions.patches.unknown_routes = self.unknown_routes
         self.timeline = Timeline(
             scenario.events,
             view.event_times,
@@ -82,7 +84,8 @@ class Simulation:
         checkers = build_checkers(scenario.expect, view, resolver)
         self.expectations = ExpectationMonitor(view, checkers, self._on_verdict)
         self.convergence = StableSpan(view, None)
-        self.traffic = TrafficRunner(world, view, scenario.traffic, entropy)
+        names = flow_names(scenario.traffic)
+        self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
         # only the monitor needs to see steps, so that one call for each is enough
         self.on_boot, self.on_step = self.monitor.on_boot, self.monitor.on_step
         self.on_crash = self.monitor.on_crash
