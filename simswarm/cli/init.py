@@ -1,21 +1,27 @@
-"""`simswarm init`: a first scenario with its stack file."""
+"""`simswarm init`: a first scenario for the user's stack, for a running swarm, or as an example."""
 
 from __future__ import annotations
 
+import os
+import shlex
 import sys
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
 from simswarm.cli.exits import LIVE, InvalidUsage, guarded, put_failure
 from simswarm.cli.state import put, put_json, say, state
+from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.printable import printable
 from simswarm.userfiles import make_subfolder, write_file
 
+SCENARIO = "scenario.yaml"
+_SUFFIXES = (".yml", ".yaml")
 EXAMPLE = {
-    "scenario.yaml": b"""\
+    SCENARIO: b"""\
 simswarm: 1
 name: my-swarm
 title: A worker loses power
@@ -38,7 +44,19 @@ services:
 
 @guarded
 def init(
-    folder: Annotated[Path, typer.Argument(help="The folder for the files.")] = Path(),
+    source: Annotated[
+        str,
+        typer.Argument(
+            metavar="[STACK|FOLDER]",
+            help="Your stack file (a.yml,b.yml are merged), or the folder for the files.",
+        ),
+    ] = ".",
+    out: Annotated[
+        Path | None,
+        typer.Option(help="The file for your stack's scenario; default: scenario.yaml."),
+    ] = None,
+    env: ENV = None,
+    env_file: ENV_FILE = None,
     from_swarm: Annotated[
         bool, typer.Option("--from-swarm", help="Copy a running swarm; it is only read.")
     ] = False,
@@ -51,36 +69,104 @@ def init(
     ] = False,
     force: Annotated[bool, typer.Option("--force", help="Overwrite existing files.")] = False,
 ) -> None:
-    """Write a scenario and a stack file: an example, or a copy of a running swarm."""
-    files, notes = EXAMPLE, list[str]()
-    if from_swarm:
-        from simswarm.runner.serve.from_swarm import SwarmCopy, read_swarm
-
-        try:
-            copy = SwarmCopy(read_swarm(context), with_env=with_env, with_configs=with_configs)
-        except Unavailable as error:
-            sys.stderr.write(f"error: {printable(error.message)}\n")
-            put_failure(LIVE, error.message)
-            raise typer.Exit(LIVE) from None
-        files = copy.files()
-        notes = [
-            *copy.notes,
-            "commands and labels are copied as they are: check them for passwords",
-        ]
-    elif context or with_env or with_configs:
+    """Write a scenario: for your stack, for a copy of a running swarm, or an example."""
+    if not from_swarm and (context or with_env or with_configs):
         raise InvalidUsage("--context, --with-env and --with-configs need --from-swarm")
+    names_stack = source.endswith(_SUFFIXES) or Path(source).is_file()
+    if names_stack and from_swarm:
+        raise InvalidUsage("--from-swarm takes a folder, not a stack file")
+    folder = Path() if names_stack else Path(source)
+    stack = _named_stack(source) if names_stack else [] if from_swarm else _stack_in(folder)
+    notes = list[str]()
+    if stack:
+        out = out or folder / SCENARIO
+        if out.resolve() in (file.resolve() for file in (*stack, *(env_file or ()))):
+            raise InvalidUsage(f"{out} is an input: name another file with --out")
+        folder, files = out.parent, {out.name: _scenario_for(stack, out.parent, env, env_file)}
+        notes = ["all but the stack is guessed: read the file, and correct it"]
+    elif out or env or env_file:
+        raise InvalidUsage("--out, --env and --env-file need a stack file: simswarm init STACK")
+    elif from_swarm:
+        files, notes = _copy_of_swarm(context, with_env=with_env, with_configs=with_configs)
+    else:
+        files = EXAMPLE
     paths = {folder / name: content for name, content in files.items()}
     for path in paths:
         if (path.exists() or path.is_symlink()) and not force:
-            raise InvalidUsage(f"{path} exists: name another folder, or overwrite it with --force")
+            other = "another file with --out" if stack else "another folder"
+            raise InvalidUsage(f"{path} exists: name {other}, or overwrite it with --force")
+    _write(folder, paths, notes, private=with_env or with_configs)
+    # the values are neither in the file nor shown
+    flags = "".join(f" --env {word.partition('=')[0]}=…" for word in env or ())
+    say(f"next: simswarm run {shlex.quote(str(next(iter(paths))))}{flags}")
+
+
+def _write(
+    folder: Path, paths: Mapping[Path, bytes], notes: Sequence[str], *, private: bool
+) -> None:
     for subfolder in {path.parent for path in paths} - {folder}:
         make_subfolder(folder, subfolder.name)
     for path, content in paths.items():
-        write_file(path, content, private=with_env or with_configs)
+        write_file(path, content, private=private)
     if state.format == "text":
         put("\n".join(f"wrote {path}" for path in paths))
     else:
-        put_json({"files": [str(path) for path in paths], "notes": notes})
+        put_json({"files": [str(path) for path in paths], "notes": list(notes)})
     for note in notes:
         say(f"note: {note}")
-    say(f"next: simswarm run {next(iter(paths))}")
+
+
+def _copy_of_swarm(
+    context: str | None, *, with_env: bool, with_configs: bool
+) -> tuple[dict[str, bytes], list[str]]:
+    """Return the files that describe a running swarm, and notes on them."""
+    from simswarm.runner.serve.from_swarm import SwarmCopy, read_swarm
+
+    try:
+        copy = SwarmCopy(read_swarm(context), with_env=with_env, with_configs=with_configs)
+    except Unavailable as error:
+        sys.stderr.write(f"error: {printable(error.message)}\n")
+        put_failure(LIVE, error.message)
+        raise typer.Exit(LIVE) from None
+    files = copy.files()
+    note = "commands and labels are copied as they are: check them for passwords"
+    return files, [*copy.notes, note]
+
+
+def _named_stack(source: str) -> list[Path]:
+    return [Path(source)] if Path(source).exists() else list(map(Path, source.split(",")))
+
+
+def _stack_in(folder: Path) -> list[Path]:
+    """Return the stack file in a folder, or nothing if there is none."""
+    from simswarm.scenario.loading.load import is_stack_file
+
+    files = sorted(file for suffix in _SUFFIXES for file in folder.glob(f"[!.]*{suffix}"))
+    found = [file for file in files if file.is_file() and is_stack_file(file)]
+    if len(found) > 1:
+        names = ", ".join(file.name for file in found)
+        raise InvalidUsage(f"there are several stack files ({names}): simswarm init {found[0]}")
+    return found
+
+
+def _scenario_for(
+    stack: Sequence[Path], folder: Path, env: list[str] | None, env_files: list[Path] | None
+) -> bytes:
+    """Return a scenario for a stack, to be written into `folder`."""
+    from simswarm.scenario.first_scenario import first_scenario
+    from simswarm.scenario.loading.load import load_stack
+
+    def relative(files: Sequence[Path]) -> str | list[str]:
+        paths = [
+            os.path.relpath(file.parent.resolve() / file.name, folder.resolve()) for file in files
+        ]
+        paths = [path if path.startswith("../") else f"./{path}" for path in paths]
+        return paths[0] if len(paths) == 1 else paths
+
+    scenario = load_stack(stack, variable_settings(env, env_files))
+    if not scenario.services:
+        raise InvalidUsage(f"{stack[0]} has no services")
+    head: dict[str, Any] = {"name": scenario.name, "stack": relative(stack)}
+    if env_files:
+        head["env_file"] = relative(env_files)
+    return first_scenario(scenario, head).encode()

@@ -20,7 +20,7 @@ from typing import Any
 from pydantic import ValidationError
 from pydantic_core import PydanticCustomError
 
-from simswarm.docker.compose.client import client
+from simswarm.docker.compose.client import NEWEST_CLIENT, client
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.problems import (
     Problem,
@@ -122,6 +122,31 @@ def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
     """
     loading = _Loader(_document(source), NamedFiles.of(source), keep_secrets=True, for_plan=True)
     return require_valid(*loading.run(set)).scenario
+
+
+def load_stack(files: Sequence[FilePath], set: Settings) -> Scenario:
+    """Return a scenario that only deploys these stack files, merged. If only the newest client
+    accepts them, the scenario names it.
+
+    Raises:
+        ScenarioErrors: a file can't be read, or docker refuses it.
+    """
+    data = {"simswarm": 1, "name": _default_name(str(files[0])), "stack": list(map(str, files))}
+    for cluster in ({}, {"cluster": {"client": NEWEST_CLIENT}}):
+        document = Document("", str(files[0]))
+        document.data = data | cluster
+        reading, problems = _Loader(document, NamedFiles(FilePath())).run(set)
+        if not any(problem.is_error for problem in problems):
+            break
+    return require_valid(reading, problems).scenario
+
+
+def is_stack_file(path: FilePath) -> bool:
+    """Return True if a file can be read, and looks like a stack file rather than a scenario."""
+    try:
+        return _looks_like_stack(read_text(path)[0])
+    except ScenarioErrors:
+        return False
 
 
 def require_valid(
