@@ -126,5 +126,6 @@ def _last(records: Sequence[Record], until: float) -> Record | None:
 
 
 def _task_name(record: Record) -> str:
-    """Return a task's name without its id."""
-    return ".".join(record["name"].split(".")[:2])
+    """Return a task's name without ids: `web.2`, or `web` for a task of a global service."""
+    service, slot, *_ = record["name"].split(".")
+    return f"{service}.{slot}" if slot.isdecimal() else str(service)

@@ -28,6 +28,8 @@ class _Outage:
     first: Instant
     last: Instant
     """The times at which the first and the last failed request were sent."""
+    told: Instant = 0
+    """The latest time to which one of its failures was dated."""
     failed: int = 0
     edges: set[tuple[str, str]] = field(default_factory=set)
     """The callers and callees whose failure has been recorded."""
@@ -80,7 +82,9 @@ class Outages:
         if (origin.caller, origin.callee) not in outage.edges:
             outage.edges.add((origin.caller, origin.callee))
             fields = {"message": outcome.error, **failure_fields(outcome)}
-            self._observe(service, "failing", sent, fields)
+            since = max(sent, origin.stuck_since - self._world.origin)
+            outage.told = max(outage.told, since)
+            self._observe(service, "failing", since, fields)
 
     def _end_outage(self, quiet: Duration) -> None:
         """End the outage if requests have succeeded for `quiet` since its last failure."""
@@ -94,7 +98,8 @@ class Outages:
                 "failed": outage.failed,
                 "duration": (outage.last - outage.first) / SECOND,
             }
-            self._observe(outage.service, "ok", outage.last + self._interval, fields)
+            since = max(outage.last + self._interval, outage.told)
+            self._observe(outage.service, "ok", since, fields)
 
     def _observe(self, service: str, state: str, since: Instant, fields: dict[str, Field]) -> None:
         age = (self._world.t - since) / SECOND

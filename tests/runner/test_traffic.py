@@ -13,7 +13,7 @@ from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.runner.state.requests import RequestLog
 from simswarm.scenario.loading.load import check, load_locked, load_scenario
 from simswarm.swarm.base.time import SECOND
-from simswarm.worlds.sim.traffic.client import tables_of
+from simswarm.worlds.sim.traffic.tcp import tables_of
 
 SCENARIO = """
 simswarm: 1

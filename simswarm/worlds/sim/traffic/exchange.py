@@ -207,7 +207,7 @@ class Exchange:
         self._script: Script | None = None
         self._route = Route()
         self._connection: Connection | None = None
-        self._cause, self._was_callee_down = "", False
+        self._cause, self._was_callee_down, self._stuck_since = "", False, self._sent
 
     def start(self) -> None:
         """Send the request."""
@@ -222,7 +222,9 @@ class Exchange:
 
     def waits_because(self, cause: str) -> None:
         """Note the cause to report if the deadline passes now; empty: the last call."""
-        self._cause, self._was_callee_down = cause, False
+        if cause != self._cause:
+            self._cause, self._stuck_since = cause, self._env.now
+        self._was_callee_down = False
 
     def on_server_ended(self) -> None:
         """Handle the end of the container that has accepted the request."""
@@ -251,6 +253,7 @@ class Exchange:
             task="" if server is None else server.task,
             is_callee_down=bool(error) and self._was_callee_down,
             sent=self._sent,
+            stuck_since=self._stuck_since,
             calls=tuple(calls if order.origin.is_traced else calls[-1:]),
         )
 
@@ -298,7 +301,7 @@ class Exchange:
             self._on_outcome(outcome)
 
     def _blame(self, cause: str) -> None:
-        self._cause = cause
+        self.waits_because(cause)
         self._was_callee_down = bool(cause) and self._servers.is_down(self._callee())
 
     def _callee(self) -> str:

@@ -75,7 +75,8 @@ class Outcome(NamedTuple):
     is_callee_down: bool = False
     """True if it failed while no container of `callee` answered."""
     sent: Instant = 0
-    """In the kernel's time; only in simulated runs."""
+    stuck_since: Instant = 0
+    """The time at which it met `cause`. Both are in the kernel's time, and 0 in live runs."""
     calls: tuple[Outcome, ...] = ()
     """The calls that the task made for it: all if it is traced, otherwise the last."""
 
