@@ -550,6 +550,9 @@ def _late_words(record: TraceRecord) -> str:
 
 
 SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
+    "process.power": lambda record: (
+        f"{record.node} is switched on" if record.get("on") else f"{record.node} loses power again"
+    ),
     "process.pause": lambda record: f"{record.node} freezes",
     "process.resume": lambda record: f"{record.node} goes on",
     "process.slow": _slow_words,

@@ -116,6 +116,7 @@ def build_world(
     level = scenario.x_trace
     world = World(seed, profile=perfect(), level=level, record_steps=record_steps, hashes=digest)
     world.images.runs_commands = scenario.cluster.commands
+    world.folders = scenario.cluster.folders
     for machine in scenario.cluster.machines:
         world.add(
             _config(scenario.cluster, machine),

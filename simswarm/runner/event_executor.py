@@ -17,6 +17,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from simswarm.docker.client import Done, operations
+from simswarm.runner.boots import Boots
 from simswarm.runner.bootstrap import joining_config
 from simswarm.runner.client import ClientRequest, Clients, current_token, docker_request
 from simswarm.runner.node_faults import MachineFault, MachineFaults
@@ -81,6 +82,7 @@ class EventExecutor:
         self._cluster = scenario.cluster
         self._variables = scenario.variables
         self._machine_faults = MachineFaults(world, scenario.cluster.machines)
+        self.boots = Boots(world, scenario.cluster, self._start_node)
         self.resolved: dict[int, dict[str, tuple[str, ...]]] = {}
         """The nodes of random targets: event number → field → nodes; for the locked scenario."""
         self.warnings: list[str] = []
@@ -222,6 +224,7 @@ class EventExecutor:
         if name not in view.nodes:
             self._world.add_machine(joining_config(self._cluster, name))
         elif name in view.truth.down and name in view.truth.lost_disks:
+            self.boots.forget(name)
             self._world.reinstall(joining_config(self._cluster, name))
         managers = [
             member for member in view.members if view.truth.serves(member) and member != name
@@ -262,7 +265,7 @@ class EventExecutor:
         truth, world = self._view.truth, self._world
         by_verb: dict[str, tuple[Callable[[str], bool], str, Callable[[str], object]]] = {
             "crash": (
-                lambda name: name not in truth.down,
+                lambda name: name not in truth.down or name in truth.booting,
                 "down already",
                 partial(self._crash, action),
             ),
@@ -304,6 +307,10 @@ class EventExecutor:
         return ()
 
     def _crash(self, action: actions.Crash, name: str) -> None:
+        if self.boots.is_booting(name):
+            self.boots.interrupt(name, action)
+            return
+        self.boots.set_off(name, is_off=action.stops_machine)
         if action.graceful:
             self._world.host(name).give(Shutdown())
         elif action.at_effect is None:
@@ -331,7 +338,12 @@ class EventExecutor:
             self._switch_on(name)
 
     def _switch_on(self, name: str) -> None:
-        """Boot a machine. With an empty disk it joins by itself, with the present token: tokens may
+        if rack := self._world.topology.places.get(name):
+            self._world.set_power(rack, is_on=True)
+        self.boots.switch_on(name)
+
+    def _start_node(self, name: str) -> None:
+        """Start a node. With an empty disk it joins by itself, with the present token: tokens may
         have changed since the swarm was formed."""
         cluster = self._cluster
         initial_nodes = (*cluster.manager_names, *cluster.worker_names)
@@ -339,8 +351,6 @@ class EventExecutor:
             role = "manager" if name in cluster.manager_names else "worker"
             token = current_token(self._view, role)
             self._world.configure_rejoin(name, cluster.manager_names, token)
-        if rack := self._world.topology.places.get(name):
-            self._world.set_power(rack, is_on=True)
         self._world.restart(name)
 
     def _is_wiped(self, name: str) -> bool:
@@ -465,7 +475,8 @@ class EventExecutor:
     def active_faults(self) -> list[str]:
         """Describe the faults that are still active."""
         truth = self._view.truth
-        active = [f"{name} is still down at the end" for name in truth.down]
+        states = {name: "booting" if name in truth.booting else "down" for name in truth.down}
+        active = [f"{name} is still {state} at the end" for name, state in states.items()]
         active += [f"{name} is still off at the end" for name in self._world.switched_off]
         active += [f"{name} is still paused at the end" for name in truth.paused]
         for event in self._faults.values():

@@ -23,7 +23,7 @@ from simswarm.check.invariant import Invariant
 from simswarm.docker.client import Done
 from simswarm.docker.client.deploy import deploy
 from simswarm.report.left_data import left_data
-from simswarm.runner.bootstrap import SwarmBootstrap, build_world
+from simswarm.runner.bootstrap import SwarmBootstrap, build_world, existing_subnets
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
@@ -162,7 +162,7 @@ class ScenarioRunner:
         on_wait = partial(progress, 0, 0) if progress is not None and self._is_large else None
         bootstrap = SwarmBootstrap(world, scenario.cluster, self.simulation.view.committed, on_wait)
         bootstrap.run()
-        bootstrap.create(scenario.cluster.existing)
+        bootstrap.create(scenario.cluster.existing, existing_subnets(scenario))
         if scenario.cluster.formed:
             self._desynchronise_timers()
         world.use_profile(network_profile(scenario.cluster))
@@ -279,7 +279,8 @@ class ScenarioRunner:
         if self.until is not None:
             return self.until
         parts = self.simulation.timeline, self.simulation.expectations
-        return max(part.required_until() for part in parts)
+        booted = self.simulation.actions.boots.last_end
+        return max(booted, *(part.required_until() for part in parts))
 
     def _is_over(self, known_end: Instant) -> bool:
         """True if the run should end now. Without `until` it ends only after a whole slice, so that

@@ -84,7 +84,7 @@ T = TypeVar("T", bound=Service | Node | SecretOrConfig | Network | Volume)
 
 def name_of(item: Any) -> str:
     """Return the name of an object; a node's is its host name."""
-    return str(item.name if isinstance(item, Node) else item.spec.name)
+    return str(item.hostname if isinstance(item, Node) else item.spec.name)
 
 
 def pick(kind: str, items: Sequence[T], wanted: str) -> T:
@@ -96,6 +96,7 @@ def pick(kind: str, items: Sequence[T], wanted: str) -> T:
     for found in (
         [one for one in items if one.id == wanted],
         [one for one in items if name_of(one) == wanted],
+        [one for one in items if isinstance(one, Node) and one.name == wanted],
         [one for one in items if wanted and one.id.startswith(wanted)],
     ):
         if len(found) == 1:

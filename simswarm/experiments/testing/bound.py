@@ -1,6 +1,6 @@
 """Calculates how long a swarm may take to converge after the last change and the last fault.
 
-    bound = a leader is elected + its nodes register again + lost tasks are replaced
+    bound = machines boot + a leader is elected + its nodes register again + lost tasks are replaced
           + each update completes (services in parallel): slot after slot, then monitoring
 
 Every part is the longest time that the scenario's own settings allow. Elections have no limit, so a
@@ -53,7 +53,7 @@ def settling_bound(scenario: Scenario) -> Duration:
         max((_restart_delay(service) for service in services), default=0) + start_time + BATCHES
     )
     updated = max((_update(scenario, service, start_time) for service in services), default=0)
-    return election + session + grace + replaced + updated
+    return scenario.cluster.longest_boot + election + session + grace + replaced + updated
 
 
 def _restart_delay(service: ServiceSpec) -> Duration:

@@ -17,6 +17,7 @@ from simswarm.runner.expectations.checker import EventuallyChecker
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.grammar.durations import LONGEST
 from simswarm.scenario.model.expect import Expectation
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
@@ -42,6 +43,8 @@ class StableSpan:
     """The monitoring period; None: the longest of the services' own."""
     needs_services: bool = False
     """True if a swarm without any service isn't settled."""
+    boots_until: Instant = LONGEST
+    """Machines that were switched on up to this time must have booted."""
     since: Instant | None = field(default=None, init=False)
     monitor: Duration = field(init=False)
 
@@ -55,7 +58,7 @@ class StableSpan:
         settled = selected is not None and all(map(view.is_settled, selected))
         if self.needs_services and (not selected or self._awaited()):
             settled = False
-        if selected is None or not settled or not view.is_cluster_ready():
+        if selected is None or not settled or not view.is_cluster_ready() or self._booting():
             self.since = None
             return
         if self._period is None:
@@ -82,6 +85,7 @@ class StableSpan:
             if not self._view.is_settled(service)
         ]
         parts += [f"{stack} is not deployed yet" for stack in self._awaited()]
+        parts += [f"{name} is still booting" for name in self._booting()]
         if not self._view.has_working_leader():
             parts.append("there is no leader")
         elif not self._view.is_cluster_ready():
@@ -99,6 +103,9 @@ class StableSpan:
         if running == service.desired:
             return f"{service.name} has tasks in excess"
         return f"{service.name} {running}/{service.desired}"
+
+    def _booting(self) -> list[str]:
+        return [name for name, at in self._view.truth.booting.items() if at <= self.boots_until]
 
     def _awaited(self) -> list[str]:
         return self._view.action_results.awaited() if self._services is None else []
@@ -125,6 +132,7 @@ class Converged(EventuallyChecker):
         """Update the time for which the services have been settled."""
         if self.verdict == "pass":
             return
+        self._span.boots_until = self.start or 0
         self._span.observe(now)
         self.stable_for = self._span.monitor
         if self.verdict != "undecided":

@@ -4,7 +4,7 @@
                                                     m3 ──────╴
     at every instant: faulty managers ≤ a minority
 
-A manager is faulty while it is down or paused, while a link between it and another manager drops
+A manager is faulty while it is down, boots or is paused, while a link between it and another manager drops
 messages, and while its disk fails or is damaged; and a little longer, until it has caught up.
 Faults that only slow things down don't count.
 
@@ -110,6 +110,7 @@ class _OutageFinder:
     def __init__(self, scenario: Scenario) -> None:
         self._events = scenario.events
         self._managers = scenario.cluster.manager_names
+        self._boot = max(map(scenario.cluster.boot_time, self._managers))
         self._network = scenario.cluster.physical_network
         self._labels = {machine.name: dict(machine.labels) for machine in scenario.cluster.machines}
 
@@ -125,6 +126,8 @@ class _OutageFinder:
             isinstance(action, actions.DiskFault) and action.corrupt is not None
         )
         end = FOREVER if loses_disk else self._end(event, start)
+        if isinstance(action, actions.Crash) and action.stops_machine:
+            end = min(FOREVER, end + self._boot)
         yield Outage(
             start, end, managers.names, min(managers.unknown, len(self._managers)), loses_disk
         )

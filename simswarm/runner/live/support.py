@@ -159,6 +159,9 @@ def _settings(scenario: Scenario) -> Iterator[_Finding]:
         if settings.service_time:
             path: Path = ("cluster", "nodes", name, "service_time")
             yield "E402", path, "the duration of steps can't be set in live runs", ""
+        if settings.folders is not None:
+            message = "all live nodes have the folders of this machine"
+            yield "E402", ("cluster", "nodes", name, "folders"), message, "simulate it"
         if settings.clock != NodeSettings().clock:
             yield "E402", ("cluster", "nodes", name, "clock"), UNSUPPORTED_ACTIONS["clock"], ""
     for name in names_of(scenario).nodes:

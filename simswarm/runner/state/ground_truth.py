@@ -61,6 +61,8 @@ class GroundTruth:
     _healthy_on: dict[tuple[str, str], int] = field(default_factory=dict)
     down: dict[str, None] = field(default_factory=dict)
     """Nodes whose process has crashed."""
+    booting: dict[str, Instant] = field(default_factory=dict)
+    """Nodes among them whose machine boots, and since when."""
     halted: dict[str, str] = field(default_factory=dict)
     """Nodes among them that stopped by themselves, and why."""
     left: dict[str, None] = field(default_factory=dict)
@@ -162,7 +164,12 @@ class GroundTruth:
                 self.secret_holders.setdefault(_secret_or_config(record), {})[record.node] = None
             case "secret.removed" | "config.removed":
                 self.secret_holders.get(_secret_or_config(record), {}).pop(record.node, None)
+            case "process.power" if record.get("on"):
+                self.booting[record.node] = record.t
+            case "process.power":
+                self.booting.pop(record.node, None)
             case "process.restart":
+                self.booting.pop(record.node, None)
                 self.down.pop(record.node, None)
                 self.halted.pop(record.node, None)
                 self._forget_secrets(record.node)

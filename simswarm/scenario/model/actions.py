@@ -281,8 +281,8 @@ class Crash(OnNodes):
 
     @property
     def stops_machine(self) -> bool:
-        """True if the machine goes down and has to boot; false if only dockerd ends."""
-        return self.containers == "die" and not self.graceful
+        """True if the machine goes down and has to boot; false if only processes end."""
+        return self.lose != "nothing"
 
 
 class Restart(OnNodes):

@@ -112,7 +112,8 @@ class NodeSettings(NodeDefaults):
     platform: PlatformField | None = None
     engine_labels: Mapping[str, AnyText] = Field(default_factory=dict)
     folders: ManyOrNone[Folder] | None = None
-    """Bind mounts must have their source in one of these. None: every source exists."""
+    """Bind mounts must have their source in one of these. None: anywhere but in the folders that
+    other nodes list."""
     generic: Mapping[str, Amount] = Field(default_factory=dict)
     """Generic resources."""
     clock: Clock = Clock()
@@ -174,7 +175,6 @@ class Machine(Value, frozen=True):
     """With the label `zone`, if there are zones."""
     description: NodeDescription
     """Its host name, platform, size and engine."""
-    folders: tuple[str, ...] | None
     skew: int
     drift_ppm: int
     service_time: int
@@ -406,11 +406,20 @@ class Cluster(FrozenModel):
             zone=zone,
             labels=labels(own),
             description=self._description(name, settings),
-            folders=settings.folders,
             skew=settings.clock.skew,
             drift_ppm=settings.clock.drift,
             service_time=settings.service_time,
         )
+
+    @property
+    def folders(self) -> Mapping[str, tuple[str, ...]]:
+        """The folders of the nodes that list theirs."""
+        return {name: one.folders for name, one in self.nodes.items() if one.folders is not None}
+
+    @property
+    def longest_boot(self) -> Duration:
+        """The longest time that any node takes to boot."""
+        return max(map(self.boot_time, (*self.manager_names, *self.worker_names, *self.nodes)))
 
     def boot_time(self, name: str) -> Duration:
         """Return the time from power until a node's dockerd answers."""

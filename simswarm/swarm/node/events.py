@@ -141,7 +141,7 @@ def _time_of(event: WatchEvent, now: Instant) -> Instant:
 def _swarm_event(at: Instant, event: WatchEvent) -> SwarmEvent:
     item, attributes = event.object, {}
     if item is not None:
-        attributes["name"] = item.name if isinstance(item, Node | Task) else item.spec.name
+        attributes["name"] = _name(item)
     if isinstance(item, Node) and isinstance(event.old, Node):
         old = event.old
         attributes |= _difference("availability", old.spec.availability, item.spec.availability)

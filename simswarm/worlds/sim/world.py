@@ -21,7 +21,7 @@ Not here: the schedule of events (`runner/timeline.py`), the start of a swarm
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 
 from simswarm.swarm.base.effects import Field
@@ -44,6 +44,7 @@ from simswarm.worlds.sim.machine.clock import WALL_EPOCH, ClockModel
 from simswarm.worlds.sim.machine.disk import DiskFault, Lose
 from simswarm.worlds.sim.machine.diskfaults import NO_FAULT
 from simswarm.worlds.sim.machine.engine import Fate
+from simswarm.worlds.sim.machine.folders import Folders
 from simswarm.worlds.sim.machine.images import ImageBehaviour
 from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
 from simswarm.worlds.sim.network.links import Link
@@ -90,6 +91,8 @@ class World(BaseWorld[Host]):
         self.observers: list[Observer] = shared.observers
         """Append to this list before the first boot."""
         self.images = shared.images
+        self.folders: Mapping[str, tuple[str, ...]] = {}
+        """The folders of the machines that list theirs. Set it before adding machines."""
         shared.digest = Digest(record_steps, hashes=hashes)
         shared.recorder = Recorder(env, level, shared.observers)
         shared.calls = calls = Calls(env, answers)
@@ -152,6 +155,7 @@ class World(BaseWorld[Host]):
             raise InvalidSpec(f"the address of {name} must be its name in simulations")
         host = Host(self._shared, config, self.profile, clock or ClockModel(), zone)
         host.service_time = service_time
+        host.engine.folders = Folders.of(name, self.folders)
         if identity:
             host.disk.place(IDENTITY_FILE, identity)
         self.hosts[name] = host

@@ -135,7 +135,7 @@ def task_table(
     """
     known = {one.id: one.spec.name for one in services}
     resolve = not parsed.is_set("no-resolve")
-    names = Names(known, {one.id: one.name for one in nodes}) if resolve else Names({}, {})
+    names = Names(known, {one.id: one.hostname for one in nodes}) if resolve else Names({}, {})
     filters = tuple(
         (key, _node_id(nodes, value) if key == "node" else value) for key, value in parsed.filters
     )

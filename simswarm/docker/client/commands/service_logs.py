@@ -76,7 +76,7 @@ class LogsCommand(Value, frozen=True):
         result = yield ListNodes()
         if isinstance(result, NodeList):
             names = {one.id: one.spec.name for one in services}
-            names |= {one.id: one.name for one in result.nodes}
+            names |= {one.id: one.hostname for one in result.nodes}
             result = yield SubscribeLogs(selector, options)
         while isinstance(result, LogLines):
             lines += format_lines(

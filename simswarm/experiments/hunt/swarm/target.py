@@ -61,7 +61,8 @@ def window_of(scenario: Scenario) -> tuple[Instant, Instant]:
     last = max([event.at for event in scenario.events if event.at is not None], default=0)
     end = max(last + 2 * timeout, LEAST_TIMEOUTS * timeout)
     if scenario.until is not None:
-        end = min(end, max(scenario.until - QUIET_TIMEOUTS * timeout, scenario.until // 2))
+        quiet = scenario.cluster.longest_boot + QUIET_TIMEOUTS * timeout
+        end = min(end, max(scenario.until - quiet, scenario.until // 2))
     return 0, end
 
 

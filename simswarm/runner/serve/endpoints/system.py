@@ -89,7 +89,7 @@ async def _info(request: ApiRequest) -> Json:
     running = sum(container.state.running for container in containers)
     return _CONSTANT_INFO | {
         "ID": ":".join(re.findall("....", long_id(request.name)[:48].upper())),
-        "Name": request.name,
+        "Name": machine.hostname,
         "Containers": len(containers),
         "ContainersRunning": running,
         "ContainersStopped": len(containers) - running,

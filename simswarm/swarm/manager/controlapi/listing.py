@@ -76,7 +76,9 @@ def list_tasks(view: View, request: ListTasks) -> TaskList:
 def list_nodes(view: View, request: ListNodes, managers: tuple[ManagerStatus, ...]) -> NodeList:
     """Return nodes with these names, ids or prefixes, in order of id, and the managers among
     them."""
-    nodes = select(view, Node, request.names, request.ids, request.prefixes)
+    hostnames = [name.lower() for name in request.names]
+    renamed = [node.id for node in view.find(Node) if node.hostname.lower() in hostnames]
+    nodes = select(view, Node, request.names, (*request.ids, *renamed), request.prefixes)
     if request.names or request.ids or request.prefixes:
         names = dict.fromkeys(node.name for node in nodes)
         managers = tuple(status for status in managers if status.name in names)

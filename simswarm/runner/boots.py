@@ -1,0 +1,79 @@
+"""Switches machines on, and starts their nodes when they have booted.
+
+    off ──restart──> booting ──`boot` later──> up        only dockerd has ended ──restart──> up
+     └───── crash ──────┘
+
+Invariant: a machine that boots is down for everything else.
+
+Not here: targets and records of events (`event_executor.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from simswarm.scenario.model import Cluster, actions
+from simswarm.swarm.base.time import Instant
+from simswarm.worlds.sim.world import World
+
+
+class Boots:
+    """The machines of one run that are off or boot."""
+
+    def __init__(self, world: World, cluster: Cluster, start: Callable[[str], None]) -> None:
+        """`start` starts the node of a machine that has booted."""
+        self._world, self._cluster, self._start = world, cluster, start
+        self._off: dict[str, int] = {}
+        """The machines that were taken down, each with the number of its last boot."""
+        self._booting: dict[str, int] = {}
+        """The machines that boot, each with the value of `_count` when it was switched on."""
+        self._count = 0
+        self.last_end: Instant = 0
+        """The time since t = 0 at which the last boot so far ends."""
+
+    def is_booting(self, name: str) -> bool:
+        """True if a machine has power, and its dockerd doesn't answer yet."""
+        return name in self._booting
+
+    def set_off(self, name: str, *, is_off: bool) -> None:
+        """Note whether the machine goes down with a node that is about to end."""
+        if is_off:
+            self._off[name] = self._world.host(name).boot_number
+        else:
+            self._off.pop(name, None)
+
+    def switch_on(self, name: str) -> None:
+        """Start a node: at once if its machine has kept running, else after the boot time."""
+        world, takes = self._world, self._cluster.boot_time(name)
+        host = world.host(name)
+        if host.up:  # a crash that waited for an effect has not happened
+            self.set_off(name, is_off=False)
+        if host.up or self.is_booting(name):
+            return
+        if not takes or self._off.get(name) != host.boot_number:
+            self._start(name)
+            return
+        self._count += 1
+        self._booting[name] = self._count
+        self.last_end = max(self.last_end, world.t + takes)
+        world.observe(name, "process.power", targets=(name,), on=True, takes=takes)
+        world.env.call_in(takes, self._on_booted, (name, self._count))
+
+    def interrupt(self, name: str, crash: actions.Crash) -> None:
+        """Switch off a machine that boots. The next boot takes the whole time again."""
+        self.forget(name)
+        self._world.observe(name, "process.power", targets=(name,), on=False, takes=0)
+        if crash.lose == "disk":  # only a node that runs can lose it
+            self._start(name)
+            self.set_off(name, is_off=True)
+            self._world.crash(name, "disk")
+
+    def forget(self, name: str) -> None:
+        """Leave it to the caller to start a machine's node, even if the machine boots."""
+        self._booting.pop(name, None)
+
+    def _on_booted(self, boot: tuple[str, int]) -> None:
+        name, count = boot
+        if self._booting.get(name) == count:
+            del self._booting[name]
+            self._start(name)
