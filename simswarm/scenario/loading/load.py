@@ -29,6 +29,8 @@ from simswarm.problems import (
     without_repeated_warnings,
 )
 from simswarm.scenario.grammar.moments import event_id
+from simswarm.scenario.inference import infer
+from simswarm.scenario.loading.assume import missing_settings, without_assumed
 from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import reference_problems
@@ -36,10 +38,12 @@ from simswarm.scenario.loading.stack_files import Source, read_stack, uses_of_va
 from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import unsupported
 from simswarm.scenario.loading.variables import read_variables, used_variables, without_variables
+from simswarm.scenario.loading.write import flow
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.environment import is_secret
 from simswarm.scenario.model.origin import Origin
+from simswarm.scenario.model.scenario import Assumption
 from simswarm.scenario.secrets_configs import Files
 from simswarm.scenario.text.files import NamedFiles, Unreadable, read_text
 from simswarm.scenario.text.settings import BadPath, FlagValue, assign, steps
@@ -153,7 +157,7 @@ def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
             )
     except ScenarioErrors as errors:
         return sorted_problems(errors.problems)
-    reading, problems = _Loader(document, NamedFiles.of(source)).run(set or {})
+    reading, problems = _Loader(document, NamedFiles.of(source), as_written=True).run(set or {})
     if reading is not None:
         problems += unsupported(reading, "W")
         problems += lint(reading)
@@ -232,9 +236,10 @@ class _Loader:
         *,
         keep_secrets: bool = False,
         for_plan: bool = False,
+        as_written: bool = False,
     ) -> None:
         self._document, self._named, self._keep_secrets = document, named, keep_secrets
-        self._for_plan = for_plan
+        self._for_plan, self._as_written = for_plan, as_written
         self._problems: list[Problem] = []
         self._from_files: set[str] = set()
         """The names of the variables that come from files."""
@@ -253,6 +258,10 @@ class _Loader:
             self._report("E004", "the version of the format is missing", (), "add: simswarm: 1")
         if "x-hunt" in data and "x-digest" in data:
             self._report("E004", "a hunt's file can't have x-digest", ("x-digest",), "remove it")
+        is_locked = "x-assumed" in data
+        assumes = (is_locked or data.get("cluster") is None) and "cluster" not in settings
+        if is_locked and not all(path.startswith("events") for path in settings):
+            data, is_locked = without_assumed(data), False
         data = self._with_settings(data, settings)
         self._note_variable_files(settings)
         if self._problems:
@@ -264,15 +273,41 @@ class _Loader:
         if reading.is_partial:
             return None, self._problems
         self._problems += self._grid_problems(reading)
-        return reading._replace(scenario=self._finished(reading.scenario, settings)), self._problems
+        scenario = self._finished(reading.scenario, settings, assumes=assumes)
+        if assumes and not is_locked and not self._as_written:
+            scenario = self._with_assumptions(scenario)
+        return reading._replace(scenario=scenario), self._problems
 
-    def _finished(self, scenario: Scenario, settings: Settings) -> Scenario:
+    def _with_assumptions(self, scenario: Scenario) -> Scenario:
+        """Add what the stacks need from the cluster, and list it."""
+        missing = missing_settings(scenario)
+        if self._keep_secrets and not self._for_plan:  # real jobs end by themselves
+            missing = [one for one in missing if not one.key.startswith("images")]
+        if not missing or any(problem.is_error for problem in self._problems):
+            return scenario
+        data = scenario.model_dump(
+            include={"simswarm", "name", "cluster", "images"}, exclude_unset=True
+        )
+        for key, value, _ in missing:
+            data, _ = assign(data, key, value)
+        try:
+            changed = Scenario.model_validate(data)
+        except ValidationError:  # a name that the swarm refuses: the deploy will say so
+            return scenario
+        assumed = tuple(
+            Assumption(key=one.key, value=flow(one.value), reason=one.reason) for one in missing
+        )
+        update = {"cluster": changed.cluster, "images": changed.images, "assumed": assumed}
+        return scenario.model_copy(update=update)
+
+    def _finished(self, scenario: Scenario, settings: Settings, *, assumes: bool) -> Scenario:
         """Note which files were read, and leave out their variables that nothing uses."""
         origin = replace(
             scenario.origin,
             named_files=tuple(self._named.names),
             file_warnings=self._named.warnings,
             is_changed=bool(settings),
+            assumes=assumes and scenario.hunt is None,
         )
         scenario = scenario.with_origin(origin)
         if self._for_plan or not self._from_files:  # a plan adds stacks, and writes no bundle
@@ -310,17 +345,22 @@ class _Loader:
 
     def _scenario(self, data: dict[str, Any]) -> Reading | None:
         prepared, stacks = self._prepare(_default_name(self._document.file), data)
-        self._problems += stacks.problems
         try:
             scenario = Scenario.model_validate(prepared)
         except ValidationError as error:
             translator = Translator(self._document, (), Scenario, prepared)
-            self._problems += translator.problems(error)
+            self._problems += [*stacks.problems, *translator.problems(error)]
             return self._partial_reading(prepared, error, stacks)
+        if _lacks_default_network(scenario, stacks):
+            prepared, stacks = self._prepare(scenario.name, data, default_network=True)
+            scenario = Scenario.model_validate(prepared)
+        self._problems += stacks.problems
         self._mark_origins(scenario, stacks)
         return Reading(scenario, self._document, data, tuple(stacks.read))
 
-    def _prepare(self, name: str, data: dict[str, Any]) -> tuple[dict[str, Any], StackReader]:
+    def _prepare(
+        self, name: str, data: dict[str, Any], *, default_network: bool = False
+    ) -> tuple[dict[str, Any], StackReader]:
         """Return data in the models' shape: with variables and stacks read."""
         prepared = _expand_shorthands({"name": name, **_without_notes(data)})
         environment = read_variables(prepared, self._named, self._document.problem)
@@ -331,7 +371,7 @@ class _Loader:
             variables=environment.values,
             client=client_choice(prepared.get("cluster")),
             real_paths=self._keep_secrets and not self._for_plan,
-            default_network=self._for_plan or _has_inner_traffic(prepared),
+            default_network=default_network or self._for_plan or _has_inner_traffic(prepared),
         )
         stacks = StackReader(self._document, settings)
         unread, prepared = prepared, stacks.replace(prepared)
@@ -363,7 +403,7 @@ class _Loader:
 
     def _mark_origins(self, scenario: Scenario, stacks: StackReader) -> None:
         file = self._document.file
-        has_no_effect = stacks.uses_networks and not scenario.traffic
+        has_no_effect = stacks.uses_networks and not (scenario.traffic or scenario.applications)
         warnings = (*([NO_EFFECT] if has_no_effect else []), *stacks.remarks)
         document = None if scenario.hunt is None else self._document
         scenario._origin = Origin(file, 1, warnings, document=document)
@@ -425,6 +465,16 @@ def _has_inner_traffic(data: Mapping[str, Any]) -> bool:
     traffic = data.get("traffic")
     return isinstance(traffic, list) and any(
         isinstance(flow, dict) and flow.get("via") in ("vip", "dnsrr") for flow in traffic
+    )
+
+
+def _lacks_default_network(scenario: Scenario, stacks: StackReader) -> bool:
+    """True if services reach each other, and some of them are on no network yet."""
+    services = (service for stack in stacks.read for service in stack.config.services)
+    return (
+        bool(scenario.traffic or scenario.applications)
+        and not all(service.networks for service in services)
+        and infer(scenario).has_dependencies
     )
 
 

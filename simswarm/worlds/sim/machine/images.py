@@ -72,6 +72,14 @@ class ImageBehaviour(Value, frozen=True):
     entrypoint: tuple[str, ...] = ()
     command: tuple[str, ...] = ()
     """Its `ENTRYPOINT` and `CMD`; both are empty if they aren't known."""
+    job: Distribution | None = None
+    """Without `exit`: the time after which the container of a job exits with code 0."""
+
+    def exit_of(self, config: ContainerConfig) -> Exit | None:
+        """Return the way in which a container ends by itself; None if it doesn't."""
+        if self.exit is None and self.job is not None and config.is_job:
+            return Exit(self.job)
+        return self.exit
 
     def complete(self, config: ContainerConfig) -> ContainerConfig:
         """Add the image's program to a container. Its own entrypoint also discards `CMD`."""
