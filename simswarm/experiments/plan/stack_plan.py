@@ -16,15 +16,12 @@ from pathlib import Path
 
 from simswarm.docker.compose.model import NetworkConfig
 from simswarm.docker.compose.stacks import declared_secrets_and_configs
-from simswarm.experiments.plan.cluster import (
-    JOB_IMAGES,
-    assumed_cluster,
-    for_assumed_cluster,
-)
+from simswarm.experiments.plan.cluster import cluster_size, for_assumed_cluster
 from simswarm.experiments.plan.names import with_stack_name
 from simswarm.report.left_data import left_data
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
+from simswarm.scenario.loading.assume import missing_settings
 from simswarm.scenario.loading.load import load_for_plan
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.cluster import client_choice
@@ -94,7 +91,7 @@ class StackPlan:
     data_left_behind: tuple[str, ...] = ()
     """The tasks that start, or may start, without data of their predecessors, a sentence each."""
     assumed_labels: tuple[str, ...] = ()
-    """Labels that nodes were given because constraints ask for them: `db=true on w1`."""
+    """Labels and the like that nodes got because constraints ask for them: `db=true on w1`."""
 
 
 def plan_change(
@@ -227,9 +224,12 @@ def _data_warnings(
 
 def _labels(scenario: Scenario) -> tuple[str, ...]:
     nodes: dict[str, list[str]] = {}
-    for machine in scenario.cluster.machines:
-        for key, value in machine.labels:
-            nodes.setdefault(f"{key}={value}", []).append(machine.name)
+    for name, node in scenario.cluster.nodes.items():
+        engine = {f"engine.labels.{key}": value for key, value in node.engine_labels.items()}
+        traits = {**node.labels, **engine, "hostname": node.hostname, "platform": node.platform}
+        for key, value in traits.items():
+            if value is not None:
+                nodes.setdefault(f"{key}={value}", []).append(name)
     return tuple(f"{label} on {', '.join(names)}" for label, names in nodes.items())
 
 
@@ -254,11 +254,13 @@ def _check_files(*files: Path) -> None:
 def _scenario(old: Stack, on: Scenario | None, given: Json) -> Scenario:
     """Return a scenario that deploys a stack at 0. `given`: more of its settings."""
     settings: Json = {"stack": old, **given}
+    if on is None:
+        settings["cluster"] = given["cluster"] | cluster_size(old)
     scenario = load_for_plan(_EMPTY, settings)
     if on is None:
-        new = [event.deploy.stack for event in scenario.events if event.deploy is not None]
-        cluster = given["cluster"] | assumed_cluster(old, new)
-        scenario = load_for_plan(_EMPTY, settings | {"cluster": cluster, "images": JOB_IMAGES})
+        # a plan tells apart the external objects that only the new stack needs
+        missing = (one for one in missing_settings(scenario) if ".existing." not in one.key)
+        scenario = load_for_plan(_EMPTY, settings | {one.key: one.value for one in missing})
     else:
         scenario = scenario.model_copy(update={"cluster": on.cluster, "images": on.images})
     existing = _existing(scenario)

@@ -140,8 +140,10 @@ def _time_of(event: WatchEvent, now: Instant) -> Instant:
 
 def _swarm_event(at: Instant, event: WatchEvent) -> SwarmEvent:
     item, attributes = event.object, {}
-    if item is not None:
-        attributes["name"] = item.name if isinstance(item, Node | Task) else item.spec.name
+    if isinstance(item, Node):
+        attributes["name"] = item.hostname
+    elif item is not None:
+        attributes["name"] = item.name if isinstance(item, Task) else item.spec.name
     if isinstance(item, Node) and isinstance(event.old, Node):
         old = event.old
         attributes |= _difference("availability", old.spec.availability, item.spec.availability)
