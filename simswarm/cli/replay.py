@@ -105,7 +105,7 @@ def _show_state(scenario: Any, to: int) -> None:
     with bug_of(scenario):
         runner = ScenarioRunner(scenario, until=to, planted=scenario.x_mutant)
         runner.form()
-        runner.play()
+        runner.play_to_end()
     runner.simulation.view.now = runner.end
     found: dict[str, Any] = {"t": runner.end / 1e9, "digest": runner.world.digest}
     found |= state_json(runner.simulation.view)

@@ -226,7 +226,7 @@ def perform(
         with bug_of(scenario), simulated_time() as shown, interruptible(shown) as progress:
             runner.form(progress)
             is_formed = True
-            runner.play(progress)
+            (runner.play_to_end if was_interrupted else runner.play)(progress)
             done = _end_early(runner) if was_interrupted else runner.finish()
             done.check_recorded_digest()
     except Interrupted:

@@ -3,7 +3,8 @@
     formation ──> t = 0: the stacks are deployed, the timeline begins ──> … ──> the end ──> verdict
 
 A run ends at `until` if that is given. Otherwise it covers all events and expectations, and then
-continues until the swarm has converged, for 60 s at most.
+continues until the swarm has converged, for 60 s at most. After either end it waits for the requests
+that were sent in the window of an expectation; no event fires in that time.
 
 Invariants:
     I1. The same scenario, seed and engine number give the same digest, with any observers.
@@ -60,6 +61,8 @@ GRACE: Duration = 60 * SECOND
 """The longest time that a run without a given end goes on after its last event."""
 SLICE: Duration = SECOND
 SHORT_SLICE: Duration = SLICE // 50
+REQUEST_SLICE: Duration = SLICE // 10
+"""The steps in which a run waits for requests after its end."""
 VIEW_PERIOD: Duration = 10 * SECOND
 VIEWS_KEPT = 64
 LARGE_SWARM_NODES, LARGE_SWARM_TASKS = 100, 1_000
@@ -229,7 +232,22 @@ class ScenarioRunner:
             self._save_summary()
 
     def play(self, progress: Progress | None = None) -> None:
-        """Run to the end."""
+        """Run to the end, and on until the requests of all windows have ended."""
+        self.play_to_end(progress)
+        end, expectations = self.end, self.simulation.expectations
+        if not expectations.awaits_requests(end):
+            return
+        self.simulation.view.now = end
+        self.simulation.timeline.stop()
+        expectations.end(end)
+        slowest = max(flow.timeout * (flow.retries + 1) for flow in self.scenario.traffic)
+        while expectations.awaits_requests(end) and self.end < end + slowest + GRACE:
+            if progress is not None:
+                progress(self.end, self.end + REQUEST_SLICE)
+            self.advance(self.end + REQUEST_SLICE)
+
+    def play_to_end(self, progress: Progress | None = None) -> None:
+        """Run to the end, without waiting for requests."""
         while not self._is_over(known := self.known_end):
             length = SHORT_SLICE if progress is not None and self._is_large else SLICE
             next_slice = (self.end // length + 1) * length
@@ -292,8 +310,7 @@ class ScenarioRunner:
             return True
         # the last event needs time to take effect
         lasted = self.end - known_end >= self.simulation.convergence.monitor
-        awaits_requests = self.simulation.expectations.awaits_requests(self.end)
-        return lasted and self._is_converged() and not awaits_requests
+        return lasted and self._is_converged() and not self.simulation.expectations.is_unsettled()
 
     def interrupt(self, why: str = "the run was interrupted") -> None:
         """End the run now; expectations without a verdict become undecided."""

@@ -32,8 +32,10 @@ from simswarm.runner.state.variables import snapshot
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.timeline import Timeline
 from simswarm.runner.traffic import TrafficRunner
+from simswarm.scenario.grammar.variables import RESOLVES
 from simswarm.scenario.inference import infer
 from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -41,7 +43,7 @@ from simswarm.swarm.store import Change, Deleted
 from simswarm.worlds.sim.world import World
 
 CONDITION_PERIOD: Duration = SECOND
-"""The period in which conditions that name `time` are evaluated, even if nothing changed."""
+"""The period in which conditions on `time` or `flows` are evaluated, even if nothing changed."""
 
 
 _RELEVANT_KINDS = ("network.", "switch.", "request.", "connection.")
@@ -63,6 +65,8 @@ class Simulation:
         self._injections = 0
         self.monitor = Monitor(self._clock, self._on_violation)
         view = self.view = ClusterView(world, scenario.cluster.manager_names, self.monitor)
+        view.applications = self.inferred.applications
+        view.flows = dict(zip(flow_names(scenario.traffic), self.inferred.flows, strict=True))
         self.monitor.stream.on_first(self.on_committed)
         self.monitor.on_new_swarm = self._forget_swarm
         entropy = Entropy(seed).fork("scenario")
@@ -194,13 +198,16 @@ class Simulation:
 
 
 def uses_time(scenario: Scenario) -> bool:
-    """True if any condition of a scenario depends on the time itself."""
-    return any(path[0] == "time" for path in _variables(scenario))
+    """True if any condition of a scenario depends on the time itself, or on requests."""
+    return any(path[0] in ("time", "flows") for path in _variables(scenario))
 
 
 def asks_about_gossip(scenario: Scenario) -> bool:
     """True if any condition of a scenario depends on gossip."""
-    return any(str(path[-1]).startswith("gossip_") for path in _variables(scenario))
+    return any(
+        str(path[-1]).startswith("gossip_") or RESOLVES in path[2:3]
+        for path in _variables(scenario)
+    )
 
 
 def _variables(scenario: Scenario) -> list[Sequence[object]]:

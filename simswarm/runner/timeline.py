@@ -110,6 +110,11 @@ class Timeline:
         """Free the memory of an added event that has fired and isn't undone."""
         del self._plan[number]
 
+    def stop(self) -> None:
+        """Fire no further event. Those that have fired are still undone after their `for`."""
+        self._queue = sorted(entry for entry in self._queue if entry[2] == UNDO)
+        self._waiting.clear()
+
     def check_conditions(self, variables: Mapping[str, Any], now: Instant) -> None:
         """Evaluate the conditions; schedule the events whose condition has become true."""
         triggered = []

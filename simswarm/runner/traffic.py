@@ -220,6 +220,7 @@ class TrafficRunner:
                 outcome.entry,
                 "request.failed" if outcome.error else "request.served",
                 request=number,
+                flow=state.name,
                 service=service,
                 via=state.flow.via,
                 name=route.name or None,

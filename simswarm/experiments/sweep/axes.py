@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from simswarm.runner.expectations.checks import is_held
+from simswarm.scenario.grammar.quantities import Portion
 from simswarm.scenario.model import Scenario, expect
 from simswarm.swarm.base.time import Duration
 
@@ -33,6 +34,8 @@ def axis_of(scenario: Scenario, measure: str) -> Axis:
     match check:
         case expect.Availability():
             return _availability(check)
+        case expect.DataKept():
+            return Axis("tasks that lost their data", 0)
         case expect.Raft(leader_changes=None):
             return Axis("committed entries lost", check.committed_lost)
         case expect.Raft():
@@ -50,6 +53,8 @@ def _availability(check: expect.Availability) -> Axis:
     if check.latency is not None and check.latency.limits:
         percent, limit = max(check.latency.limits.items())
         return Axis(f"p{percent} of latencies in seconds", _seconds(limit))
+    if isinstance(check.failed_requests, Portion):
+        return Axis("failed requests in %", check.failed_requests.millionths / 1e4)
     if check.failed_requests is not None:
         return Axis("failed requests", check.failed_requests)
     if check.broken_connections is not None:

@@ -37,6 +37,7 @@ AFFECTED_BY_PAST_FAULTS = ("availability", "placement", "raft", "spread")
 SEEN_BY = {
     "availability": "engines",
     "converged": "both",
+    "data_kept": "engines",
     "exposure": "engines",
     "update": "managers",
 }
@@ -104,8 +105,12 @@ class ExpectationChecker:
         """Return the time until which the run must continue for this checker, if known."""
         raise NotImplementedError
 
-    def requests_under_way(self, now: Instant) -> int:
-        """Count the requests of a window that is over whose outcomes are still needed."""
+    def is_unsettled(self) -> bool:
+        """True if the run should go on for a while, as it does until the swarm has converged."""
+        return False
+
+    def requests_under_way(self, end_of_run: Instant) -> int:
+        """Count the requests whose outcomes are still needed if the run ends at this time."""
         return 0
 
     def interrupt(self, why: str) -> None:

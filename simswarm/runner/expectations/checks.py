@@ -5,26 +5,25 @@ throughout a window, by a deadline, or at the end of the run. They count tasks t
 running, or (`seen_by: engines`) healthy containers that really run. Behind a partition the two
 differ.
 
-Not here: `converged` (`converged.py`).
+Not here: `availability`, `converged` and `data_kept`, which have modules of their own.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
-from types import MappingProxyType
 from typing import Any
 
+from simswarm.runner.expectations.availability import Available
 from simswarm.runner.expectations.checker import (
     AlwaysChecker,
     EventuallyChecker,
     ExpectationChecker,
-    format_limit,
     seconds,
 )
 from simswarm.runner.expectations.converged import Converged
+from simswarm.runner.expectations.data_kept import DataKept
 from simswarm.runner.state.gossip_tables import first_difference
-from simswarm.runner.state.requests import RequestLog
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import snapshot, update_word
 from simswarm.runner.state.view import ClusterView
@@ -35,7 +34,6 @@ from simswarm.swarm.base.values import label
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.image_names import tagged
 from simswarm.swarm.model.specs import Availability
-from simswarm.worlds.sim.distributions import MILLION
 
 
 def build_checkers(
@@ -399,145 +397,11 @@ class RaftStable(AlwaysChecker):
         self.message = ", ".join(parts)
 
 
-class Available(AlwaysChecker):
-    """A service stays available in a window, judged by its real containers.
-
-    Its share is healthy containers / desired tasks, in millionths; a downtime is a span in which no
-    container was healthy, or all requests failed.
-    """
-
-    _lowest = MILLION
-    _lowest_at: Instant = 0
-    _down_since: Instant | None = None
-    _longest: Duration = 0
-    _latencies: Mapping[int, Duration | None] = MappingProxyType({})
-    """By percentage of the requests, at the end of the run."""
-
-    def evaluate(self, now: Instant) -> None:
-        """Keep the lowest share and the longest downtime."""
-        self.has_evaluated = True
-        service = self.view.committed.services_by_name.get(self.check.service)
-        desired = 0 if service is None else service.desired
-        healthy = self.view.truth.healthy.get(self.check.service, 0)
-        share = min(MILLION, healthy * MILLION // desired) if desired else MILLION
-        if share < self._lowest:
-            self._lowest, self._lowest_at = share, now
-        if self._down_since is not None:
-            self._longest = max(self._longest, now - self._down_since)
-        self._longest = max(self._longest, self._requests.longest_outage(self.span))
-        if healthy:
-            self._down_since = None
-        elif self._down_since is None:
-            self._down_since = now
-
-    def wakeup_times(self) -> tuple[Instant, ...]:
-        """Add the time at which the present downtime becomes too long."""
-        limit = self.check.max_downtime
-        if self._down_since is None or limit is None:
-            return super().wakeup_times()
-        return (*super().wakeup_times(), self._down_since + limit + 1)
-
-    def close(self, now: Instant) -> None:
-        """End the present downtime."""
-        if self._down_since is not None:
-            _, end = self.span
-            last = now if end is None else min(now, end)
-            self._longest = max(self._longest, last - self._down_since)
-            self._down_since = None
-        self._longest = max(self._longest, self._requests.longest_outage(self.span))
-
-    def finish(self, now: Instant) -> None:
-        """Measure latencies only now, when the slowest requests of the window have ended too."""
-        log, limits = self._requests, self._latency_limits
-        self._latencies = {percent: log.latency(self.span, percent) for percent in limits}
-        super().finish(now)
-
-    def requests_under_way(self, now: Instant) -> int:
-        """Count the requests that were sent in the window and haven't ended, once it is over."""
-        start, end = self.span
-        limits = self.check.failed_requests, self.check.latency, self.check.max_downtime
-        if start is None or end is None or now <= end or all(one is None for one in limits):
-            return 0
-        return self._requests.under_way(start, end)
-
-    @property
-    def _requests(self) -> RequestLog:
-        return self.view.requests.by_service[self.check.service]
-
-    @property
-    def _latency_limits(self) -> dict[int, Duration]:
-        return self.check.latency.limits if self.check.latency else {}
-
-    def _counts(self) -> list[tuple[int, int, str]]:
-        """Return each count that has a maximum, with the maximum and its name."""
-        counts = (
-            (self._requests.broken, self.check.broken_connections, "broken connection"),
-            (self._requests.failed, self.check.failed_requests, "failed request"),
-        )
-        return [
-            (count(self.span), maximum, name)
-            for count, maximum, name in counts
-            if maximum is not None
-        ]
-
-    def missing(self) -> str:
-        """Return a reason if there are limits on requests, but no requests to check."""
-        check = self.check
-        if not self._counts() and check.latency is None:
-            return ""
-        if not self._requests.sent(self.span):
-            return f"no request was sent to '{check.service}' in the window"
-        if None in self._latencies.values():
-            return f"no request to '{check.service}' succeeded in the window"
-        return ""
-
-    def is_broken(self) -> bool:
-        """True if the share was too low, a downtime too long, or too many requests failed."""
-        least, longest = self.check.min, self.check.max_downtime
-        if any(count > maximum for count, maximum, _ in self._counts()):
-            return True
-        for percent, limit in self._latency_limits.items():
-            # Unlike a count, a percentile can fall again in the rest of a window.
-            if not self.partial and (self._latencies.get(percent) or 0) > limit:
-                return True
-        return (least is not None and self._lowest < least) or (
-            longest is not None and self._longest > longest
-        )
-
-    def describe(self) -> None:
-        """Name the longest downtime and the lowest share, as far as they are limited."""
-        parts: list[str] = []
-        if (limit := self.check.max_downtime) is not None:
-            margin = limit - self._longest
-            self.measured, self.margin = self._longest / 1e9, margin / 1e9
-            limits = f"at most {format_limit(limit)}, margin {seconds(margin)}"
-            parts.append(f"down for {seconds(self._longest)} ({limits})")
-        if (least := self.check.min) is not None:
-            margin = self._lowest - least
-            self.measured, self.margin = self._lowest / 1e4, margin / 1e4
-            at = f" at {seconds(self._lowest_at)}" if self._lowest < MILLION else ""
-            limits = f"at least {_percent(least)}, margin {_percent(margin)}"
-            parts.append(f"{_percent(self._lowest)}{at} ({limits})")
-        for count, maximum, name in self._counts():
-            self.measured, self.margin = float(count), float(maximum - count)
-            parts.append(f"{plural(count, name)} (at most {maximum})")
-        for percent, measured in self._latencies.items():
-            if measured is not None:
-                limit = self._latency_limits[percent]
-                self.measured, self.margin = measured / 1e9, (limit - measured) / 1e9
-                value, bound = format_limit(measured), format_limit(limit)
-                parts.append(f"p{percent} of latencies {value} (at most {bound})")
-        self.message = ", ".join(parts) or self.missing() or "nothing was asked for"
-
-
-def _percent(millionths: int) -> str:
-    return f"{millionths / 1e4:.1f}".removesuffix(".0") + "%"
-
-
 CHECKERS: dict[str, type[ExpectationChecker]] = {
     "converged": Converged,
     "leader_elected": LeaderElected,
     "availability": Available,
+    "data_kept": DataKept,
     "update": UpdateReaches,
     "raft": RaftStable,
     "always": Holds,

@@ -6,16 +6,20 @@ At the end, a verdict is replaced if what the expectation takes for granted didn
     its event had no effect             undecided
     its event's command was refused     undecided, unless an expectation is about the answer
 
+A run can go on after its end, until the requests of all windows have ended. Checkers see nothing
+else of that time.
+
 Not here: recording what events and deploys did (`event_executor.py`, `client.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import cached_property
 
 from simswarm.runner.expectations.checker import ExpectationChecker, ExpectationResult, Verdict
-from simswarm.runner.state.events import ActionResults, Deployment
+from simswarm.runner.state.events import Deployment
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import AfterEvent, Between, Moment, Throughout, Window
 from simswarm.scenario.model import expect as model
@@ -32,10 +36,12 @@ class ExpectationMonitor:
     checkers: Sequence[ExpectationChecker]
     _announce: Announce
     """Called with every verdict at once."""
+    _waiting: list[ExpectationChecker] = field(default_factory=list)
+    """The checkers that wait for requests after the end of the run."""
 
     def observe(self, now: Instant) -> None:
         """Let all checkers evaluate the cluster's state."""
-        for checker in self.checkers:
+        for checker in self.checkers if self._view.event_times.end is None else ():
             checker.observe(now)
             self._report(checker)
 
@@ -48,23 +54,44 @@ class ExpectationMonitor:
         """Return the time until which the run must continue, as far as known now."""
         return max((checker.required_until() or 0 for checker in self.checkers), default=0)
 
-    def awaits_requests(self, now: Instant) -> bool:
-        """True if a window is over, but some of its requests are still under way."""
-        return any(checker.requests_under_way(now) for checker in self.checkers)
+    def is_unsettled(self) -> bool:
+        """True if an expectation wants the run to go on for a while."""
+        return any(checker.is_unsettled() for checker in self.checkers)
 
-    def finish(self, now: Instant) -> list[ExpectationResult]:
-        """Evaluate once more at the end of the run, and return all results."""
+    def awaits_requests(self, end_of_run: Instant) -> bool:
+        """True if requests that were sent in a window, before this time, are still under way."""
+        return any(checker.requests_under_way(end_of_run) for checker in self.checkers)
+
+    def end(self, now: Instant) -> None:
+        """Fix the end of the run, and decide all expectations that wait for no request."""
         self._view.event_times.end = now
-        on_answers = [one.check for one in self.checkers if _reads_answer(one.check)]
-        may_fail = [id for check in on_answers for id in _events_of(check)]
         for checker in self.checkers:
             checker.observe(now)
-            checker.finish(now)
-            found = _corrected_verdict(checker.check, self._view.action_results, may_fail)
-            if found is not None:
-                checker.overrule(*found)
-            self._report(checker)
+            if checker.requests_under_way(now):
+                self._waiting.append(checker)
+            else:
+                self._decide(checker, now)
+
+    def finish(self, now: Instant) -> list[ExpectationResult]:
+        """End the run unless `end` has done so, and return all results."""
+        end = self._view.event_times.end
+        if end is None:
+            self.end(end := now)
+        while self._waiting:
+            self._decide(self._waiting.pop(0), end)
         return [checker.outcome() for checker in self.checkers]
+
+    def _decide(self, checker: ExpectationChecker, end: Instant) -> None:
+        checker.finish(end)
+        found = _corrected_verdict(checker.check, self._view, self._may_fail)
+        if found is not None:
+            checker.overrule(*found)
+        self._report(checker)
+
+    @cached_property
+    def _may_fail(self) -> list[str]:
+        """The events whose commands may be refused, because an expectation is about the answer."""
+        return [id for checker in self.checkers for id in _answers_read(checker.check)]
 
     def _report(self, checker: ExpectationChecker) -> None:
         if checker.verdict is not None and not checker.reported:
@@ -73,12 +100,12 @@ class ExpectationMonitor:
 
 
 def _corrected_verdict(
-    check: model.Check, action_results: ActionResults, may_fail: Container[str]
+    check: model.Check, view: ClusterView, may_fail: Container[str]
 ) -> tuple[Verdict, str] | None:
-    """Return the verdict to give instead, and why; None if the premises hold.
-
-    `may_fail`: events whose commands may be refused, because an expectation is about the answer.
-    """
+    """Return the verdict to give instead, and why; None if the premises hold."""
+    action_results = view.action_results
+    if isinstance(check, model.Availability) and check.service is None:
+        check = check.model_copy(update={"service": view.flows[check.flow or ""].service})
     missing = [
         f"{deployment.words} was not deployed: {error}"
         for deployment, error in action_results.not_deployed.items()
@@ -92,9 +119,14 @@ def _corrected_verdict(
     return None
 
 
-def _reads_answer(check: model.Check) -> bool:
-    paths = check.condition.paths if hasattr(check, "condition") else ()
-    return any("last_command" in path.parts[2:3] for path in paths)
+def _answers_read(check: model.Check) -> Iterator[str]:
+    """Yield the ids of the events whose answers a condition reads."""
+    for path in check.condition.paths if hasattr(check, "condition") else ():
+        match path.parts:
+            case ("events", id, *_):
+                yield id
+            case ("nodes", _, "last_command", *_):
+                yield from _events_of(check)
 
 
 def _events_of(part: model.Check | Moment | Window | None) -> Iterator[str]:
@@ -125,6 +157,8 @@ def _is_about(check: model.Check, deployment: Deployment) -> bool:
         case model.Always() | model.Never() | model.Eventually():
             paths = [path.parts for path in check.condition.paths if path.parts[0] == "services"]
             services = [parts[1] if len(parts) > 1 else None for parts in paths]
+            tasks = [path.parts[1:2] for path in check.condition.paths if path.parts[0] == "tasks"]
+            services += [name[0].rpartition(".")[0] if name else None for name in tasks]
         case _:
             services = [check.service]
     return any(

@@ -164,6 +164,10 @@ def _settings(scenario: Scenario) -> Iterator[_Finding]:
     for name in names_of(scenario).nodes:
         if not NODE_NAME.fullmatch(name):
             yield "E402", ("cluster",), f"a live node can't be called '{name}'", NODE_NAME_HINT
+    for index, expectation in enumerate(scenario.expect):
+        if expectation.data_kept is not None:
+            message = "'data_kept' can't be judged live: containers don't get their volumes"
+            yield "E402", ("expect", index, "data_kept"), message, "simulate it"
     if scenario.images:
         message = "'images' has no effect live: real images behave as they do"
         yield "W401", ("images",), message, ""

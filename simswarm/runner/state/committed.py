@@ -189,6 +189,12 @@ class CommittedState:
         facts = self.nodes.get(id)
         return facts.node.name if facts is not None else ""
 
+    def slot_name(self, task: Task) -> str:
+        """Return `web.2` for a task in a slot, and `agent.w1` for one of a global service."""
+        service = self.services.get(task.service_id)
+        is_global = service is not None and service.has_node_tasks
+        return f"{task.service_name}.{self.node_name(task.node_id) if is_global else task.slot}"
+
     def nodes_missing_task(self, service: ServiceFacts) -> list[str]:
         """Return the nodes that should run a task of this global service and don't."""
         if type(service.service.spec.mode) is not Global:

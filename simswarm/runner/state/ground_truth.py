@@ -71,6 +71,10 @@ class GroundTruth:
     """Nodes whose disk was lost."""
     damaged_disks: dict[str, None] = field(default_factory=dict)
     """Nodes whose disk was lost or damaged."""
+    disk_lost_at: dict[str, Instant] = field(default_factory=dict)
+    """Node → the time at which it last lost its disk, and all volumes on it."""
+    existing_volumes: dict[str, list[str]] = field(default_factory=dict)
+    """Volume → the nodes that had data of it before the scenario began."""
     paused: dict[str, None] = field(default_factory=dict)
     roles: dict[str, tuple[str, int]] = field(default_factory=dict)
     """Manager → (role, term), as it last reported them."""
@@ -83,6 +87,12 @@ class GroundTruth:
     """("secret" or "config", name) → nodes whose agents hold it."""
     last_commands: dict[str, dict[str, str]] = field(default_factory=dict)
     """Node → the newest command that a client sent there, its output and its error."""
+    event_commands: dict[str, dict[str, str]] = field(default_factory=dict)
+    """The same by the id of the event that sent it."""
+    request_errors: dict[str, Counter[str]] = field(default_factory=dict)
+    """Flow → error → the number of requests that failed with it."""
+    last_request_errors: dict[str, str] = field(default_factory=dict)
+    """Flow → the error of the request that failed last."""
     gossip_members: dict[str, dict[str, bool]] = field(default_factory=dict)
     """Node → other node → True if it is in the first one's gossip group."""
     gossip_deaths: Counter[str] = field(default_factory=Counter)
@@ -173,12 +183,25 @@ class GroundTruth:
             case "process.resume":
                 self.paused.pop(record.node, None)
             case "call":
-                fields = {"command": "method", "output": "result", "error": "error"}
-                command = {name: record.get(field) or "" for name, field in fields.items()}
-                self.last_commands[record.get("target") or record.node] = command
+                self._on_call(record)
+            case "request.failed":
+                self._on_failed_request(record.get("flow", ""), record.get("error", ""))
+            case "volume.existing":
+                self.existing_volumes.setdefault(record.get("volume", ""), []).append(record.node)
             case _:
                 return
         self.revision += 1
+
+    def _on_call(self, record: TraceRecord) -> None:
+        fields = {"command": "method", "output": "result", "error": "error"}
+        command = {name: record.get(field) or "" for name, field in fields.items()}
+        self.last_commands[record.get("target") or record.node] = command
+        if event := record.get("event"):
+            self.event_commands[event] = command
+
+    def _on_failed_request(self, flow: str, error: str) -> None:
+        self.request_errors.setdefault(flow, Counter())[error] += 1
+        self.last_request_errors[flow] = error
 
     def _forget_gossip(self, node: str) -> None:
         self.gossip_members.pop(node, None)
@@ -258,6 +281,7 @@ class GroundTruth:
             self.halted[record.node] = str(record.get("reason"))
         if record.get("lose") == "disk":
             self.damaged_disks[record.node] = self.lost_disks[record.node] = None
+            self.disk_lost_at[record.node] = record.t
         self.paused.pop(record.node, None)
         if record.node in self.roles:
             self.roles[record.node] = ("", self.roles[record.node][1])

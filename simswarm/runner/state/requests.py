@@ -1,19 +1,36 @@
-"""Keeps the requests of `traffic`, for expectations about a window of time."""
+"""Keeps the requests of `traffic` by flow, for expectations about a window of time.
+
+Invariants:
+    I1. A request counts at the time at which it was sent, whenever it ends.
+
+Not here: judging them (`runner/expectations/availability.py`).
+"""
 
 from __future__ import annotations
 
 from array import array
-from bisect import bisect_left, bisect_right, insort
+from bisect import bisect_left, insort
 from collections import Counter, defaultdict
-from typing import TypeAlias
+from collections.abc import Iterator
+from typing import NamedTuple, TypeAlias
 
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 
 Span: TypeAlias = tuple[Instant | None, Instant | None]
 """First instant, and the first one after the end; None: not known, so everything counts."""
 WHOLE_RUN: Span = (None, None)
-SHORTEST_OUTAGE: Duration = SECOND
-"""Failures in a row that end sooner are no outage: one bad task among good ones causes them too."""
+FAILED: Duration = 2**63 - 1
+"""The latency of a request that has failed: above any limit."""
+UNDER_WAY: Duration = -1
+"""The latency of a request that hasn't ended."""
+
+
+class Skipped(NamedTuple):
+    """A time in which requests were due and weren't sent."""
+
+    first: Instant
+    last: Instant
+    reason: str
 
 
 class Requests:
@@ -24,106 +41,133 @@ class Requests:
     """
 
     def __init__(self) -> None:
-        self.by_service: defaultdict[str, RequestLog] = defaultdict(RequestLog)
+        self._logs: defaultdict[str, defaultdict[str | None, RequestLog]] = defaultdict(
+            lambda: defaultdict(RequestLog)
+        )
 
     def begin(self, flow: str, services: tuple[str, ...], sent: Instant) -> None:
-        """Note that a request was sent; `add` follows when it has ended."""
-        for service in services:
-            self.by_service[service].begin(sent)
+        """Note that a request is sent now; `add` follows when it has ended."""
+        for log in self._logs_of(flow, services):
+            log.begin(sent)
 
     def add(
         self, flow: str, services: tuple[str, ...], sent: Instant, latency: Duration | None
     ) -> None:
-        """Add a request that has ended, perhaps after later ones; without latency if it failed."""
-        for service in services:
-            self.by_service[service].add(sent, latency)
+        """End a request, perhaps after later ones; without latency if it failed."""
+        for log in self._logs_of(flow, services):
+            log.add(sent, latency)
 
     def add_break(self, flow: str, services: tuple[str, ...], now: Instant) -> None:
         """Add a kept connection that was found broken now."""
-        for service in services:
-            self.by_service[service].add_break(now)
+        for log in self._logs_of(flow, services):
+            log.add_break(now)
 
     def skip(self, flow: str, services: tuple[str, ...], now: Instant, reason: str) -> None:
         """Note a request that was due and wasn't sent or simulated.
 
         `reason` completes "… were not sent: ", such as "its client api didn't run".
         """
+        for log in self._logs_of(flow, services):
+            log.skip(now, reason)
+
+    def log(self, flow: str, service: str | None = None) -> RequestLog:
+        """Return a flow's requests: all of them, or those that count for a service."""
+        return self._logs[flow][service]
+
+    def to_service(self, service: str) -> list[RequestLog]:
+        """Return the requests that count for a service, by flow."""
+        return [logs[service] for logs in self._logs.values() if service in logs]
+
+    def services(self, flow: str, span: Span) -> list[str]:
+        """Return the services that a flow's requests have counted for."""
+        return [name for name, log in self._logs[flow].items() if name and log.sent(span)]
+
+    def _logs_of(self, flow: str, services: tuple[str, ...]) -> list[RequestLog]:
+        logs = self._logs[flow]
+        return [logs[service] for service in dict.fromkeys((None, *services))]
 
 
 class RequestLog:
-    """The requests to one service, by the time at which they were sent."""
+    """Requests of one flow, in the order in which they were sent."""
 
     def __init__(self) -> None:
-        self._failed = array("q")
-        self._succeeded = array("q")
+        self._sent = array("q")
         self._latencies = array("q")
+        self._failed = array("q")
         self._breaks = array("q")
-        self._outages: dict[Instant, Instant] = {}
-        """The times of the first and the last failure of each outage."""
         self._under_way: Counter[Instant] = Counter()
+        self._skipped: dict[str, list[Skipped]] = {}
+        """By reason."""
+        self.has_last_failed = False
+        """True if the request that ended last has failed."""
 
     def begin(self, sent: Instant) -> None:
-        """Note that a request was sent; `add` follows when it has ended."""
+        """Note that a request is sent now; `add` follows when it has ended."""
+        self._sent.append(sent)
+        self._latencies.append(UNDER_WAY)
         self._under_way[sent] += 1
 
     def add(self, sent: Instant, latency: Duration | None) -> None:
-        """Add a request that has ended, perhaps after later ones; without latency if it failed."""
+        """End a request, perhaps after later ones; without latency if it failed."""
+        index = self._latencies.index(UNDER_WAY, bisect_left(self._sent, sent))
+        self._latencies[index] = FAILED if latency is None else latency
         self._under_way[sent] -= 1
-        if self._under_way[sent] <= 0:
+        if not self._under_way[sent]:
             del self._under_way[sent]
-        index = bisect_right(self._succeeded, sent)
-        if latency is not None:
-            self._succeeded.insert(index, sent)
-            self._latencies.insert(index, latency)
-            return
-        insort(self._failed, sent)
-        last_success = self._succeeded[index - 1] if index else 0
-        first = self._failed[bisect_left(self._failed, last_success)]
-        if sent - first >= SHORTEST_OUTAGE:
-            self._outages[first] = max(sent, self._outages.get(first, 0))
+        self.has_last_failed = latency is None
+        if latency is None:
+            insort(self._failed, sent)
 
     def add_break(self, now: Instant) -> None:
         """Add a kept connection that was found broken now."""
         self._breaks.append(now)
 
-    def broken(self, span: Span) -> int:
-        """Count the connections that broke."""
-        start, end = _slice(self._breaks, span)
-        return end - start
+    def skip(self, now: Instant, reason: str) -> None:
+        """Note a request that wasn't sent. It extends the last such time, unless that is more than
+        a second ago and requests have been sent since."""
+        times = self._skipped.setdefault(reason, [])
+        if times and (now - times[-1].last <= SECOND or not self.sent((times[-1].last, None))):
+            times[-1] = times[-1]._replace(last=now)
+        else:
+            times.append(Skipped(now, now, reason))
 
-    def longest_outage(self, span: Span) -> Duration:
-        """Return the longest time in which all requests failed."""
-        start, end = span
-        longest = 0
-        for first, last in self._outages.items():
-            until = last if end is None else min(last, end)
-            longest = max(longest, until - max(first, start or 0))
-        return longest
+    def sent(self, span: Span) -> int:
+        """Count the requests, ended or not."""
+        return len(_indices(self._sent, span))
 
     def failed(self, span: Span) -> int:
-        """Count the requests that failed."""
-        start, end = _slice(self._failed, span)
-        return end - start
+        """Count the requests that have failed."""
+        return len(_indices(self._failed, span))
+
+    def broken(self, span: Span) -> int:
+        """Count the connections that broke."""
+        return len(_indices(self._breaks, span))
 
     def under_way(self, start: Instant, end: Instant) -> int:
         """Count the requests that haven't ended yet."""
         return sum(count for sent, count in self._under_way.items() if start <= sent < end)
 
-    def sent(self, span: Span) -> int:
-        """Count all requests that have ended."""
-        start, end = _slice(self._succeeded, span)
-        return end - start + self.failed(span)
+    def skipped(self, start: Instant, end: Instant) -> list[Skipped]:
+        """Return the times in which requests weren't sent, cut to a window."""
+        return sorted(
+            Skipped(max(start, one.first), min(end, one.last), one.reason)
+            for times in self._skipped.values()
+            for one in times
+            if one.first < end and one.last >= start
+        )
 
-    def latency(self, span: Span, percent: int) -> Duration | None:
-        """Return the latency that this share of the successful requests didn't exceed."""
-        start, end = _slice(self._succeeded, span)
-        latencies = sorted(self._latencies[start:end])
-        return latencies[-(-len(latencies) * percent // 100) - 1] if latencies else None
+    def outcomes(self, span: Span) -> Iterator[tuple[Instant, Duration]]:
+        """Yield for each request when it was sent, and its latency, `FAILED` or `UNDER_WAY`."""
+        return ((self._sent[index], self._latencies[index]) for index in _indices(self._sent, span))
+
+    def latencies(self, span: Span) -> list[Duration]:
+        """Return the latencies of the requests that have ended, in ascending order."""
+        return sorted(latency for _, latency in self.outcomes(span) if latency != UNDER_WAY)
 
 
-def _slice(times: array[int], span: Span) -> tuple[int, int]:
+def _indices(times: array[int], span: Span) -> range:
     start, end = span
-    return (
+    return range(
         0 if start is None else bisect_left(times, start),
         len(times) if end is None else bisect_left(times, end),
     )

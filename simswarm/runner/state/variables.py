@@ -1,6 +1,7 @@
 """The present values of the variables that conditions can use.
 
-    services.NAME.running    nodes.NAME.tasks    raft.leader    time
+    services.NAME.running    tasks['web.1'].state    nodes.NAME.tasks    flows.NAME.requests
+    events.ID.error    raft.leader    time
 
 Values are computed lazily, so a condition costs only as much as the variables that it names.
 
@@ -17,11 +18,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any, TypeAlias
 
-from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.committed import NodeFacts, ServiceFacts
 from simswarm.runner.state.gossip_tables import false_tombstones, first_difference
 from simswarm.runner.state.requests import WHOLE_RUN
 from simswarm.runner.state.view import ClusterView
-from simswarm.swarm.model.objects import TaskState, UpdateState, UpdateStatus
+from simswarm.swarm.model.objects import Task, TaskState, UpdateState, UpdateStatus
 
 Compute: TypeAlias = Callable[[ClusterView, Any], Any]
 
@@ -54,6 +55,16 @@ class LazyMapping(Mapping[str, Any]):
         return len(self._names)
 
 
+class OpenMapping(LazyMapping):
+    """A lazy mapping that has a value for any name, and lists only the known ones."""
+
+    def __getitem__(self, name: str) -> Any:
+        return self._get(name)
+
+    def __contains__(self, name: object) -> bool:
+        return True
+
+
 def snapshot(view: ClusterView) -> Mapping[str, Any]:
     """Return the tree of variables. It stays current, because values are computed on access."""
     return _lazy(_ROOT, view)
@@ -73,6 +84,22 @@ def _nodes(view: ClusterView, _: object) -> LazyMapping:
     return LazyMapping(known.nodes_by_name, lambda name: _lazy(_NODE, view, known.node_named(name)))
 
 
+def _tasks(view: ClusterView, _: object) -> LazyMapping:
+    known = view.committed
+    tasks = (task for service in known.services.values() for task in _by_age(view, service))
+    newest = {known.slot_name(task): task for task in tasks}
+    return LazyMapping(newest, lambda name: _lazy(_TASK, view, newest[name]))
+
+
+def _flows(view: ClusterView, _: object) -> LazyMapping:
+    return LazyMapping(view.flows, lambda name: _lazy(_FLOW, view, name))
+
+
+def _by_age(view: ClusterView, service: ServiceFacts) -> list[Task]:
+    """Return the tasks of a service, the oldest first."""
+    return sorted(service.tasks.values(), key=lambda task: view.committed.times[task.id].created)
+
+
 # ── services.NAME.… ──────────────────────────────────────────────────────────────────────────
 
 
@@ -83,6 +110,19 @@ def _live_tasks(view: ClusterView, service: ServiceFacts) -> int:
 def _failed_tasks(view: ClusterView, service: ServiceFacts) -> int:
     failed = (TaskState.FAILED, TaskState.REJECTED)
     return sum(task.status.state in failed for task in service.tasks.values())
+
+
+def _last_task_error(view: ClusterView, service: ServiceFacts) -> str:
+    errors = (task.status.error for task in reversed(_by_age(view, service)))
+    return next(filter(None, errors), "")
+
+
+def _failed_requests(view: ClusterView, service: ServiceFacts) -> int:
+    return sum(log.failed(WHOLE_RUN) for log in view.requests.to_service(service.name))
+
+
+def _broken_connections(view: ClusterView, service: ServiceFacts) -> int:
+    return sum(log.broken(WHOLE_RUN) for log in view.requests.to_service(service.name))
 
 
 def _max_per_zone(view: ClusterView, service: ServiceFacts) -> int:
@@ -106,6 +146,7 @@ _SERVICE: dict[str, Compute] = {
     "tasks": _live_tasks,
     "pending": lambda view, service: service.pending,
     "failed": _failed_tasks,
+    "last_error": _last_task_error,
     "updating": lambda view, service: service.updating,
     "update_state": lambda view, service: update_word(service.update),
     "update_message": lambda view, service: service.update.message if service.update else "",
@@ -115,16 +156,56 @@ _SERVICE: dict[str, Compute] = {
     "min_per_zone": _min_per_zone,
     "max_per_node": lambda view, service: max(service.per_node.values(), default=0),
     "min_per_node": _min_per_node,
-    "failed_requests": lambda view, service: view.requests.by_service[service.name].failed(
-        WHOLE_RUN
-    ),
-    "broken_connections": lambda view, service: view.requests.by_service[service.name].broken(
-        WHOLE_RUN
-    ),
+    "failed_requests": _failed_requests,
+    "broken_connections": _broken_connections,
+}
+
+
+# ── tasks.NAME.… ─────────────────────────────────────────────────────────────────────────────
+
+_TASK: dict[str, Compute] = {
+    "state": lambda view, task: task.status.state.name.lower(),
+    "desired_state": lambda view, task: task.desired_state.name.lower(),
+    "error": lambda view, task: task.status.error,
+    "node": lambda view, task: view.committed.node_name(task.node_id),
+}
+
+
+# ── flows.NAME.… ─────────────────────────────────────────────────────────────────────────────
+
+
+def _errors(view: ClusterView, flow: str) -> OpenMapping:
+    counts: Mapping[str, int] = view.truth.request_errors.get(flow, {})
+    return OpenMapping(counts, lambda error: counts.get(error, 0))
+
+
+def _last_request_error(view: ClusterView, flow: str) -> str:
+    has_failed = view.requests.log(flow).has_last_failed
+    return view.truth.last_request_errors.get(flow, "") if has_failed else ""
+
+
+_FLOW: dict[str, Compute] = {
+    "requests": lambda view, flow: view.requests.log(flow).sent(WHOLE_RUN),
+    "failed_requests": lambda view, flow: view.requests.log(flow).failed(WHOLE_RUN),
+    "broken_connections": lambda view, flow: view.requests.log(flow).broken(WHOLE_RUN),
+    "errors": _errors,
+    "last_error": _last_request_error,
 }
 
 
 # ── nodes.NAME.… ─────────────────────────────────────────────────────────────────────────────
+
+
+def _resolves(view: ClusterView, node: NodeFacts) -> Mapping[str, list[str]]:
+    """Return the addresses of each name on a node's networks; nothing if the node is down."""
+    tables = view.gossip_tables(node.node.name)
+    if tables is None:
+        return {}
+    discovery, networks = tables.discovery, list(filter(tables.is_on, view.committed.networks))
+    return OpenMapping(
+        dict.fromkeys(name for id, name in discovery.names if id in networks),
+        lambda name: sorted(address for id in networks for address in discovery.resolve(id, name)),
+    )
 
 
 _NODE: dict[str, Compute] = {
@@ -138,6 +219,7 @@ _NODE: dict[str, Compute] = {
     "gossip_mismatch": lambda view, node: first_difference(view, node.node.name),
     "gossip_false_tombstones": lambda view, node: false_tombstones(view, node.node.name),
     "gossip_deaths": lambda view, node: view.truth.gossip_deaths[node.node.name],
+    "resolves": _resolves,
     "last_command": lambda view, node: view.truth.last_commands.get(node.node.name, {}),
 }
 
@@ -155,7 +237,10 @@ _RAFT: dict[str, Compute] = {
 
 _ROOT: dict[str, Compute] = {
     "services": _services,
+    "tasks": _tasks,
     "nodes": _nodes,
+    "flows": _flows,
+    "events": lambda view, _: view.truth.event_commands,
     "raft": lambda view, _: _lazy(_RAFT, view),
     "time": lambda view, _: view.now / 1e9,
 }

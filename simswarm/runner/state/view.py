@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from simswarm.check.monitor import Monitor
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.requests import Requests
+from simswarm.scenario.model.applications import Application
+from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.node.node import Node
@@ -33,6 +37,10 @@ class ClusterView:
         self.local_networks: dict[str, LocalNetworks] = {}
         """The networks that commands have created on single nodes, by node."""
         self.now: Instant = 0
+        self.applications: Mapping[str, Application] = {}
+        """By service, completed by inference."""
+        self.flows: Mapping[str, Flow] = {}
+        """The flows of `traffic` by name, completed by inference."""
         self.requests = Requests()
         """The requests of `traffic`."""
         self.host_fault = ""

@@ -54,6 +54,12 @@ class Rate(Value, frozen=True):
         return max(1, self.per // self.count)
 
 
+class Portion(Value, frozen=True):
+    """A share, where a plain number is a count."""
+
+    millionths: Millionths
+
+
 class Seeds(Value, frozen=True):
     """Seeds, as ranges with both ends included."""
 
@@ -85,6 +91,23 @@ def write_share(millionths: Millionths) -> str:
     """Millionths as a percentage."""
     whole, rest = divmod(millionths, WHOLE // 100)
     return f"{whole}.{rest:04d}".rstrip("0").rstrip(".") + "%"
+
+
+def count_or_share(value: object) -> int | Portion:
+    """Read `5` or `0.1%`."""
+    if isinstance(value, float) or (isinstance(value, str) and "%" in value):
+        return Portion(share(value))
+    if isinstance(value, bool) or not isinstance(value, int):
+        message = f"expected a whole number or a percentage, found {describe(value)}"
+        raise invalid("E103", message, "such as 5 or 0.1%")
+    if value < 0:
+        raise invalid("E105", f"expected at least 0, found {value}")
+    return value
+
+
+def write_count_or_share(value: int | Portion) -> int | str:
+    """Write a count as a number, and a share as a percentage."""
+    return write_share(value.millionths) if isinstance(value, Portion) else value
 
 
 def rate(value: object) -> Rate:
@@ -223,6 +246,15 @@ Share = Annotated[
     CustomSyntax(share, write_share, {"type": "string", "pattern": r"^\s*\d+(\.\d+)?\s*%\s*$"}),
 ]
 """A field that holds a share, in millionths."""
+CountOrShare = Annotated[
+    int | Portion,
+    CustomSyntax(
+        count_or_share,
+        write_count_or_share,
+        {"type": ["integer", "string"], "minimum": 0, "pattern": r"^\s*\d+(\.\d+)?\s*%\s*$"},
+    ),
+]
+"""A field that holds a number of things, or a share of them."""
 RateField = Annotated[
     Rate, CustomSyntax(rate, write_rate, {"type": "string", "pattern": r"^\s*\d+\s*/\s*[smhd]\s*$"})
 ]

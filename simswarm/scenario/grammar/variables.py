@@ -1,11 +1,12 @@
 """Lists the variables of conditions, each with an example and its meaning.
 
-    services.NAME.running    nodes.NAME.tasks    raft.leader    time
+    services.NAME.running    tasks['web.1'].state    nodes.NAME.tasks    flows.NAME.requests
+    events.ID.error    raft.leader    time
 
 The runner fills the tree; a condition's names are checked against it when the file is read.
 
-Invariant: a name below `services` or `nodes` is that of a service or node; everything else is
-listed here.
+Invariant: the names below `services`, `tasks`, `nodes`, `flows` and `events` come from the scenario;
+everything else is listed here.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ SERVICE: dict[str, Variable] = {
     "tasks": Variable(6, "tasks that have not ended"),
     "pending": Variable(0, "tasks that wait for a node"),
     "failed": Variable(0, "tasks in the history that failed or were rejected"),
+    "last_error": Variable("", "error of the newest task that has one"),
     "updating": Variable(False, "an update or a rollback is in progress"),
     "update_state": Variable("completed", "state of the last update; empty without one"),
     "update_message": Variable("", "text of the last update"),
@@ -42,6 +44,23 @@ SERVICE: dict[str, Variable] = {
 """`services.NAME.…`; and `images.IMAGE`: running tasks by image."""
 IMAGES = "images"
 
+TASK: dict[str, Variable] = {
+    "state": Variable("running", "its state, by what the managers know"),
+    "desired_state": Variable("running", "the state that the managers want"),
+    "error": Variable("", "its error; empty without one"),
+    "node": Variable("w1", "its node; empty while it has none"),
+}
+"""`tasks['web.1'].…`: the newest task of a slot; `tasks['agent.w1']` for a global service."""
+
+FLOW: dict[str, Variable] = {
+    "requests": Variable(100, "requests sent so far"),
+    "failed_requests": Variable(0, "requests that have failed so far"),
+    "broken_connections": Variable(0, "kept connections that have broken so far"),
+    "last_error": Variable("", "error of the request that ended last; empty if it succeeded"),
+}
+"""`flows.NAME.…`; and `errors.ERROR`: failed requests by error."""
+ERRORS = "errors"
+
 NODE: dict[str, Variable] = {
     "role": Variable("manager", "manager or worker"),
     "status": Variable("ready", "ready, down, disconnected or unknown, by what the managers know"),
@@ -54,14 +73,17 @@ NODE: dict[str, Variable] = {
     "gossip_false_tombstones": Variable(0, "entries that it alone takes for deleted (moby#47728)"),
     "gossip_deaths": Variable(0, "times that another node's gossip took it for dead"),
 }
-"""`nodes.NAME.…`; and `last_command`: the last docker command that was sent to it."""
+"""`nodes.NAME.…`; and `last_command`: the last docker command that was sent to it; and
+`resolves.NAME`: the addresses of a name in its DNS."""
 LAST_COMMAND = "last_command"
+RESOLVES = "resolves"
 
 COMMAND: dict[str, Variable] = {
     "command": Variable("service scale web=2", "the command line"),
     "output": Variable("web scaled to 2", "what it printed"),
     "error": Variable("", "what it complained; empty if it succeeded"),
 }
+"""`nodes.NAME.last_command.…`, and `events.ID.…`: the last command of an event."""
 
 RAFT: dict[str, Variable] = {
     "leader": Variable("m1", "name of the leader of the highest term; empty without one"),

@@ -10,7 +10,7 @@ something that doesn't exist is a mistake that a scenario may want to show.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from pydantic_core import PydanticCustomError
@@ -33,17 +33,33 @@ from simswarm.scenario.grammar.moments import (
     Throughout,
     Window,
 )
+from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.networks import topology_errors
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.cluster import client_choice
-from simswarm.scenario.model.expect import KINDS, expectation_names
+from simswarm.scenario.model.expect import KINDS, Availability, expectation_names
+from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.model.versions import rules_of
 from simswarm.yamltext import Path
 
 METRICS = ("leader_changes", "term", "tasks")
 """The metrics of a sweep, besides expectations."""
+_OWNERS = {
+    "services": "a service",
+    "tasks": "a task",
+    "nodes": "a node",
+    "flows": "a flow",
+    "events": "an event",
+    "raft": "raft",
+}
+_ANY_KEY: dict[str, object] = {
+    variables.IMAGES: 0,
+    variables.ERRORS: 0,
+    variables.RESOLVES: ["10.0.1.2"],
+}
+"""Variables in which any key may be asked for, with an example of its value."""
 
 
 class Names(NamedTuple):
@@ -88,15 +104,22 @@ def _services(scenario: Scenario) -> Iterator[str]:
                 yield from (scoped(prefix, spec.name) for spec in content.services)
 
 
-def _sample(names: Names) -> dict[str, Any]:
+def _sample(scenario: Scenario, names: Names) -> dict[str, Any]:
     """Return a snapshot in which everything that can be named has a value of the right type."""
-    service, node, command, raft = (
+    service, task, node, flow, command, raft = (
         {name: variable.example for name, variable in branch.items()}
-        for branch in (variables.SERVICE, variables.NODE, variables.COMMAND, variables.RAFT)
+        for branch in (
+            *(variables.SERVICE, variables.TASK, variables.NODE),
+            *(variables.FLOW, variables.COMMAND, variables.RAFT),
+        )
     )
+    of_node = {**node, variables.LAST_COMMAND: command, variables.RESOLVES: {}}
     return {
         "services": {name: {**service, variables.IMAGES: {}} for name in names.services},
-        "nodes": {name: {**node, variables.LAST_COMMAND: command} for name in names.nodes},
+        "tasks": {f"{name}.1": task for name in names.services},
+        "nodes": dict.fromkeys(names.nodes, of_node),
+        "flows": {name: {**flow, variables.ERRORS: {}} for name in flow_names(scenario.traffic)},
+        "events": {event.id: command for event in scenario.events if event.id is not None},
         "raft": raft,
         "time": variables.TIME.example,
     }
@@ -117,7 +140,7 @@ class _Checker:
         self._reading = reading
         self._ids = [event.id for event in reading.scenario.events if event.id is not None]
         self._names = names_of(reading.scenario)
-        self._sample = _sample(self._names)
+        self._sample = _sample(reading.scenario, self._names)
         self.problems: list[Problem] = []
 
     def _report(self, code: str, message: str, where: Place | Path, hint: str = "") -> None:
@@ -209,6 +232,26 @@ class _Checker:
                 self._moments(getattr(expectation.check, key, None), (*base, key))
             if isinstance(condition, Condition):
                 self._condition(condition, path)
+            if expectation.availability is not None:
+                self._flow(expectation.availability, path)
+
+    def _flow(self, check: Availability, path: Path) -> None:
+        """Check that `flow` names a flow, and that it fits the other keys."""
+        if check.flow is None:
+            return
+        scenario = self._reading.scenario
+        flows = dict(zip(flow_names(scenario.traffic), infer(scenario).flows, strict=True))
+        flow, where = flows.get(check.flow), (*path, "flow")
+        if flow is None:
+            self._report(
+                "E127", f"there is no flow '{check.flow}'", where, _flow_hint(check.flow, flows)
+            )
+        elif not check.is_about(check.flow, flow):
+            message = f"the flow '{check.flow}' doesn't go to '{check.service}'"
+            self._report("E127", message, where, f"write service: {flow.service}, or leave it out")
+        elif check.min is not None and check.service is None and flow.service is None:
+            hint = f"the flow '{check.flow}' goes to a selector: add service"
+            self._report("E102", "'min' needs a service", (*path, "min"), hint)
 
     def _moments(self, when: Moment | Window | None, path: Path) -> None:
         match when:
@@ -254,18 +297,23 @@ class _Checker:
         for step, part in enumerate(parts):
             if not isinstance(here, Mapping):
                 return step, f"'{parts[step - 1]}' has no '{part}'", ""
-            if step == 3 and parts[2] == variables.IMAGES:
-                here = {part: 0}  # every image may be asked for
+            if step == 3 and parts[2] in _ANY_KEY:
+                here[part] = _ANY_KEY[parts[2]]
+            elif step == 1 and root == "tasks" and self._is_task(part):
+                here[part] = {name: one.example for name, one in variables.TASK.items()}
             elif part not in here:
                 if step == 0:
                     return 0, f"there is no variable '{part}'", self._root_hint(part)
-                if step == 1 and root in ("services", "nodes"):
+                if step == 1 and root != "raft":
                     return self._no_such(root.removesuffix("s"), variable, tuple(here))
-                owners = {"services": "a service", "nodes": "a node", "raft": "raft"}
-                owner = owners[root] if step < 3 else parts[2]
+                owner = _OWNERS[root] if step < 3 else parts[2]
                 return step, f"{owner} has no '{part}'", did_you_mean(part, here) or _listed(here)
             here = here[part]
         return None
+
+    def _is_task(self, name: str) -> bool:
+        service, _, slot = name.rpartition(".")
+        return service in self._names.services and (slot.isdecimal() or slot in self._names.nodes)
 
     def _root_hint(self, name: str) -> str:
         for root, known in (("services", self._names.services), ("nodes", self._names.nodes)):
@@ -282,6 +330,12 @@ class _Checker:
         whole = name + variable.dashed
         if len(variable.parts) == 2 and variable.dashed and whole in known:
             hint = f"a name with dashes is written {variable.parts[0]}['{whole}']"
+        elif kind == "task":
+            hint = "write tasks['SERVICE.SLOT'], or tasks['SERVICE.NODE'] for a global service"
+        elif kind == "flow":
+            hint = _flow_hint(name, known)
+        elif kind == "event":
+            hint = did_you_mean(name, known) or "events are named by their id"
         else:
             hint = did_you_mean(name, known) or self._names.hint_for(kind)
         return 1, f"there is no {kind} '{name}'", hint
@@ -300,6 +354,12 @@ class _Checker:
                 hint = did_you_mean(metric, known) or _listed(METRICS)
                 path: Path = ("sweep", "measure", index)
                 self._report("E171", f"there is nothing to measure named '{metric}'", path, hint)
+
+
+def _flow_hint(name: str, known: Collection[str]) -> str:
+    if not known:
+        return f"add: traffic: [{{name: {name}, to: SERVICE, rate: 10/s}}]"
+    return did_you_mean(name, known) or _listed(known)
 
 
 def _is_first(chain: Sequence[str], ids: Sequence[str]) -> bool:

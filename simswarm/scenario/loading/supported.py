@@ -13,8 +13,11 @@ from typing import Literal
 
 from simswarm.docker.client import Followable, UsageError, parse
 from simswarm.problems import Problem
+from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
+from simswarm.scenario.model.expect import Availability
+from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.model.versions import OLDEST, version
 from simswarm.yamltext import Path
@@ -45,28 +48,33 @@ def _in_scenario(reading: Reading) -> Iterator[tuple[str, Path, str, str]]:
         for variable in () if condition is None else condition.paths:
             match variable.parts:
                 case ("services", service, key) if key in TRAFFIC_METRICS:
-                    yield from _needs_traffic(
-                        scenario, ("expect", index, expectation.kind), service, key
-                    )
+                    path: Path = ("expect", index, expectation.kind)
+                    yield from _needs_traffic(scenario, path, Availability(service=service), key)
         counts = expectation.availability
         for key in TRAFFIC_METRICS:
             if counts is not None and getattr(counts, key) is not None:
-                path: Path = ("expect", index, "availability", key)
-                yield from _needs_traffic(scenario, path, counts.service, key)
+                path = ("expect", index, "availability", key)
+                yield from _needs_traffic(scenario, path, counts, key)
 
 
 def _needs_traffic(
-    scenario: Scenario, path: Path, service: str, key: str
+    scenario: Scenario, path: Path, check: Availability, key: str
 ) -> Iterator[tuple[str, Path, str, str]]:
     """Report a limit that would hold only because no entry of `traffic` can exceed it."""
-    flows = [flow for flow in scenario.traffic if flow.service in (None, service)]
+    named = zip(flow_names(scenario.traffic), infer(scenario).flows, strict=True)
+    flows = [flow for name, flow in named if check.is_about(name, flow)]
+    if check.flow is not None and not flows:
+        return  # reported by references.py
     needed, setting = "requests", ""
     if key == "broken_connections":
         flows = [flow for flow in flows if flow.connections == "kept"]
         needed, setting = "kept connections", ", connections: kept"
-    if not flows:
-        hint = f"add: traffic: [{{to: {service}, rate: 10/s{setting}}}]"
-        yield "303", path, f"'{key}' needs {needed} to '{service}'", hint
+    if not flows and check.flow is not None:
+        hint = f"add to the flow '{check.flow}': connections: kept"
+        yield "303", path, f"'{key}' needs {needed}", hint
+    elif not flows:
+        hint = f"add: traffic: [{{to: {check.service}, rate: 10/s{setting}}}]"
+        yield "303", path, f"'{key}' needs {needed} to '{check.service}'", hint
 
 
 def _in_command(path: Path, line: str) -> Iterator[tuple[str, Path, str, str]]:

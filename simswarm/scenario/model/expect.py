@@ -28,9 +28,10 @@ from simswarm.scenario.grammar.moments import (
     write_moment,
     write_window,
 )
-from simswarm.scenario.grammar.quantities import Count, Share, Text
+from simswarm.scenario.grammar.quantities import Count, CountOrShare, Share, Text
 from simswarm.scenario.grammar.targets import Targets
 from simswarm.scenario.model.origin import Located
+from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import Value
 
@@ -73,7 +74,7 @@ class LeaderElected(ShorthandModel, Reached):
 
 
 class Latency(FrozenModel):
-    """Upper limits for the latency of successful requests."""
+    """Upper limits for the latency of requests. A failed request is slower than any limit."""
 
     p50: Span | None = None
     p90: Span | None = None
@@ -88,19 +89,48 @@ class Latency(FrozenModel):
 
 
 class Availability(ShorthandModel):
-    """Enough tasks of a service run and are healthy, by what the engines know."""
+    """A service has containers that answer, and the requests of each flow to it succeed."""
+
+    short: ClassVar[str] = "service"
+    service: Text | None = None
+    """May be left out with `flow`; then only that flow's requests count as downtime."""
+    flow: Text | None = None
+    """The name of one flow of `traffic`; default: each flow to the service, by itself."""
+    min: Share | None = None
+    """Least share of the desired tasks that run and are healthy."""
+    max_downtime: Span | None = None
+    """Longest time without a healthy, listening container, or in which a flow's requests all
+    fail."""
+    failed_requests: CountOrShare | None = None
+    """Most requests of a flow that may fail: a number, or a share such as 0.1%."""
+    broken_connections: Count | None = None
+    """Most kept connections of a flow that may break."""
+    latency: Latency | None = None
+    during: WindowField | None = None
+
+    @model_validator(mode="after")
+    def _has_a_subject(self) -> Self:
+        if self.service is None and self.flow is None:
+            raise invalid("E102", "availability needs a service or a flow")
+        return self
+
+    @property
+    def has_request_limits(self) -> bool:
+        """True if it has a limit that only requests can measure."""
+        limits = self.failed_requests, self.broken_connections, self.latency
+        return any(limit is not None for limit in limits)
+
+    def is_about(self, name: str, flow: Flow) -> bool:
+        """True if requests of the flow with this name can count for it."""
+        reaches = self.service is None or flow.may_count_for(self.service)
+        return reaches and self.flow in (None, name)
+
+
+class DataKept(ShorthandModel):
+    """No task of a service starts without the volumes that its predecessor wrote to."""
 
     short: ClassVar[str] = "service"
     service: Text
-    min: Share | None = None
-    """Least share of the desired tasks that run."""
-    max_downtime: Span | None = None
-    """Longest time without any running task, or in which all requests of `traffic` fail."""
-    failed_requests: Count | None = None
-    """Most requests of `traffic` that may fail."""
-    broken_connections: Count | None = None
-    """Most kept connections of `traffic` that may break."""
-    latency: Latency | None = None
     during: WindowField | None = None
 
 
@@ -213,6 +243,7 @@ Check: TypeAlias = (
     Converged
     | LeaderElected
     | Availability
+    | DataKept
     | Running
     | Spread
     | UpdateReaches
@@ -245,6 +276,7 @@ class Expectation(Located):
     converged: Converged | None = None
     leader_elected: LeaderElected | None = None
     availability: Availability | None = None
+    data_kept: DataKept | None = None
     running: Running | None = None
     spread: Spread | None = None
     update: UpdateReaches | None = None
@@ -389,8 +421,12 @@ def _description(expectation: Expectation) -> str:
             return f"{' and '.join(names or ())} converged"
         case LeaderElected():
             return "leader elected"
-        case Availability(service=service):
-            return f"{service} available"
+        case Availability(service=None, flow=flow):
+            return f"{flow} served"
+        case Availability(service=service, flow=flow):
+            return f"{service} available" + ("" if flow is None else f" to {flow}")
+        case DataKept(service=service):
+            return f"{service} keeps its data"
         case Running(service=service, image=image) as check:
             of = f" of {image}" if image is not None else ""
             return f"{service} running {bounds_of(check)}{of}"

@@ -42,6 +42,8 @@ EXPLANATIONS: dict[str, str] = {
     "E125": "This key has a meaning only with other kinds of expectations, or inside them.",
     "E126": "The window or moment can't be: it needs an event with `for`, a nemesis, or two "
     "moments in order.",
+    "E127": "No flow of `traffic` has this name, or it goes to another service. A flow without "
+    "`name` is called after `to` and `via`: web via ingress.",
     "E130": "A target is a node's name, leader, followers, managers, workers, all, minority, "
     "majority, zone=a, labels.KEY==VALUE, running(SERVICE), random(TARGET) or "
     "random(N, TARGET); a container is SERVICE.SLOT.",

@@ -1,0 +1,95 @@
+"""Follows the `calls` and quorums of `applications`, to tell without requests if a service works.
+
+Not here: what a request really meets on its way (`worlds/sim/traffic/`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from simswarm.runner.state.quorum import members
+from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.model.applications import Call, Quorum
+from simswarm.swarm.model.specs import ServiceSpec
+
+
+def called_services(view: ClusterView, services: Iterable[str]) -> list[str]:
+    """Return these services, and all that they call directly or through others."""
+    found = list(services)
+    for caller in found:
+        for call in _calls(view, caller):
+            found += [name for name in _callees(view, caller, call) if name not in found]
+    return found
+
+
+def broken_dependency(view: ClusterView, service: str, callers: tuple[str, ...] = ()) -> str:
+    """Return why a service can't answer whatever its own containers do, such as `db is down`.
+
+    It can't without its quorum, or without a service that it must call. Empty if it can.
+    """
+    if (joined := _quorum_of(view, service)) and not _has_majority(view, service, joined):
+        return f"{service} has no quorum"
+    callers = (*callers, service)
+    for call in _calls(view, service):
+        if call.optional:
+            continue
+        reasons = list(_reasons(view, _callees(view, service, call), callers))
+        if all(reasons):
+            return reasons[0] if reasons else f"{service} can't find {call.to}"
+    return ""
+
+
+def _reasons(view: ClusterView, callees: Iterable[str], callers: tuple[str, ...]) -> Iterator[str]:
+    """Yield for each callee why it doesn't answer; empty if it does."""
+    for name in callees:
+        if not view.truth.answering[name]:
+            yield f"{name} is down"
+        else:
+            yield "" if name in callers else broken_dependency(view, name, callers)
+
+
+def _calls(view: ClusterView, service: str) -> tuple[Call, ...]:
+    application = view.applications.get(service)
+    return () if application is None else application.calls or ()
+
+
+def _callees(view: ClusterView, caller: str, call: Call) -> list[str]:
+    """Return the services that have the name or alias of a call, on a network of the caller."""
+    known = view.committed.services_by_name
+    if caller not in known:
+        return []
+    own = {network.target for network in known[caller].service.spec.task.networks}
+    name = call.to.lower().removeprefix("tasks.")
+    return [one.name for one in known.values() if name in _names(one.service.spec, own)]
+
+
+def _names(spec: ServiceSpec, networks: set[str]) -> list[str]:
+    """Return a service's names on some networks, in lower case."""
+    shared = [network for network in spec.task.networks if network.target in networks]
+    return [name.lower() for network in shared for name in (spec.name, *network.aliases)]
+
+
+def _quorum_of(view: ClusterView, service: str) -> tuple[str, ...]:
+    """Return the services that form a quorum with this one, itself included; empty without one."""
+    for name, application in view.applications.items():
+        match application.state:
+            case Quorum(quorum=joined) if service in (name, *joined):
+                return tuple(dict.fromkeys((name, *joined)))
+    own = view.applications.get(service)
+    return (service,) if own is not None and own.state == "quorum" else ()
+
+
+def _has_majority(view: ClusterView, service: str, joined: tuple[str, ...]) -> bool:
+    """True if a container of the service reaches a majority of the quorum's members."""
+    answering = [
+        one
+        for one in view.truth.containers.values()
+        if one.service in joined and one.healthy and one.listening
+    ]
+    majority = members(view, joined) // 2 + 1
+    for node in dict.fromkeys(one.node for one in answering if one.service == service):
+        reached = [one for one in answering if one.node == node or view.can_talk(node, one.node)]
+        # Two containers of one slot, as in a start-first update, are one member.
+        if len({(one.service, one.slot or one.node) for one in reached}) >= majority:
+            return True
+    return False
