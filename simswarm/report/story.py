@@ -24,6 +24,7 @@ from itertools import pairwise
 from operator import attrgetter
 
 from simswarm.report.left_data import LeftDataFinder
+from simswarm.report.patch_story import PatchTelling
 from simswarm.report.service_story import SecretTelling, ServiceTelling
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import COMMITTED_KINDS, TraceRecord
@@ -82,6 +83,9 @@ class Story:
         self._services = ServiceTelling(self._say)
         self._secrets = SecretTelling(self._open_line)
         self._data = LeftDataFinder()
+        self._patches = PatchTelling()
+        self._is_covered = False
+        """True while a record is read that the sentences of a patch have told already."""
         self._leader = ""
         self._lost: Line | None = None
         self._event = ""
@@ -101,6 +105,8 @@ class Story:
         self._tellers: dict[str, Callable[[TraceRecord], None]] = {
             "event": self._on_event,
             "swarm.up": self._on_up,
+            "swarm.converged": self._on_converged,
+            "patch.step": self._on_patch,
             "raft.role": self._on_role,
             "process.crash": self._on_crash,
             "process.restart": self._on_restart,
@@ -147,20 +153,24 @@ class Story:
                 del self._indexes[next(iter(self._indexes))]
         if teller is not None:
             self._services.catch_up(record.t)
+            self._is_covered = self._patches.covers(record)
             teller(record)
+            self._is_covered = False
         left = self._data.on_record(record)
         if left is not None:
             self._say_rarely(left.t, f"data {left.service}", left.message, "")
 
     def _on_traffic(self, record: TraceRecord) -> None:
-        service = record.get("service")
+        since = record.t - round(float(record.get("age") or 0) * SECOND)
+        subject = _flow_words(record)
         if record.get("state") == "failing":
-            self._say(record.t, f"requests to {service} fail: {record.get('message')}")
+            error, cause = record.get("message"), record.get("cause")
+            why = error if cause in (None, error) else f"{cause} ({error})"
+            self._say(since, f"{subject} fail: {why}", "")
             return
         failed, duration = record.get("failed"), float(record.get("duration") or 0)
         spell = f"{failed} failed within {duration:.1f} s" if duration else f"{failed} failed"
-        since = record.t - round(float(record.get("age") or 0) * SECOND)
-        self._say(since, f"requests to {service} succeed again: {spell}", "")
+        self._say(since, f"{subject} succeed again: {spell}", "")
 
     def _on_broken(self, record: TraceRecord) -> None:
         service, cause = record.get("service"), record.get("cause")
@@ -206,7 +216,7 @@ class Story:
     def _say(self, t: Instant, text: str, event: str | None = None) -> None:
         """Add a line in order of time. `event`: the event that caused it; empty if there was none;
         None if unknown, so that a recent event is taken."""
-        if not self._up:
+        if not self._up or self._is_covered:
             return
         remark = f"event {event}" if event else ""
         if event is not None:
@@ -244,6 +254,17 @@ class Story:
         self._managers[self._leader] = None
         self._say(record.t, f"swarm is up, leader {self._leader}, term {record.get('term')}")
 
+    def _on_converged(self, record: TraceRecord) -> None:
+        """Replace the story of the first deploy by its result. Violated invariants stay."""
+        self._services.swarm_is_up()
+        self._told.clear()
+        self.lines[:] = [line for line in self.lines if line.alarm and not line.without_outcome]
+        running = [one.split("=") for one in record.get("tasks")]
+        parts = [f"{name} runs {plural(int(count), 'task')}" for name, count in running]
+        parts += [f"{name} is done" for name in record.get("jobs")]
+        what = ", ".join(parts) or "no service runs"
+        self._say(record.t, f"swarm has converged, leader {record.get('leader')}: {what}")
+
     def _on_event(self, record: TraceRecord) -> None:
         text, id = str(record.get("text", "")), record.get("id") or ""
         if record.get("undone"):
@@ -257,6 +278,11 @@ class Story:
         if record.get("action") in TOLD_BY_THEMSELVES and not record.get("remark"):
             return
         self._say(record.t, str(record.get("remark") or text), self._event)
+
+    def _on_patch(self, record: TraceRecord) -> None:
+        if text := self._patches.sentence(record):
+            self._say(record.t, text, "")
+        self._services.is_brief = bool(self._patches.nodes)
 
     def _on_call(self, record: TraceRecord) -> None:
         error = record.get("error") or ""
@@ -530,6 +556,14 @@ def only_words(record: TraceRecord) -> str:
     """Name the messages that a network fault affects, if not all."""
     kinds = record.get("only", ())
     return f" for {' and '.join(kinds)} traffic" if kinds else ""
+
+
+def _flow_words(record: TraceRecord) -> str:
+    """Name the requests of a flow: `customers of web`, `requests to web via vip`."""
+    flow, service = str(record.get("flow")), record.get("service")
+    if " via " in flow:  # the default name
+        return f"requests to {flow.removesuffix(' via ingress')}"
+    return f"{flow} of {service}" if flow.endswith("s") else f"{flow} requests to {service}"
 
 
 def _role_words(record: TraceRecord) -> str:

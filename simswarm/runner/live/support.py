@@ -53,6 +53,7 @@ CAN_DO = (
 )
 UNSUPPORTED_ACTIONS = {
     "call": "a recorded request names the ids of its simulated swarm",
+    "patch": "a live node can't be shut down in order; use drain, crash and activate",
     "disk": "a real disk can't be made wrong",
     "clock": "this machine has one clock",
     "image": "real images behave as they do; let another image stand in for it under x-live",
@@ -143,6 +144,9 @@ def _prints_secrets(action: actions.Docker) -> bool:
 
 def _settings(scenario: Scenario) -> Iterator[_Finding]:
     cluster = scenario.cluster
+    if scenario.begin is not None:
+        message = "a live run can't tell when every task listens and every node knows it"
+        yield "E402", ("begin",), message, "leave out begin, and let events and windows start later"
     if cluster.network not in (Network(profile="lan"), Network(profile="perfect")):
         message = "a live swarm's network is this machine's loopback"
         yield "E402", ("cluster", "network"), message, "use a link event"
