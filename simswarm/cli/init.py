@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
@@ -77,12 +79,13 @@ def init(
         raise InvalidUsage("--from-swarm takes a folder, not a stack file")
     folder = Path() if names_stack else Path(source)
     stack = _named_stack(source) if names_stack else [] if from_swarm else _stack_in(folder)
-    notes = list[str]()
+    notes, options = list[str](), ""
     if stack:
         out = out or folder / SCENARIO
         if out.resolve() in (file.resolve() for file in (*stack, *(env_file or ()))):
             raise InvalidUsage(f"{out} is an input: name another file with --out")
-        folder, files = out.parent, {out.name: _scenario_for(stack, out.parent, env, env_file)}
+        text, options = _scenario_for(stack, out.parent, env, env_file)
+        folder, files = out.parent, {out.name: text}
         notes = ["all but the stack is guessed: read the file, and correct it"]
     elif out or env or env_file:
         raise InvalidUsage("--out, --env and --env-file need a stack file: simswarm init STACK")
@@ -96,9 +99,7 @@ def init(
             other = "another file with --out" if stack else "another folder"
             raise InvalidUsage(f"{path} exists: name {other}, or overwrite it with --force")
     _write(folder, paths, notes, private=with_env or with_configs)
-    # the values are neither in the file nor shown
-    flags = "".join(f" --env {word.partition('=')[0]}=…" for word in env or ())
-    say(f"next: simswarm run {shlex.quote(str(next(iter(paths))))}{flags}")
+    say(f"next: simswarm run {shlex.quote(str(next(iter(paths))))}{options}")
 
 
 def _write(
@@ -133,16 +134,32 @@ def _copy_of_swarm(
     return files, [*copy.notes, note]
 
 
+def _text(file: Path) -> str:
+    from simswarm.scenario.text.files import Unreadable, file_text
+
+    try:
+        return file_text(file)
+    except Unreadable as error:
+        raise InvalidUsage(error.reason) from None
+
+
 def _named_stack(source: str) -> list[Path]:
-    return [Path(source)] if Path(source).exists() else list(map(Path, source.split(",")))
+    files = [Path(source)] if Path(source).exists() else list(map(Path, source.split(",")))
+    for file in files:
+        if re.search("^simswarm:", _text(file), re.MULTILINE):
+            raise InvalidUsage(f"{file} is a scenario already: simswarm run {file}")
+    return files
 
 
 def _stack_in(folder: Path) -> list[Path]:
     """Return the stack file in a folder, or nothing if there is none."""
-    from simswarm.scenario.loading.load import is_stack_file
+    from simswarm.scenario.loading.load import looks_like_stack
 
-    files = sorted(file for suffix in _SUFFIXES for file in folder.glob(f"[!.]*{suffix}"))
-    found = [file for file in files if file.is_file() and is_stack_file(file)]
+    found = []
+    for file in sorted(file for suffix in _SUFFIXES for file in folder.glob(f"[!.]*{suffix}")):
+        with suppress(InvalidUsage):
+            if looks_like_stack(_text(file)):
+                found.append(file)
     if len(found) > 1:
         names = ", ".join(file.name for file in found)
         raise InvalidUsage(f"there are several stack files ({names}): simswarm init {found[0]}")
@@ -151,22 +168,19 @@ def _stack_in(folder: Path) -> list[Path]:
 
 def _scenario_for(
     stack: Sequence[Path], folder: Path, env: list[str] | None, env_files: list[Path] | None
-) -> bytes:
-    """Return a scenario for a stack, to be written into `folder`."""
+) -> tuple[bytes, str]:
+    """Return a scenario for a stack, to be written into `folder`, and the options for its runs."""
     from simswarm.scenario.first_scenario import first_scenario
-    from simswarm.scenario.loading.load import load_stack
 
-    def relative(files: Sequence[Path]) -> str | list[str]:
-        paths = [
-            os.path.relpath(file.parent.resolve() / file.name, folder.resolve()) for file in files
-        ]
-        paths = [path if path.startswith("../") else f"./{path}" for path in paths]
-        return paths[0] if len(paths) == 1 else paths
-
-    scenario = load_stack(stack, variable_settings(env, env_files))
-    if not scenario.services:
-        raise InvalidUsage(f"{stack[0]} has no services")
-    head: dict[str, Any] = {"name": scenario.name, "stack": relative(stack)}
+    paths = {"stack": _relative(stack, folder)}
     if env_files:
-        head["env_file"] = relative(env_files)
-    return first_scenario(scenario, head).encode()
+        paths["env_file"] = _relative(env_files, folder)
+    text, settings = first_scenario(stack, variable_settings(env, env_files), paths)
+    options = [f" --env {word.partition('=')[0]}=…" for word in env or ()]
+    return text.encode(), "".join((*options, *(f" --set {one}" for one in settings)))
+
+
+def _relative(files: Sequence[Path], folder: Path) -> str | list[str]:
+    paths = [os.path.relpath(file.parent.resolve() / file.name, folder.resolve()) for file in files]
+    paths = [path if path.startswith("../") else f"./{path}" for path in paths]
+    return paths[0] if len(paths) == 1 else paths

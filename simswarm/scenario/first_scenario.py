@@ -11,14 +11,17 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from pathlib import Path
+from typing import Any, NamedTuple
 
+from simswarm.docker.compose.client import NEWEST_CLIENT
+from simswarm.problems import ScenarioErrors
 from simswarm.scenario import proxies
-from simswarm.scenario.assumptions import assumed_settings, cluster_guesses
+from simswarm.scenario.assumptions import assumed_settings
 from simswarm.scenario.grammar.durations import write_distribution
-from simswarm.scenario.grammar.quantities import write_cpus
 from simswarm.scenario.inference import infer
-from simswarm.scenario.loading.write import flow, scalar
+from simswarm.scenario.loading.load import Settings, default_name, load_scenario
+from simswarm.scenario.loading.write import as_file, flow, scalar
 from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import TAKES
 from simswarm.scenario.model.machines import DEFAULT_BOOT, DEFAULT_CPUS, DEFAULT_MEMORY
@@ -33,14 +36,33 @@ _COMMENT_COLUMN = 32
 _WINDOW = "outage..outage + 2m"
 
 
-def first_scenario(scenario: Scenario, head: Mapping[str, Any]) -> str:
-    """Return the text of a scenario in which a node of the user's stack loses power.
+class FirstScenario(NamedTuple):
+    """A scenario in which a node of the user's stack loses power."""
+
+    text: str
+    settings: tuple[str, ...]
+    """The values for `--set` that a run needs, because the text can't hold them."""
+
+
+def first_scenario(
+    stack: Sequence[Path], variables: Settings, paths: Mapping[str, str | list[str]]
+) -> FirstScenario:
+    """Return a scenario for a stack.
 
     Args:
-        scenario: One that has only the stack, its variables, and perhaps `cluster.client`.
-        head: The keys `name`, `stack` and `env_file` as the file should have them.
+        stack: The stack's files, which are merged.
+        variables: The settings of `env` that it is read with.
+        paths: The keys `stack` and `env_file` as the text should have them.
+
+    Raises:
+        ScenarioErrors: a file can't be read, or docker refuses it.
     """
-    writer = _Writer(scenario)
+    source = as_file({"simswarm": 1, "stack": [str(file) for file in stack]})
+    try:
+        scenario = load_scenario(source, variables)
+    except ScenarioErrors:
+        scenario = load_scenario(source, {**variables, "cluster.client": NEWEST_CLIENT})
+    writer, head = _Writer(scenario), {"name": default_name(str(stack[0])), **paths}
     sections = (
         writer.head(head),
         writer.cluster(),
@@ -51,7 +73,9 @@ def first_scenario(scenario: Scenario, head: Mapping[str, Any]) -> str:
         writer.expectations(),
     )
     texts = ("".join(f"{line}\n" for line in section) for section in sections)
-    return "\n".join(filter(None, texts))
+    client = scenario.cluster.client
+    settings = (f"cluster.client={client}",) if client and not writer.has_cluster else ()
+    return FirstScenario("\n".join(filter(None, texts)), settings)
 
 
 def _line(text: str, comment: str = "") -> str:
@@ -85,6 +109,10 @@ class _Writer:
         self._assumed = assumed_settings(scenario)
         used = {name for stack in scenario.stack for name in stack.variables}
         self._values = [one for name, one in scenario.variables.items() if name in used and one]
+        self.has_cluster = not any(
+            self._shows_variable(f"{one.key} {one.value}") for one in scenario.assumed
+        )
+        """False if the text leaves out `cluster`, so that a run assumes what the stack needs."""
 
     def _shows_variable(self, text: str) -> bool:
         return any(
@@ -101,14 +129,13 @@ class _Writer:
 
     def cluster(self) -> Iterator[str]:
         cluster, assumed = self._scenario.cluster, dict(self._assumed.get("cluster", {}))
-        client = [] if cluster.client is None else [f"  client: {scalar(cluster.client)}"]
-        guesses = [one for one in cluster_guesses(self._scenario) if one.key.startswith("cluster")]
-        if any(self._shows_variable(f"{one.key} {one.value}") for one in guesses):
-            yield "# The nodes that the stack needs depend on variables, so each run makes them up."
-            yield from ("cluster:", *client) if client else ()
+        if not self.has_cluster:
+            yield "# What the stack needs from its cluster depends on variables: runs assume it."
+            if cluster.client:
+                yield f"# Older clients refuse the stack: add --set cluster.client={cluster.client}"
             return
         node = {
-            "cpus": write_cpus(DEFAULT_CPUS),
+            "cpus": DEFAULT_CPUS // 10**9,
             "memory": f"{DEFAULT_MEMORY >> 30}g",
             "boot": format_duration(DEFAULT_BOOT),
             **assumed.pop("node", {}),
@@ -117,7 +144,9 @@ class _Writer:
         yield f"  managers: {assumed.pop('managers', cluster.managers)}"
         yield f"  workers: {assumed.pop('workers', cluster.workers)}"
         yield _line(f"  node: {flow(node)}", "of each node; boot: until dockerd answers")
-        yield from (_line(line, "older clients refuse the stack") for line in client)
+        if cluster.client:
+            yield _line(f"  client: {scalar(cluster.client)}", "older clients refuse the stack")
+        guesses = self._scenario.assumed
         for key, value in assumed.items():
             reasons = (one.reason for one in guesses if one.key.startswith(f"cluster.{key}"))
             for reason in dict.fromkeys(reasons):

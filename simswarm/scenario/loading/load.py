@@ -20,7 +20,7 @@ from typing import Any
 from pydantic import ValidationError
 from pydantic_core import PydanticCustomError
 
-from simswarm.docker.compose.client import NEWEST_CLIENT, client
+from simswarm.docker.compose.client import client
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.problems import (
     Problem,
@@ -127,31 +127,6 @@ def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
     return require_valid(*loading.run(set)).scenario
 
 
-def load_stack(files: Sequence[FilePath], set: Settings) -> Scenario:
-    """Return a scenario that only deploys these stack files, merged. If only the newest client
-    accepts them, the scenario names it.
-
-    Raises:
-        ScenarioErrors: a file can't be read, or docker refuses it.
-    """
-    data = {"simswarm": 1, "name": _default_name(str(files[0])), "stack": list(map(str, files))}
-    for cluster in ({}, {"cluster": {"client": NEWEST_CLIENT}}):
-        document = Document("", str(files[0]))
-        document.data = data | cluster
-        reading, problems = _Loader(document, NamedFiles(FilePath())).run(set)
-        if not any(problem.is_error for problem in problems):
-            break
-    return require_valid(reading, problems).scenario
-
-
-def is_stack_file(path: FilePath) -> bool:
-    """Return True if a file can be read, and looks like a stack file rather than a scenario."""
-    try:
-        return _looks_like_stack(read_text(path)[0])
-    except ScenarioErrors:
-        return False
-
-
 def require_valid(
     reading: Reading | None, problems: list[Problem], *, runnable: bool = True
 ) -> Reading:
@@ -175,7 +150,7 @@ def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
     try:
         text, file = read_text(source)
         # the YAML of a stack file need not be valid in a scenario
-        document = None if _looks_like_stack(text) else Document(text, file)
+        document = None if looks_like_stack(text) else Document(text, file)
         if document is None or _is_stack(document.data):
             return without_repeated_warnings(
                 sorted_problems(_check_stack([(text, file)], NamedFiles.of(source), set or {}))
@@ -218,7 +193,8 @@ def _document(source: str | FilePath) -> Document:
     return Document(text, file)
 
 
-def _looks_like_stack(text: str) -> bool:
+def looks_like_stack(text: str) -> bool:
+    """Return True if a text has the top keys of a stack file, and is no scenario."""
     return _is_stack(dict.fromkeys(re.findall(r"^(\w+):", text, re.MULTILINE)))
 
 
@@ -369,7 +345,7 @@ class _Loader:
         return data
 
     def _scenario(self, data: dict[str, Any]) -> Reading | None:
-        prepared, stacks = self._prepare(_default_name(self._document.file), data)
+        prepared, stacks = self._prepare(default_name(self._document.file), data)
         try:
             scenario = Scenario.model_validate(prepared)
         except ValidationError as error:
@@ -508,7 +484,8 @@ def _shown(value: Any) -> str:
     return " ".join(text.split())[:200]
 
 
-def _default_name(file: str) -> str:
+def default_name(file: str) -> str:
+    """Return the name of a scenario that has none of its own."""
     stem = FilePath(file).name.removesuffix(".yaml").removesuffix(".yml").removesuffix(".swarm")
     return re.sub(r"[^A-Za-z0-9._-]+", "-", stem).strip("-._") or "scenario"
 
