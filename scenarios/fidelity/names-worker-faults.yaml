@@ -6,7 +6,7 @@ name: names-worker-faults
 title: Names and requests while one worker is cut off and another dies
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: {pull: 0s, start: 5s..13s, stop: 100ms..1s}
+  lab/web:v1: {pull: 0s, start: 5s..13s, stop: 100ms..1s, listen: 0s}
 traffic:
   - &client {to: web, rate: 100/m, via: dnsrr, from: m1, timeout: 1s}
   - {<<: *client, from: m2}

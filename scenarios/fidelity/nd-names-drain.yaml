@@ -7,8 +7,8 @@ title: Names while a node is drained
 cluster: {managers: 3, workers: 3}
 images:
   lab/client:v1: {pull: 0s}
-  lab/web:v1: &web {pull: 0s, start: {p50: 1s, p99: 4s}, stop: 30ms..300ms}
-  lab/deaf:v1: {<<: *web, stop: 60s}  # ignores SIGTERM
+  lab/web:v1: &web {pull: 0s, start: {p50: 1s, p99: 4s}, stop: 30ms..300ms, listen: 0s}
+  lab/deaf:v1: {<<: *web, sigterm: ignore}
 traffic:
   - {to: web, rate: 40/s, via: dnsrr, from: client, timeout: 1s}
   - {to: deaf, rate: 40/s, via: dnsrr, from: client, timeout: 1s}

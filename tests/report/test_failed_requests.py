@@ -22,21 +22,24 @@ def test_failures_are_counted_by_second_and_reason():
 
 def test_a_failed_request_is_explained_by_the_tables_of_its_node():
     web = {"service": "web", "task": "t1", "name": "web.3.t1", "address": "10.0.0.9"}
+    way = {"node": "w2", "request": 7, "address": "10.0.0.9", "target": "w3", "name": "web"}
+    way |= {"balancer": "10.0.0.2", "age": 0, "duration": 1.0, "error": "timed out"}
+    way |= {"caller": None, "answerer": None}
     records = [
         {"t": 5.0, "node": "w2", "kind": "overlay.record", "action": "add", **web},
         {"t": 30.0, "node": "w3", "kind": "process.crash"},
-        failure(31.0, "timed out")
-        | {"node": "w2", "request": 7, "via": "vip", "address": "10.0.0.9", "target": "w3"}
-        | {"name": "web", "balancer": "10.0.0.2", "cause": None, "age": 0},
+        {"t": 32.0, "kind": "request.call", "depth": 0, "sent": 31.0, "cause": "w3 is down", **way},
+        {"t": 32.0, "kind": "request.failed", "service": "web", "attempts": 1, "via": "vip", **way}
+        | {"cause": "web is down"},
         {"t": 36.0, "node": "w2", "kind": "overlay.record", "action": "remove", **web},
     ]
     assert explain_request(records, 8) is None
     assert explain_request(records, 7) == [
-        "request 7 to web failed at 31.0 s: timed out",
-        "it entered at w2, by the service's name",
-        "DNS of w2: web -> 10.0.0.2",
-        "load balancer of w2: 10.0.0.2 -> 10.0.0.9 (web.3, known since 5.0 s)",
-        "overlay peers of w2: 10.0.0.9 -> w3",
-        "w3 has been down since 30.0 s",
-        "w2 stopped sending requests there at 36.0 s",
+        "request 7 to web, sent at 31.0 s, failed after 1.0 s: timed out, because web is down",
+        "it entered at w2, by the service's name: timed out after 1.0 s",
+        "  DNS of w2: web -> 10.0.0.2",
+        "  load balancer of w2: 10.0.0.2 -> 10.0.0.9 (web.3, known since 5.0 s)",
+        "  overlay peers of w2: 10.0.0.9 -> w3",
+        "  w3 is down (since 30.0 s)",
+        "  w2 took that address out of its tables at 36.0 s",
     ]

@@ -105,7 +105,10 @@ def test_requests_feel_the_latency_and_bandwidth_of_their_route():
     )
     text = scenario(STAR) + f"stack: {{services: {{web: {{{web}}}}}}}\n"
     run = simswarm.run(text + "traffic: [{to: web, rate: 5/s, entry: r1, size: 50000b}]", until=6)
-    assert run.result["traffic"][0]["latency"]["p50"] == pytest.approx(2 * 0.0021 + 0.05)
+    round_trips, takes, transfer = 2 * 2 * 0.0021, 0.01, 0.05
+    assert run.result["traffic"][0]["latency"]["p50"] == pytest.approx(
+        round_trips + takes + transfer
+    )
 
 
 def test_a_fault_on_a_link_that_does_not_exist_says_so():

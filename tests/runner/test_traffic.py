@@ -32,8 +32,9 @@ def run(more: str = "", seed: int = 1, **settings: Any) -> Run:
 
 
 def failures(run: Run, start: float) -> list[dict[str, Any]]:
-    records = [one for one in run.records if one.kind == "request.failed"]
-    return [dict(one.fields) for one in records if one.t >= start * 1e9]
+    """Return the failed requests that were sent from this second on."""
+    records = run.trace.records("request.failed")
+    return [dict(one.fields) for one in records if one.t / SECOND - one.get("duration") >= start]
 
 
 @pytest.mark.parametrize("via", ["ingress", "vip", "dnsrr"])
@@ -42,13 +43,14 @@ def test_requests_reach_a_running_service(via):
     (flow,) = done.result["traffic"]
     assert flow["requests"] == 400
     assert failures(done, 6) == []
-    assert 0 < flow["latency"]["p99"] < 0.01
+    assert 0.01 < flow["latency"]["p99"] < 0.02
 
 
 def test_requests_fail_until_gossip_knows_that_a_node_is_lost():
     done = run(
         """
-traffic: [{to: web, rate: 20/s}]
+images: {"web:1": {listen: 0s}}
+traffic: [{to: web, rate: 20/s, balancer: perfect}]
 events: [{id: crash, at: 20s, crash: "random(running(web))"}]
 expect: [{availability: {service: web, failed_requests: 5, during: crash..end}}]
 """
@@ -64,7 +66,7 @@ def test_a_service_without_published_port_refuses_requests_from_outside():
     done = run(
         """
 stack: {services: {web: {image: "web:1"}}}
-traffic: [{to: web, rate: 5/s}]
+traffic: [{to: web, rate: 5/s, balancer: dns}]
 until: 10s
 """
     )
@@ -84,13 +86,10 @@ until: 10s
 """
 
 
-def test_the_story_tells_of_each_service_with_a_label():
-    states = [
-        (one.get("service"), one.get("state"))
-        for one in run(LABELLED).records
-        if one.kind == "traffic.state"
-    ]
-    assert states == [("back", "failing"), ("web", "failing"), ("web", "ok")]
+def test_a_selector_sends_requests_to_each_service_in_turn():
+    done = run(LABELLED, **{"traffic.0.balancer": "dns"})
+    assert {one["service"] for one in failures(done, 6)} == {"back"}
+    assert done.result["traffic"][0]["answered_by"].keys() == {"web"}
 
 
 def test_requests_to_a_removed_service_fail():
@@ -132,8 +131,8 @@ stack:
       deploy: {{endpoint_mode: dnsrr, replicas: 4, update_config: {{order: {order}}}}}
   networks: {{front: {{}}}}
 images:
-  "web:1": {{pull: 0s, start: 300ms, listen: 2s, healthy: {healthy}}}
-  "web:2": {{pull: 0s, start: 300ms, listen: 2s, healthy: {healthy}}}
+  "web:1": {{pull: 0s, start: 300ms, listen: 2s}}
+  "web:2": {{pull: 0s, start: 300ms, listen: 2s}}
 traffic: [{{to: web, rate: 40/s, via: dnsrr}}]
 events: [{{id: update, at: 25s, docker: service update --image web:2 web}}]
 expect: [{{update: {{service: web, state: completed, after: update}}}}]
@@ -154,8 +153,7 @@ CHECK = "{test: [CMD, check], interval: 500ms, start_period: 10s}"
 def test_an_update_loses_as_many_requests_as_in_docker(order, checked, least, most):
     """Recorded in three runs: 79 to 95 failures with stop-first, 55 to 57 with start-first, none
     with a health check. The margin is 2.8 times the standard deviation of such a count."""
-    health, healthy = (CHECK, "2s") if checked else ("{disable: true}", "0s")
-    done = run(UPDATE.format(order=order, health=health, healthy=healthy))
+    done = run(UPDATE.format(order=order, health=CHECK if checked else "{disable: true}"))
     assert done.result["verdict"] == "pass"
     assert least <= len(failures(done, 25)) <= most
 
@@ -198,7 +196,7 @@ def test_no_requests_without_a_client():
 def test_requests_enter_by_the_nodes_of_a_load_balancer():
     done = run(
         """
-traffic: [{to: web, rate: 20/s, entry: [w1, w2]}]
+traffic: [{to: web, rate: 20/s, entry: [w1, w2], balancer: perfect}]
 events: [{at: 10s, crash: [w1, w2]}]
 until: 15s
 """
@@ -216,7 +214,7 @@ def judged(availability: str, more: str = "") -> dict[str, Any]:
 
 def test_latency_is_judged_over_the_whole_window():
     during = "during: 10s..end"
-    assert judged(f"service: web, latency: {{p99: 10ms}}, {during}")["verdict"] == "pass"
+    assert judged(f"service: web, latency: {{p99: 20ms}}, {during}")["verdict"] == "pass"
     slow = judged(f"service: web, latency: {{p50: 100us}}, {during}")
     assert slow["verdict"] == "fail"
     assert slow["measured"] > 0.0001
@@ -232,7 +230,7 @@ def test_limits_without_any_request_are_undecided():
 
 def test_downtime_counts_the_time_in_which_all_requests_fail():
     text = """
-traffic: [{to: web, rate: 20/s, entry: w1}]
+traffic: [{to: web, rate: 20/s, entry: w1, balancer: perfect}]
 events: [{at: 10s, pause: w1, for: 3s}]
 expect:
   - availability: {service: web, max_downtime: 2s, during: 8s..end}
@@ -255,7 +253,7 @@ def test_latencies_are_sorted_once(monkeypatch):
 )
 def test_requests_time_out_on_a_link_that_is_not_cut(fault):
     link = f"events: [{{at: 8s, link: {{{fault}, only: overlay}}, for: 2s}}]\n"
-    done = run("traffic: [{to: web, rate: 20/s, timeout: 1s}]\n" + link)
+    done = run("traffic: [{to: web, rate: 20/s, timeout: 1s, balancer: dns}]\n" + link)
     assert {one["error"] for one in failures(done, 8)} == {"timed out"}
     assert failures(done, 10) == []
 
@@ -285,7 +283,7 @@ until: 10s
     ],
 )
 def test_a_host_port_answers_only_on_the_node_of_its_task(flow, refusing):
-    done = run(HOST + f"traffic: [{{to: web, rate: 10/s, {flow}}}]\n")
+    done = run(HOST + f"traffic: [{{to: web, rate: 10/s, balancer: perfect, {flow}}}]\n")
     assert {one.node for one in done.trace.records("request.failed") if one.t > 5e9} == refusing
 
 
@@ -305,8 +303,9 @@ events: [{at: 10s, docker: service update --label-add live=no web}]
 
 
 def test_a_rebooted_node_fetches_its_tables_at_once():
-    text = "traffic: [{to: web, rate: 20/s, entry: w1}]\nevents: [{at: 8s, crash: w1, for: 30s}]\n"
-    assert failures(run(text), 39) == []
+    text = "traffic: [{to: web, rate: 20/s, entry: w1, balancer: dns}]\n"
+    text += "events: [{at: 8s, crash: w1, for: 30s}]\nuntil: 50s\n"
+    assert failures(run(text, **{"cluster.node.boot": "0s"}), 39) == []
 
 
 @pytest.mark.parametrize(("missing", "errors"), [(1, set()), (4, {"no route to host"})])
@@ -325,7 +324,7 @@ def test_a_request_waits_a_moment_for_a_missing_peer_entry(missing, errors):
     assert done.result["traffic"][0]["latency"]["p99"] >= 1
 
 
-CAREFUL = UPDATE.format(order="start-first", health=CHECK, healthy="2s").replace("dnsrr", "vip")
+CAREFUL = UPDATE.format(order="start-first", health=CHECK).replace("dnsrr", "vip")
 
 
 def test_a_careful_update_breaks_kept_connections_and_loses_no_request():
@@ -350,11 +349,12 @@ def test_a_careful_update_loses_requests_without_the_wait_for_gossip(monkeypatch
     faster = {"traffic.0.rate": "150/s"}
     assert failures(run(CAREFUL, **faster), 25) == []
     monkeypatch.setattr("simswarm.swarm.agent.task.GOSSIP_CONVERGENCE", 0)
-    assert {one["error"] for one in failures(run(CAREFUL, **faster), 25)} == {"connection refused"}
+    errors = {one["error"] for one in failures(run(CAREFUL, **faster), 25)}
+    assert errors == {"connection refused", "connection reset"}
 
 
 def test_a_kept_connection_breaks_with_its_entry_node():
-    flow = "traffic: [{to: web, rate: 10/s, connections: kept, entry: w1}]\n"
+    flow = "traffic: [{to: web, rate: 10/s, connections: kept, entry: w1, balancer: perfect}]\n"
     done = run(flow + "events: [{at: 8s, crash: w1}]\nuntil: 10s\n")
     assert [one.get("cause") for one in done.trace.records("connection.broken")] == ["w1 went down"]
 
@@ -371,7 +371,7 @@ def test_the_digest_includes_gossip_and_successful_requests():
 
 
 def test_a_fork_has_the_same_gossip_and_requests_until_it_begins():
-    plain = run("traffic: [{to: web, rate: 50/s}]\nuntil: 15s\n")
+    plain = run("traffic: [{to: web, rate: 50/s, timeout: 1s}]\nuntil: 15s\n")
     fork = play(forked(plain.scenario, 10 * SECOND, ["partition: {groups: [w1], only: overlay}"]))
     before = [play(one.scenario, until=10 * SECOND - 1).digest for one in (plain, fork)]
     assert before[0] == before[1]
@@ -383,8 +383,8 @@ def test_a_successful_request_is_explained_by_playing_the_run_again(tmp_path, ca
     bundle = tmp_path / "run.swrun"
     run("traffic: [{to: web, from: w1, via: vip, rate: 10/s}]\nuntil: 10s\n").save(bundle)
     assert cli(["explain", str(bundle), "request", "80"]) == 0
-    first, _, *tables = capsys.readouterr().out.splitlines()
-    assert first.startswith("request 80 to web succeeded at ")
+    first, _, *tables, _ = capsys.readouterr().out.splitlines()
+    assert first.startswith("request 80 to web, sent at 8.1 s, succeeded after 1")
     names = [line.strip().partition(" of w1: ")[0] for line in tables]
     assert names == ["DNS", "load balancer", "overlay peers"]
     assert cli(["explain", str(bundle), "request", "800"]) == 2

@@ -114,7 +114,7 @@ def traced_networks(records: Sequence[Record], rates: Mapping[str, float]) -> Ne
             case "overlay.record":
                 had_address.add((host, record["service"]))
             case "request.failed" if (host, record["service"]) in had_address:
-                failed.setdefault(record["service"], []).append(t)
+                failed.setdefault(record["service"], []).append(t - record["duration"])
             case "process.crash":
                 had_address = {pair for pair in sorted(had_address) if pair[0] != host}
             case "gossip.member":

@@ -1,0 +1,360 @@
+"""Requests take time, services call each other, and a load balancer needs time to notice."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from simswarm.cli.app import run as cli
+from simswarm.report.story import Story
+from simswarm.runner.fork import forked
+from simswarm.runner.results.run import Run
+from simswarm.runner.runner import ScenarioRunner, play
+from simswarm.scenario.loading.load import load_locked, load_scenario
+from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.time import SECOND
+from simswarm.worlds.sim.traffic import servers
+from simswarm.worlds.sim.traffic.tcp import tables_of
+
+
+def on(node: str, **more: Any) -> dict[str, Any]:
+    """Return a service that runs on one node."""
+    deploy = {"placement": {"constraints": [f"node.hostname == {node}"]}, **more.pop("deploy", {})}
+    return {"image": "app:1", "deploy": deploy, **more}
+
+
+WEB = on("w1", ports=["80:80"])
+FLOW = {"to": "web", "rate": "10/s", "entry": "m1", "balancer": "dns"}
+
+
+def scenario(services: dict[str, Any], flow: dict[str, Any] | None = None, **keys: Any) -> Scenario:
+    """Return a converged swarm of one manager and two workers, with one flow."""
+    flow = {key: value for key, value in (FLOW | (flow or {})).items() if value is not None}
+    settings = {"stack": {"services": services}, "traffic": [flow], "until": "10s", **keys}
+    head = "simswarm: 1\nname: shop\nbegin: converged\ncluster: {managers: 1, workers: 2}\n"
+    return load_scenario(head, settings, runnable=True)
+
+
+def run(services: dict[str, Any], flow: dict[str, Any] | None = None, **keys: Any) -> Run:
+    return play(scenario(services, flow, **keys))
+
+
+def flow_of(done: Run) -> dict[str, Any]:
+    (flow,) = done.result["traffic"]
+    return flow
+
+
+def failures(done: Run) -> list[dict[str, Any]]:
+    return [
+        dict(one.fields) | {"sent": one.t / SECOND - one.get("duration"), "entry": one.node}
+        for one in done.trace.records("request.failed")
+    ]
+
+
+def causes(done: Run) -> set[str]:
+    return {one["cause"] for one in failures(done)}
+
+
+# ── a request is an exchange ─────────────────────────────────────────────────────────────────
+
+
+@pytest.mark.parametrize(("connections", "round_trips"), [("new", 2), ("kept", 1)])
+def test_a_handshake_takes_a_round_trip(connections, round_trips):
+    slow = [{"at": "0s", "link": {"latency": "50ms", "only": "overlay"}}]
+    latency = flow_of(run({"web": WEB}, {"connections": connections}, events=slow))["latency"]
+    assert latency["p50"] == pytest.approx(round_trips * 0.1 + 0.01, abs=0.005)
+
+
+@pytest.mark.parametrize(("connections", "slowest"), [("new", 1.0), ("kept", 1.4)])
+def test_a_short_cut_delays_requests_and_fails_none(connections, slowest):
+    cut = [{"at": "2s", "partition": {"groups": [["w1"]], "only": "overlay"}, "for": "900ms"}]
+    flow = flow_of(run({"web": WEB}, {"connections": connections}, events=cut))
+    assert (flow["failed"], flow["broken_connections"]) == (0, 0)
+    assert flow["latency"]["p99"] == pytest.approx(slowest, abs=0.05)
+
+
+def test_losses_slow_a_large_answer_down():
+    def median(loss: str) -> float | None:
+        lossy = [{"at": "0s", "link": {"loss": loss, "only": "overlay"}}]
+        flow = {"size": "10m", "rate": "1/s", "timeout": "8s"}
+        return flow_of(run({"web": WEB}, flow, events=lossy))["latency"]["p50"]
+
+    assert median("0%") < 0.05
+    assert 1 < median("1%") < 8
+    assert median("20%") is None
+
+
+def test_a_download_dies_with_its_container():
+    events = [
+        {"at": "0s", "link": {"bandwidth": "8mbit", "only": "overlay"}},
+        {"at": "3s", "container": {"target": "web.1", "exit": 1}},
+    ]
+    done = run({"web": WEB}, {"size": "5m", "rate": "1/s", "timeout": "1m"}, events=events)
+    open_then = [one for one in failures(done) if one["sent"] < 3]
+    assert [one["error"] for one in open_then] == ["connection reset"] * 3
+
+
+def test_a_request_to_a_node_that_loses_power_gets_no_reset():
+    slow = {"web": {"takes": "2s"}}
+    done = run({"web": WEB}, applications=slow, events=[{"at": "3s", "crash": "w1"}])
+    assert {one["error"] for one in failures(done) if one["sent"] < 3} == {"timed out"}
+
+
+@pytest.mark.parametrize(
+    ("sigterm", "grace", "lost", "code"),
+    [
+        ("finish", "10s", 0, 0),
+        ("finish", "1s", 2, 137),
+        ("drop", "10s", 2.9, 0),
+        ("ignore", "10s", 0, 137),
+    ],
+)
+def test_open_requests_at_a_stop(sigterm, grace, lost, code):
+    """The task gets requests until 2 s before SIGTERM, and each takes 5 s."""
+    done = run(
+        {"web": WEB | {"stop_grace_period": grace}},
+        {"timeout": "20s"},
+        images={"app:1": {"sigterm": sigterm}},
+        applications={"web": {"takes": "5s"}},
+        events=[{"at": "6s", "scale": {"web": 0}}],
+        until="20s",
+    )
+    resets = [one for one in failures(done) if one["error"] == "connection reset"]
+    assert len(resets) == pytest.approx(10 * lost, abs=4 * bool(lost))
+    (end,) = [one for one in done.trace.records("engine.container") if one.get("action") == "die"]
+    assert end.get("exit_code") == code
+
+
+def test_the_answer_needs_the_tables_of_the_server():
+    runner = ScenarioRunner(scenario({"web": WEB}, {"timeout": "1s"}))
+    runner.form()
+    tables = tables_of(runner.world.host("w1"))
+    tables.overlays[tables.discovery.ingress].reachable.clear()
+    runner.advance(3 * SECOND)
+    assert causes(runner.finish()) == {"w1 doesn't know the way back to m1"}
+
+
+# ── applications ─────────────────────────────────────────────────────────────────────────────
+
+SHOP = {"web": WEB, "db": on("w2")}
+DB_DIES = [{"at": "2s", "crash": "w2"}]
+
+
+def test_a_request_fails_with_what_it_calls_and_the_story_says_so_once():
+    calls = {"web": {"calls": ["db"]}}
+    done = run(SHOP, {"name": "customers"}, applications=calls, events=DB_DIES, until="20s")
+    assert {(one["caller"], one["callee"], one["cause"]) for one in failures(done)} == {
+        ("web", "db", "db is down")
+    }
+    told = [line.text for line in Story().tell(done.records) if "customers" in line.text]
+    assert told == ["customers of web fail: db is down (timed out)"]
+    assert flow_of(done)["reached"] == ["db", "web"]
+
+
+def test_an_optional_call_may_fail():
+    call = {"to": "db", "optional": True, "timeout": "100ms"}
+    flow = flow_of(run(SHOP, applications={"web": {"calls": [call]}}, events=DB_DIES))
+    assert flow["failed"] == 0
+    assert flow["latency"]["p99"] == pytest.approx(0.11, abs=0.005)
+
+
+@pytest.mark.parametrize(("retries", "fails"), [(0, True), (3, False)])
+def test_a_retry_reaches_another_task(retries, fails):
+    spread = {"placement": {"constraints": ["node.hostname != w1"]}, "replicas": 2}
+    web = {"calls": [{"to": "db", "timeout": "50ms"}], "retries": retries}
+    services = {"web": WEB, "db": {"image": "app:1", "deploy": spread}}
+    done = run(services, {"rate": "5/s"}, applications={"web": web}, events=DB_DIES)
+    assert bool(failures(done)) == fails
+
+
+def test_requests_beyond_the_capacity_wait_and_time_out():
+    def web(capacity: int) -> Run:
+        return run(
+            {"web": WEB}, applications={"web": {"takes": "1s", "capacity": capacity}}, until="20s"
+        )
+
+    assert flow_of(web(11))["latency"]["p99"] < 1.01
+    assert causes(web(4)) == {"web is overloaded"}
+
+
+def test_a_name_can_be_an_alias():
+    services = {"web": WEB, "db": on("w2", networks={"default": {"aliases": ["store"]}})}
+    flow = flow_of(run(services, applications={"web": {"calls": ["store", "tasks.store"]}}))
+    assert (flow["failed"], flow["reached"]) == (0, ["db", "web"])
+
+
+def test_two_services_with_one_alias_share_its_requests():
+    alias = {"networks": {"default": {"aliases": ["db"]}}}
+    services = {"web": WEB, "one": on("w2", **alias), "two": on("w2", **alias)}
+    flow = {"to": "db", "from": "web", "via": "vip", "entry": None, "balancer": None}
+    assert flow_of(run(services, flow))["answered_by"].keys() == {"one", "two"}
+
+
+PROXIED = {"proxy": on("m1", ports=["80:80"]), "web": on("w1", deploy={"endpoint_mode": "dnsrr"})}
+REPLACED = [{"at": "1s", "docker": "service update --force --update-order start-first web"}]
+
+
+@pytest.mark.parametrize(("resolve", "until"), [("always", 0), ("10s", 10), ("once", 30)])
+def test_a_proxy_keeps_an_old_address_as_long_as_it_resolves(resolve, until):
+    done = run(
+        PROXIED,
+        {"through": "proxy", "timeout": "200ms"},
+        images={"app:1": {"listen": "0s"}},
+        applications={"proxy": {"resolve": resolve}},
+        events=REPLACED,
+        until="30s",
+    )
+    last = max((one["sent"] for one in failures(done)), default=0)
+    assert last == pytest.approx(until, abs=1.5)
+
+
+def test_a_proxy_that_resolves_once_exits_while_the_name_is_unknown():
+    services = PROXIED | {"web": PROXIED["web"] | {"image": "slow:1"}}
+    keys = {"applications": {"proxy": {"resolve": "once"}}, "images": {"slow:1": {"pull": "6s"}}}
+    done = run(services, {"through": "proxy"}, **keys)
+    errors = [task["error"] for task in done.result["services"]["proxy"]["tasks"]]
+    assert errors == ["task: non-zero exit (1)", ""]
+    assert failures(done) == []
+
+
+def test_a_proxy_follows_a_selector_at_its_next_poll():
+    def colour(live: str) -> dict[str, Any]:
+        return on("w1", deploy={"labels": {"live": live}})
+
+    done = run(
+        {"proxy": PROXIED["proxy"], "blue": colour("yes"), "green": colour("no")},
+        {"to": "labels.live==yes", "through": "proxy"},
+        applications={"proxy": {"resolve": "6s"}},
+        events=[
+            {"at": "1s", "docker": "service update --label-add live=yes green"},
+            {"at": "1s", "docker": "service update --label-add live=no blue"},
+        ],
+    )
+    assert flow_of(done)["answered_by"] == pytest.approx({"blue": 55, "green": 45}, abs=8)
+
+
+@pytest.mark.parametrize(
+    ("lost", "expected"), [(["w2"], set()), (["w1", "w2"], {"db has no quorum"})]
+)
+def test_a_quorum_counts_members_that_are_down(lost, expected):
+    services = {
+        "web": on("m1", ports=["80:80"]),
+        "db": {"image": "app:1", "deploy": {"mode": "global"}},
+    }
+    keys = {"applications": {"web": {"calls": ["db"]}, "db": {"state": "quorum"}}, "until": "30s"}
+    done = run(services, events=[{"at": "1s", "crash": lost}], **keys)
+    assert {one["cause"] for one in failures(done) if one["sent"] > 20} == expected
+
+
+def test_a_container_exits_until_what_it_needs_answers():
+    services = {"web": WEB, "db": on("w2", image="slow:1")}
+    keys = {
+        "applications": {"web": {"needs": {"db": "exit"}}},
+        "images": {"slow:1": {"listen": "8s"}},
+    }
+    done = run(services, **keys)
+    errors = [task["error"] for task in done.result["services"]["web"]["tasks"]]
+    assert errors == ["task: non-zero exit (1)"] * 2 + [""]
+
+
+def test_a_container_turns_unhealthy_without_what_it_needs():
+    checked = WEB | {"healthcheck": {"test": ["CMD", "check"], "interval": "1s", "timeout": "1s"}}
+    needs = {"web": {"needs": {"db": "unhealthy"}, "calls": []}}
+    done = run(SHOP | {"web": checked}, applications=needs, events=DB_DIES, until="15s")
+    assert 5 < min(one["sent"] for one in failures(done)) < 10
+    assert causes(done) == {"web is down"}
+
+
+# ── the way in ───────────────────────────────────────────────────────────────────────────────
+
+
+@pytest.mark.parametrize(
+    ("balancer", "earliest", "latest"),
+    [
+        (None, 7, 10),
+        ({"check": "500ms", "failures": 2}, 2, 3.5),
+        ("dns", 13, 15),
+        ("perfect", 0, 2),
+    ],
+)
+def test_requests_go_to_a_dead_entry_node_until_the_balancer_notices(balancer, earliest, latest):
+    flow = {"entry": ["w1", "w2"], "balancer": balancer, "timeout": "500ms"}
+    done = run({"web": WEB}, flow, events=DB_DIES, until="15s")
+    assert earliest <= max((one["sent"] for one in failures(done)), default=0) <= latest
+    assert causes(done) <= {"w2 is down"}
+
+
+def test_the_balancer_takes_a_node_back_after_two_good_checks():
+    flow = {"entry": "w2", "balancer": {"check": "1s", "failures": 1}, "timeout": "100ms"}
+    done = run({"web": WEB}, flow, events=[{"at": "2s", "pause": "w2", "for": "3s"}])
+    changes = [one for one in done.trace.records("traffic.balancer") if one.t > 0]
+    assert [one.get("action") for one in changes] == ["drop", "restore"]
+    assert 6 <= changes[1].t / SECOND <= 7
+    assert causes(done) == {"w2 is frozen", "the load balancer has dropped all nodes"}
+
+
+def test_a_client_that_tries_again_draws_another_entry():
+    flow = {"entry": ["w1", "w2"], "timeout": "200ms", "retries": 12}
+    found = flow_of(run({"web": WEB}, flow, events=DB_DIES))
+    assert found["failed"] == 0
+    assert found["latency"]["p99"] > 0.4
+
+
+def test_a_host_port_is_known_to_the_balancer_from_the_start():
+    port = {"target": 80, "published": 80, "mode": "host"}
+    done = run({"web": on("w1", ports=[port])}, {"via": "host", "entry": None, "balancer": None})
+    assert failures(done) == []
+
+
+# ── limits, digests and explanations ─────────────────────────────────────────────────────────
+
+
+def test_too_many_open_requests_leave_the_verdict_undecided(monkeypatch):
+    monkeypatch.setattr(servers, "MOST_EXCHANGES", 20)
+    done = run(
+        {"web": WEB},
+        {"timeout": "1m"},
+        applications={"web": {"takes": "4s"}},
+        expect=[{"availability": {"service": "web", "failed_requests": 0, "during": "0s..5s"}}],
+    )
+    assert flow_of(done)["requests"] < 70
+    assert done.result["verdict"] == "undecided"
+
+
+def test_a_storm_of_retries_is_bounded():
+    names = ["web", "a", "b", "c", "db"]
+    chain = {
+        name: {"calls": [following], "retries": 100, "takes": "0s"}
+        for name, following in zip(names, names[1:], strict=False)
+    }
+    services = {name: on("w1") for name in names} | SHOP
+    gone = [{"at": "0s", "remove": "db"}]
+    runner = ScenarioRunner(scenario(services, {"rate": "12/m"}, applications=chain, events=gone))
+    runner.simulation.traffic.traced = 2
+    calls = runner.run().trace.records("request.call")
+    assert servers.MOST_CALLS <= len(calls) <= servers.MOST_CALLS + len(names)
+
+
+def test_replays_and_forks_include_the_applications():
+    def shop(takes: str) -> Run:
+        return run(SHOP, applications={"web": {"calls": ["db"]}, "db": {"takes": takes}})
+
+    plain = shop("5ms..9ms")
+    assert play(load_locked(plain.lock())).digest == plain.digest != shop("5ms..8ms").digest
+    fork = play(forked(plain.scenario, 3 * SECOND, ["crash: w2"]))
+    before = [play(one.scenario, until=3 * SECOND - 1).digest for one in (plain, fork)]
+    assert before[0] == before[1]
+    assert (causes(plain), causes(fork)) == (set(), {"db is down"})
+
+
+def test_explain_follows_the_whole_chain(tmp_path, capsys):
+    services = PROXIED | {"db": on("w2")}
+    keys = {"applications": {"web": {"calls": ["db"]}}, "events": DB_DIES}
+    run(services, {"through": "proxy"}, **keys).save(tmp_path / "run.swrun")
+    assert cli(["explain", str(tmp_path / "run.swrun"), "request", "30"]) == 0
+    lines = [line.strip() for line in capsys.readouterr().out.splitlines()]
+    assert lines[0].endswith("failed after 5.0 s: timed out, because db is down")
+    calls = [line.partition(":")[0] for line in lines if " called " in line]
+    assert calls == ["proxy on m1 called web", "web on w1 called db"]
+    assert "w2 is down (since 2.0 s)" in lines
