@@ -62,6 +62,7 @@ from simswarm.worlds.sim.machine.containers import (
     EngineSink,
     Program,
 )
+from simswarm.worlds.sim.machine.folders import NO_SOURCE, Folders
 from simswarm.worlds.sim.machine.health import HealthMonitor
 from simswarm.worlds.sim.machine.images import (
     CannotCreate,
@@ -88,9 +89,6 @@ Fate = Literal["die", "stop", "run"]
 engine returns and stops them; or they keep running.
 """
 
-_CANNOT_CREATE_TEXT = (
-    'invalid mount config for type "bind": bind source path does not exist: /missing'
-)
 _UNHEALTHY_TEXT = "unhealthy container"
 _CANNOT_START_TEXT = EXEC_ERROR.format("no such file or directory")
 
@@ -140,6 +138,7 @@ class Engine:
         self.containers: dict[str, Container] = {}
         self.new_program: Callable[[Container], Program] | None = None
         """Returns the application of a container that starts; None in runs without requests."""
+        self.folders = Folders()
         self._readers = LogReaders(env, self.containers, sink)
         self._plugins = plugins or Plugins()
         self._by_name: dict[str, Container] = {}
@@ -283,7 +282,9 @@ class Engine:
             return Failed(f"No such image: {config.image}", missing=True)
         behaviour = self._images.of(config.image)
         if isinstance(behaviour.create, CannotCreate):
-            return Failed(_CANNOT_CREATE_TEXT)
+            return Failed(NO_SOURCE.format("/missing"))
+        if missing := [source for source in config.binds if not self.folders.has(source)]:
+            return Failed(NO_SOURCE.format(missing[0]))
         self._created_count += 1
         id = blake2b(f"{config.name}/{self._created_count}".encode(), digest_size=32).hexdigest()
         config = behaviour.complete(config)
@@ -440,7 +441,7 @@ class Engine:
 
     def _plan_exit(self, container: Container) -> None:
         """Schedule the exit that the container's image declares."""
-        exit = container.behaviour.exit
+        exit = container.behaviour.exit_of(container.config)
         if exit is not None:
             delay = self._draw(exit.after, f"{container.config.task}/exit")
             self._env.call_in(delay, self._on_exit, (container, exit.code))
