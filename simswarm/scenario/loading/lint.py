@@ -19,6 +19,7 @@ from simswarm.docker.client.commands.service import CreateCommand, ScaleCommand,
 from simswarm.docker.client.objects import RemoveCommand
 from simswarm.problems import Problem, did_you_mean
 from simswarm.scenario.grammar import targets
+from simswarm.scenario.loading.applications import application_lints
 from simswarm.scenario.loading.assume import (
     JOB_TIME,
     job_settings,
@@ -26,7 +27,7 @@ from simswarm.scenario.loading.assume import (
     lacks_log_driver,
 )
 from simswarm.scenario.loading.externals import Named, existing_things, needed
-from simswarm.scenario.loading.networks import network_lints
+from simswarm.scenario.loading.networks import network_lints, unknown_service
 from simswarm.scenario.loading.node_traits import choose_traits, nodes_of, with_traits
 from simswarm.scenario.loading.placement import (
     placement_lints,
@@ -68,6 +69,7 @@ def lint(reading: Reading) -> Iterator[Problem]:
     yield from _unknown_names(reading)
     yield from _unused_images(reading)
     yield from network_lints(reading, names_of(scenario).nodes)
+    yield from application_lints(reading)
     yield from placement_lints(reading)
     yield from _endless_jobs(reading)
     nodes = nodes_of(scenario.cluster)
@@ -135,8 +137,9 @@ def _unknown_names(reading: Reading) -> Iterator[Problem]:
     known["node or service"] = (*names.services, *names.nodes)
     used: list[tuple[Path, Iterable[Named]]] = [
         (("cluster", "nodes"), [("node", name) for name in scenario.cluster.nodes]),
-        *((("traffic", index, "to"), [("service", one.service)] if one.service else [])
-          for index, one in enumerate(scenario.traffic)),
+        *((("traffic", index, "to"), [("service", name)])
+          for index, one in enumerate(scenario.traffic)
+          if (name := unknown_service(scenario, one))),
         *((("traffic", index, "from"), [("node or service", one.source)])
           for index, one in enumerate(scenario.traffic) if one.source != OUTSIDE),
         *((("traffic", index, "entry"), _names_in(one.entry or ()))

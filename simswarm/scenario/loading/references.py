@@ -34,6 +34,7 @@ from simswarm.scenario.grammar.moments import (
     Window,
 )
 from simswarm.scenario.inference import infer
+from simswarm.scenario.loading.applications import application_errors
 from simswarm.scenario.loading.networks import topology_errors
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
@@ -132,7 +133,8 @@ def reference_problems(reading: Reading) -> list[Problem]:
     checker.cycles()
     checker.expectations()
     checker.sweep()
-    return checker.problems + topology_errors(reading, names_of(reading.scenario).nodes)
+    nodes = names_of(reading.scenario).nodes
+    return checker.problems + topology_errors(reading, nodes) + application_errors(reading)
 
 
 class _Checker:
