@@ -35,8 +35,8 @@ ENDINGS = {
     "network.partition": "network.heal",
     "network.link": "network.heal",
 }
-_MARKED = frozenset((*ENDINGS, *ENDINGS.values(), "event", "call"))
-"""The kinds of records that `faults` and `event_marks` read."""
+_MARKED = frozenset((*ENDINGS, *ENDINGS.values(), "event", "call", "swarm.converged"))
+"""The kinds of records that `mark_events` reads."""
 ROLES = {"follower": COLOURS[5], "candidate": COLOURS[4], "leader": COLOURS[0]}
 VERSIONS = (COLOURS[0], COLOURS[2], COLOURS[3], COLOURS[4])
 HATCHES = ("", "///", "...")
@@ -225,7 +225,9 @@ def mark_events(figure: Figure, records: Iterable[Record], end: float) -> None:
             axes.axvspan(span.start, span.end, color=FAULT, alpha=0.08, linewidth=0, zorder=0)
         instants, whole_height = [t for t, _ in marks], axes.get_xaxis_transform()
         axes.vlines(instants, 0, 1, "0.3", "dotted", linewidth=0.9, transform=whole_height)
-    figure.axes[-1].set_xlabel("seconds since the swarm was up")
+    has_waited = any(record["kind"] == "swarm.converged" for record in marked)
+    origin = "had converged" if has_waited else "was up"
+    figure.axes[-1].set_xlabel(f"seconds since the swarm {origin}")
     if not marks:
         return
     # Events that are too close for a label each share one: 3–5.

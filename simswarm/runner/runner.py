@@ -459,7 +459,7 @@ class ScenarioRunner:
             f"no service runs the image '{image}', so its entry has no effect: {hint}"
             for image, _, hint in unused_images(self.scenario)
         )
-        for event in self.simulation.timeline.unfired():
+        for event in [] if self.begin_failure else self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             found.append(f"line {event.line}: {name} never fired")
         found += self.simulation.actions.active_faults()

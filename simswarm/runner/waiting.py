@@ -10,6 +10,7 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec
 from simswarm.worlds.sim.distributions import Fixed, Quantiles, Uniform
+from simswarm.worlds.sim.machine.health import CHECK_INTERVAL
 from simswarm.worlds.sim.world import World
 
 POLL_INTERVAL: Duration = 100 * MILLISECOND
@@ -30,7 +31,7 @@ def _time_to_start(world: World, service: ServiceSpec) -> Duration:
     steps = image.pull, image.create, image.start
     total = sum(map(_longest, steps)) + max(_longest(image.listen), _longest(image.healthy))
     if task.container.health is not None:
-        total += task.container.health.interval
+        total += task.container.health.interval or CHECK_INTERVAL
     if task.restart is not None:
         total += task.restart.delay or 0
     if image.exit is not None and isinstance(mode, ReplicatedJob | GlobalJob):

@@ -14,6 +14,7 @@ Not here: whether a swarm has converged (`runner/expectations/converged.py`).
 from __future__ import annotations
 
 from simswarm.experiments.plan.stack_plan import deployed_later
+from simswarm.runner.sim_settings import simulated_image
 from simswarm.scenario.grammar.durations import Distribution
 from simswarm.scenario.model import ImageBehaviour, Scenario, actions
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
@@ -27,7 +28,7 @@ from simswarm.swarm.model.specs import (
 )
 from simswarm.worlds.sim.distributions import U32, sampler
 from simswarm.worlds.sim.machine.health import CHECK_INTERVAL, START_INTERVAL
-from simswarm.worlds.sim.machine.images import LISTEN
+from simswarm.worlds.sim.machine.images import LISTEN, Images
 
 ROUNDS = 2
 """Consecutive elections without a leader, or with one that is deposed at once."""
@@ -55,6 +56,20 @@ def settling_bound(scenario: Scenario) -> Duration:
     )
     updated = max((_update(scenario, service, start_time) for service in services), default=0)
     return election + session + grace + replaced + updated
+
+
+def longest_life(scenario: Scenario) -> Duration:
+    """Return the longest time after which a container that isn't a job's exits by itself; 0 if
+    none does."""
+    images = Images()
+    for name, image in scenario.images.items():
+        images.set(name, simulated_image(image))
+    exits = (
+        images.of(service.task.container.image).exit
+        for service in scenario.services
+        if not isinstance(service.mode, ReplicatedJob | GlobalJob)
+    )
+    return max((sampler(exit.after).at(U32 - 1) for exit in exits if exit is not None), default=0)
 
 
 def _restart_delay(service: ServiceSpec) -> Duration:

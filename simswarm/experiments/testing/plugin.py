@@ -34,11 +34,13 @@ SUFFIX = ".swarm.yaml"
 SECTION = "simswarm"
 FAILURES = "simswarm.experiments.testing.failures"
 MARKER = (
-    "simswarm(managers=3, workers=3, seed=1, seeds=None, **cluster): the swarm of the fixture "
-    "`swarm`: whatever simswarm.Cluster takes; seeds: one test for each"
+    "simswarm(managers=3, workers=3, seed=1, seeds=None, **cluster): the fixtures `swarm` and "
+    "`new_swarm`: whatever simswarm.Cluster takes; seeds: one test for each"
 )
-_SEED_ARGUMENTS = ("seed", "seeds")
-"""Arguments of the marker that are not settings of the cluster."""
+_POSITIONAL = ("managers", "workers", "seed")
+"""The arguments of `new_swarm` that need no name."""
+_TEST = pytest.StashKey[pytest.Item]()
+"""The present test. `new_swarm` can't ask for it: Hypothesis needs it to last for the session."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -100,12 +102,18 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> ScenarioFi
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Generate one test for each of the marker's seeds."""
-    if "simswarm_seed" not in metafunc.fixturenames:
+    if not {"simswarm_seed", "new_swarm"} & set(metafunc.fixturenames):
         return
     seeds = _marked(metafunc.definition).get("seeds")
-    forced_seed = metafunc.config.getoption("simswarm_seed")
-    if seeds is not None and forced_seed is None:
-        chosen = range(seeds) if isinstance(seeds, int) else list(seeds)
+    if seeds is None:
+        return
+    chosen = range(seeds) if isinstance(seeds, int) else list(seeds)
+    if not chosen:
+        message = f"seeds={seeds!r} would run no test; seeds=20 runs 20, seed=0 runs one"
+        pytest.fail(f"{_place(metafunc.definition)}: {message}", pytrace=False)
+    if metafunc.config.getoption("simswarm_seed") is None:
+        if "simswarm_seed" not in metafunc.fixturenames:
+            metafunc.fixturenames.append("simswarm_seed")
         metafunc.parametrize("simswarm_seed", chosen, ids=[f"seed{seed}" for seed in chosen])
 
 
@@ -119,26 +127,47 @@ def _marked(node: pytest.Item) -> dict[str, Any]:
     return arguments
 
 
+def _place(test: pytest.Item) -> str:
+    file, line, _ = test.location
+    return f"{file}:{(line or 0) + 1}: marker simswarm"
+
+
+def _seed(test: pytest.Item) -> int:
+    """Return the seed of a test: from the option, else from the marker, else 1."""
+    forced_seed: int | None = test.config.getoption("simswarm_seed")
+    parameters = getattr(getattr(test, "callspec", None), "params", {})
+    marked = parameters.get("simswarm_seed", _marked(test).get("seed", 1))
+    return int(marked) if forced_seed is None else forced_seed
+
+
 @pytest.fixture
 def simswarm_seed(request: pytest.FixtureRequest) -> int:
     """The seed of this test: from the option, else from the marker, else 1."""
-    forced_seed: int | None = request.config.getoption("simswarm_seed")
-    return int(_marked(request.node).get("seed", 1)) if forced_seed is None else forced_seed
+    return _seed(request.node)
 
 
 @pytest.fixture(scope="session")
 def new_swarm(pytestconfig: pytest.Config) -> Callable[..., RecordedCluster]:
-    """Creates swarms: `new_swarm(managers=5, workers=0, seed=3)`, like `simswarm.Cluster`."""
+    """Creates swarms: `new_swarm(managers=5, workers=0, seed=3)`, like `simswarm.Cluster`.
+
+    Arguments that are left out come from the test's marker `simswarm`.
+    """
     forced_seed: int | None = pytestconfig.getoption("simswarm_seed")
 
-    def make(*args: Any, **settings: Any) -> RecordedCluster:
+    def make(*args: Any, **given: Any) -> RecordedCluster:
         from simswarm.experiments.testing.failures import save_if_test_fails
         from simswarm.experiments.testing.recorded import RecordedCluster
 
+        test = pytestconfig.stash[_TEST]
+        settings = {name: value for name, value in _marked(test).items() if name != "seeds"}
+        settings |= {
+            "seed": _seed(test),
+            **dict(zip(_POSITIONAL[: len(args)], args, strict=True)),
+            **given,
+        }
         if forced_seed is not None:
             settings["seed"] = forced_seed
-            args = args[:2]
-        made = RecordedCluster(*args, **settings)
+        made = RecordedCluster(**settings)
         save_if_test_fails(made)
         return made
 
@@ -152,17 +181,25 @@ def swarm(
     new_swarm: Callable[..., RecordedCluster],
 ) -> RecordedCluster:
     """A running swarm that the test controls, configured by the marker `simswarm`."""
-    from simswarm.experiments.testing.arguments import check_marker_keys, errors_at
+    from simswarm.experiments.testing.arguments import errors_at
     from simswarm.swarm.base.errors import ScenarioError
 
-    marked = _marked(request.node)
-    settings = {name: value for name, value in marked.items() if name not in _SEED_ARGUMENTS}
-    file, line, _ = request.node.location
-    place = f"{file}:{line + 1}: marker simswarm"
     try:
-        check_marker_keys(marked, place)
-        with errors_at(place):
-            return new_swarm(seed=simswarm_seed, **settings)
+        with errors_at(_place(request.node)):
+            return new_swarm(seed=simswarm_seed)
+    except ScenarioError as error:
+        raise pytest.fail.Exception(error.message, pytrace=False) from None
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Refuse a marker with an unknown argument, whichever fixtures the test uses."""
+    if not (marked := _marked(item)):
+        return
+    from simswarm.experiments.testing.arguments import check_marker_keys
+    from simswarm.swarm.base.errors import ScenarioError
+
+    try:
+        check_marker_keys(marked, _place(item))
     except ScenarioError as error:
         raise pytest.fail.Exception(error.message, pytrace=False) from None
 
@@ -175,6 +212,7 @@ def pytest_runtest_protocol(
     item: pytest.Item, nextitem: pytest.Item | None
 ) -> Generator[None, object, object]:
     """Forget the runs of the previous test."""
+    item.config.stash[_TEST] = item
     if FAILURES in sys.modules:
         sys.modules[FAILURES].forget()
     return (yield)

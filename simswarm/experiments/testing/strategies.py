@@ -26,7 +26,7 @@ from hypothesis import strategies as st
 
 from simswarm.experiments.api import run
 from simswarm.experiments.testing.arguments import errors_at, stack_setting
-from simswarm.experiments.testing.bound import settling_bound
+from simswarm.experiments.testing.bound import longest_life, settling_bound
 from simswarm.experiments.testing.drawn_faults import (
     END,
     DrawnNumbers,
@@ -50,7 +50,10 @@ from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.load import load_data, load_scenario
 from simswarm.scenario.loading.write import as_file
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.model.defaults import UPDATE_MONITOR
+from simswarm.swarm.model.specs import Global
 
 MAX_OPERATIONS = 4
 ZONES = ("a", "b", "c")
@@ -146,6 +149,8 @@ def scenarios(
     smallest = {"managers": min(managers), "workers": min(workers), **(cluster or {})}
     with errors_at("scenarios()"):
         read = load_scenario("simswarm: 1\nname: drawn\n", {"cluster": smallest, **own})
+    if stack is not None and not read.services:
+        raise ScenarioError("scenarios(): the stack has no services, so nothing would be tested")
     written = read.model_dump(exclude_none=True, exclude_defaults=True)
     space = _Space(
         managers=managers,
@@ -188,7 +193,23 @@ def _scenarios(draw: st.DrawFn, space: _Space) -> Drawn:
     if behaviour := images(services, events):
         parts["images"] = behaviour | parts.get("images", {})
     last = final_commands(calm.services, events)
-    return Drawn(_with_recovery(parts, events, last, space.settle), space.file_warnings)
+    parts = _with_recovery(parts, events, last, space.settle)
+    if "stack" in space.given and space.settle is not None:
+        parts["expect"] = _for_own_stack(calm, *parts["expect"])
+    return Drawn(parts, space.file_warnings)
+
+
+def _for_own_stack(calm: Scenario, converges: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return expectations that also fail for a container that keeps exiting, and for a global
+    service without a node: both look converged for a while."""
+    if life := longest_life(calm):
+        stable = format_duration(life + UPDATE_MONITOR)
+        converges = {**converges, "converged": {**converges["converged"], "stable": stable}}
+    names = [service.name for service in calm.services if isinstance(service.mode, Global)]
+    return [
+        converges,
+        *({"name": f"{name} runs", "at_end": f"services['{name}'].running > 0"} for name in names),
+    ]
 
 
 def _with_recovery(

@@ -280,10 +280,18 @@ def first_difference(a: Bundle, b: Bundle) -> Json | None:
     """Return the first record in which two traces differ, from each of them; None if they are
     equal."""
     for number, (left, right) in enumerate(zip_longest(a.records(), b.records()), 1):
-        if left != right:
+        if left != right and not _differ_only_by_origin(left, right):
             times = [record["t"] for record in (left, right) if record is not None]
             return {"record": number, "t": min(times), "a": left, "b": right}
     return None
+
+
+def _differ_only_by_origin(left: Json | None, right: Json | None) -> bool:
+    """True for records before t = 0 that are equal but for their times. These depend on what comes
+    later: on how long the swarm takes to form, or to converge."""
+    if left is None or right is None or left["t"] >= 0 or right["t"] >= 0:
+        return False
+    return {**left, "t": 0} == {**right, "t": 0}
 
 
 def _elections(result: Json) -> int:

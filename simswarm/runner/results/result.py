@@ -1,7 +1,7 @@
 """The result of a run as other programs read it: one JSON object (`result.json`, `--format json`).
 
 A field may be added, never renamed or given another meaning. Times are seconds since the swarm
-was up; only `timing` and `bundle` depend on the machine.
+was up, or since `begin: converged`; only `timing` and `bundle` depend on the machine.
 
 Not here: how verdicts are reached (`runner/expectations/`), the file it is kept in (`bundle.py`).
 """

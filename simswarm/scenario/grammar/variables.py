@@ -72,4 +72,4 @@ RAFT: dict[str, Variable] = {
     "leader_changes": Variable(0, "elections won since the swarm is up"),
 }
 
-TIME = Variable(30.5, "seconds since the swarm is up")
+TIME = Variable(30.5, "seconds since the swarm is up, or with `begin` has converged")

@@ -105,6 +105,7 @@ def _sample(names: Names) -> dict[str, Any]:
 def reference_problems(reading: Reading) -> list[Problem]:
     """Return an error for every invalid reference in a scenario."""
     checker = _Checker(reading)
+    checker.begin()
     checker.events()
     checker.cycles()
     checker.expectations()
@@ -122,6 +123,13 @@ class _Checker:
 
     def _report(self, code: str, message: str, where: Place | Path, hint: str = "") -> None:
         self.problems.append(self._reading.document.problem(code, message, where, hint))
+
+    def begin(self) -> None:
+        """Report a scenario that waits for a swarm which only its events would create."""
+        scenario = self._reading.scenario
+        if scenario.begin is not None and not scenario.cluster.formed:
+            message = "a swarm that isn't formed can't converge before the events begin"
+            self._report("E125", message, ("begin",), "leave out begin or formed: false")
 
     # ── events ───────────────────────────────────────────────────────────────────────────────
 

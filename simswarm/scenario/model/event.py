@@ -67,7 +67,7 @@ class Event(Located):
     id: EventId | None = None
     """Names the event: in `after`, `during`, `heal`, in marks and grid paths."""
     at: Span | None = None
-    """Fires this time after the swarm is up."""
+    """Fires this time after the swarm is up, or with `begin: converged` has converged."""
     after: After | None = None
     """Fires after another event: `ID [+ DURATION]`."""
     every: Every | None = None

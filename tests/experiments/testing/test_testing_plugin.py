@@ -309,6 +309,29 @@ def test_a_misspelt_key_of_the_marker_is_reported_at_the_test(own_checks):
 
 
 @pytest.mark.slow
+def test_new_swarm_follows_the_marker_and_no_seeds_are_an_error(tmp_path):
+    (tmp_path / "test_new.py").write_text(
+        """
+import pytest
+
+@pytest.mark.simswarm(managers=1, workers=2, seeds=[3, 5])
+def test_marked(new_swarm, request):
+    assert list(new_swarm().nodes) == ["m1", "w1", "w2"]
+    assert list(new_swarm(1, 0).nodes) == ["m1"]
+    assert request.node.name.endswith(f"[seed{new_swarm().seed}]")
+
+@pytest.mark.simswarm(manager=1)
+def test_misspelt(new_swarm): ...
+"""
+    )
+    (tmp_path / "test_none.py").write_text(STEERED.replace("workers=1", "seeds=0"))
+    output = run(tmp_path, "--continue-on-collection-errors").stdout
+    assert "2 passed, 2 errors" in output, output
+    assert "unknown key 'manager'; did you mean 'managers'" in output
+    assert "test_none.py:4: marker simswarm: seeds=0 would run no test" in output
+
+
+@pytest.mark.slow
 def test_one_seed_for_all(tmp_path):
     (tmp_path / "test_seeds.py").write_text(
         """

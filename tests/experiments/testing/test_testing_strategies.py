@@ -170,6 +170,25 @@ def test_a_stack_that_fits_no_node_fails():
         simulate(find(strategy, lambda _: True, settings=QUIET))
 
 
+def test_a_container_that_keeps_exiting_fails():
+    stack, images = {"services": {"web": {"image": "web"}}}, {"web": {"exit": "10s"}}
+    strategy = scenarios(managers=1, workers=0, stack=stack, images=images)
+    with pytest.raises(AssertionError, match="not converged"):
+        simulate(find(strategy, lambda _: True, settings=UNSHRUNK))
+
+
+def test_a_global_service_without_a_node_fails():
+    deploy = {"mode": "global", "placement": {"constraints": ["node.labels.ssd==yes"]}}
+    strategy = scenarios(stack={"services": {"log-agent": {"image": "log:1", "deploy": deploy}}})
+    with pytest.raises(AssertionError, match="log-agent runs: false"):
+        simulate(find(strategy, lambda _: True, settings=UNSHRUNK))
+
+
+def test_a_stack_without_services_is_refused():
+    with pytest.raises(ScenarioError, match="the stack has no services"):
+        scenarios(stack={"services": {}})
+
+
 def test_wrong_arguments_are_refused_before_anything_is_drawn(tmp_path):
     with pytest.raises(ScenarioError, match=r"^scenarios\(\): .*'zone'; did you mean 'zones'"):
         scenarios(cluster={"zone": ["a"]})

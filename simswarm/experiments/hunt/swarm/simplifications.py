@@ -150,6 +150,7 @@ class _Passes:
         at = shrinker.result.like(self._failure).at
         if at is None or self._failure.kind == "bug":
             return
+        at = max(0, at)  # An invariant may be violated while `begin: converged` waits.
         for end in (-(-at // SECOND) * SECOND, -(-(at + 1) // (10 * MILLISECOND)) * 10_000_000):
             best = shrinker.best
             if best.until is None or end < best.until:
@@ -256,7 +257,7 @@ def _fired_by(end: Instant, events: Sequence[Event]) -> list[Event]:
 
 ROUND = (60 * SECOND, 10 * SECOND, 5 * SECOND, SECOND, 100 * MILLISECOND)
 _KEPT = (
-    *("simswarm", "name", "seed", "until", "events", "expect", "x-mutant"),
+    *("simswarm", "name", "seed", "begin", "until", "events", "expect", "x-mutant"),
     *("cluster", "managers", "workers", "target", "from", "to"),
 )
 """Keys that are never left out."""
