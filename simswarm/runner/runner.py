@@ -51,6 +51,7 @@ from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
 from simswarm.runner.waiting import POLL_INTERVAL, is_ready, time_limit, unready_reason
+from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.lint import unused_images
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
@@ -101,6 +102,13 @@ def require_swarm(scenario: Scenario, planted: str | None = None) -> None:
         )
 
 
+def _needs_gossip(scenario: Scenario) -> bool:
+    """Return True if anything in a scenario depends on names and addresses in the nodes' tables."""
+    if scenario.traffic or asks_about_gossip(scenario):
+        return True
+    return bool(scenario.applications) and infer(scenario).has_dependencies
+
+
 class ScenarioRunner:
     """Runs one scenario: `form`, then `play` or `advance`, then `finish`."""
 
@@ -136,7 +144,7 @@ class ScenarioRunner:
         require_swarm(scenario, planted)
         self.seed = scenario.seed if seed is None else seed
         scenario = expand(scenario, self.seed)
-        if (scenario.traffic or asks_about_gossip(scenario)) and not scenario.cluster.gossip:
+        if not scenario.cluster.gossip and _needs_gossip(scenario):
             cluster = scenario.cluster.model_copy(update={"gossip": True})
             scenario = scenario.model_copy(update={"cluster": cluster})
         self.scenario = scenario
@@ -377,6 +385,7 @@ class ScenarioRunner:
     def finish(self) -> Run:
         """Decide the remaining expectations, and return the finished run."""
         self.simulation.view.now = self.end
+        self.simulation.traffic.finish()
         if self.begin_failure:
             abandoned = self.simulation.expectations.abandon("the scenario never began")
             self.expectations = [self._failure("begin", self.begin_failure), *abandoned]

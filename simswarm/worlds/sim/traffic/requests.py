@@ -75,7 +75,8 @@ class Outcome(NamedTuple):
     is_callee_down: bool = False
     """True if it failed while no container of `callee` answered."""
     sent: Instant = 0
-    """In the kernel's time; only in simulated runs."""
+    stuck_since: Instant = 0
+    """The time at which it met `cause`. Both are in the kernel's time, and 0 in live runs."""
     calls: tuple[Outcome, ...] = ()
     """The calls that the task made for it: all if it is traced, otherwise the last."""
 
@@ -102,4 +103,12 @@ class Client(Protocol):
 
     def send(self, request: Request, on_outcome: Callable[[Outcome], None]) -> None:
         """Send a request; `on_outcome` is called once, now or later."""
+        ...
+
+    def expect(self, request: Request) -> None:
+        """Let the load balancer in front begin to check the nodes for requests like this one."""
+        ...
+
+    def misjudged_node(self, request: Request) -> str:
+        """Return a node that the load balancer has yet to drop or take back; empty if none."""
         ...
