@@ -49,7 +49,7 @@ until: 3s
 traffic: [{to: web, rate: 50/s}]
 expect:
   - {availability: {service: web, failed_requests: 0}}
-  - {always: "nodes.w1.gossip_mismatch == 0 && nodes.m1.gossip_mismatch == 0"}
+  - {always: "nodes.w1.gossip_mismatch == '' && nodes.m1.gossip_mismatch == ''"}
 """
     done = simswarm.run(text('ports: ["80:80"]', "{listen: 0s}", more))
     assert [one.verdict for one in done.expectations] == ["pass", "pass"]
@@ -117,7 +117,7 @@ def test_a_run_that_never_began_can_be_shown_at_any_time():
 
 def test_a_fork_is_the_same_run_up_to_its_moment():
     scenario = load_scenario(text(more="until: 9s"))
-    runs = play(scenario), play(forked(scenario, 5 * SECOND, ["crash: w1"]))
+    runs = play(scenario), play(forked(scenario, 5 * SECOND, ["scale: {web: 2}"]))
     plain, fork = ([one for one in run.records if one.t < 5 * SECOND] for run in runs)
     assert plain == fork and runs[0].digest != runs[1].digest
 
@@ -125,7 +125,7 @@ def test_a_fork_is_the_same_run_up_to_its_moment():
 def test_the_first_difference_is_not_merely_another_time_0(tmp_path):
     runs = (simswarm.run(text(image=f"{{listen: {n}s}}", more="until: 1s")) for n in (2, 9))
     a, b = (Bundle(run.save(folder=tmp_path)) for run in runs)
-    assert first_difference(a, b)["a"]["kind"] != "process.boot"
+    assert first_difference(a, b)["a"]["kind"] == "engine.listen"
 
 
 def test_violations_are_dated_from_time_0_while_the_clock_runs_on():

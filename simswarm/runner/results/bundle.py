@@ -278,20 +278,18 @@ def compare(a: Bundle, b: Bundle) -> Json:
 
 def first_difference(a: Bundle, b: Bundle) -> Json | None:
     """Return the first record in which two traces differ, from each of them; None if they are
-    equal."""
+    equal. Times before t = 0 are compared from the first record on, since t = 0 itself depends on
+    how long the swarm takes to form or to converge."""
+    lead = None
     for number, (left, right) in enumerate(zip_longest(a.records(), b.records()), 1):
-        if left != right and not _differ_only_by_origin(left, right):
+        if left is not None and right is not None and max(left["t"], right["t"]) < 0:
+            lead = left["t"] - right["t"] if lead is None else lead
+            if round(left["t"] - right["t"] - lead, 9) == 0 and left == {**right, "t": left["t"]}:
+                continue
+        if left != right:
             times = [record["t"] for record in (left, right) if record is not None]
             return {"record": number, "t": min(times), "a": left, "b": right}
     return None
-
-
-def _differ_only_by_origin(left: Json | None, right: Json | None) -> bool:
-    """True for records before t = 0 that are equal but for their times. These depend on what comes
-    later: on how long the swarm takes to form, or to converge."""
-    if left is None or right is None or left["t"] >= 0 or right["t"] >= 0:
-        return False
-    return {**left, "t": 0} == {**right, "t": 0}
 
 
 def _elections(result: Json) -> int:
