@@ -72,7 +72,8 @@ EXPLANATIONS: dict[str, str] = {
     "W204": "No node, service or zone of this name exists in the scenario, at its start or later.",
     "W205": "No node satisfies the constraint, or has the log driver: the service's tasks stay "
     "pending. Labels of nodes are written node.labels.KEY.",
-    "W206": "All nodes together may run fewer tasks than the service wants.",
+    "W206": "All nodes together may run fewer tasks than the service wants, or are too small for "
+    "what the stack reserves.",
     "W207": "Without a health check a new task counts as good as soon as it starts: an update "
     "can lose requests, and a broken image isn't noticed.",
     "W208": "`failure_action: rollback` without `monitor` watches a new task for 5 s only.",
@@ -92,6 +93,8 @@ EXPLANATIONS: dict[str, str] = {
     "the mode of `via`, from a container a network of the service; a selector needs a match.",
     "W218": "The failure of one rack, zone, switch or link leaves no majority of the managers "
     "connected: nothing can be scheduled until it is repaired.",
+    "W219": "Simulated containers run until something ends them, so a job needs a duration: `job` "
+    "or `exit` of its image.",
     "W220": "Networks get their subnets, services their ports and addresses, but nothing travels "
     "on them without `traffic`.",
     "W221": "Clients before 23 refuse a stack file without `version`. The scenario names neither "
