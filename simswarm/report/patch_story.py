@@ -5,6 +5,9 @@ Not here: elections, failing tasks and failing requests, which are told as alway
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from simswarm.swarm.base.trace import TraceRecord
 
 _AVAILABILITY = {
@@ -19,6 +22,8 @@ class PatchTelling:
 
     def __init__(self) -> None:
         self.nodes: set[str] = set()
+        self.has_told = False
+        """True if the present record needs no sentence of its own."""
         self._shutting_down: set[str] = set()
 
     def sentence(self, record: TraceRecord) -> str:
@@ -43,11 +48,20 @@ class PatchTelling:
                 self._shutting_down.discard(node)
         return str(record.get("message", ""))
 
-    def covers(self, record: TraceRecord) -> bool:
+    @contextmanager
+    def reading(self, record: TraceRecord) -> Iterator[None]:
+        """Set `has_told` for the time in which the story reads a record."""
+        self.has_told = self._implies(record)
+        yield
+        self.has_told = False
+
+    def _implies(self, record: TraceRecord) -> bool:
         """True if a record says only what the sentences of a patch imply."""
         match record.kind:
             case "process.crash":
                 return record.node in self.nodes and record.get("reason") == "shutdown"
+            case "process.power":
+                return record.node in self._shutting_down and bool(record.get("on"))
             case "process.restart" | "raft.role":
                 return record.node in self._shutting_down and record.get("role") != "leader"
             case "node.state":

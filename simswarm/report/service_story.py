@@ -346,6 +346,15 @@ class ServiceTelling:
         self._say(record.t, f"{what}{tail}")
 
 
+def converged_words(record: TraceRecord) -> str:
+    """Say what runs at the start of a scenario with `begin: converged`."""
+    running = [one.split("=") for one in record.get("tasks")]
+    parts = [f"{name} runs {_tasks(int(count))}" for name, count in running]
+    parts += [f"{name} is done" for name in record.get("jobs")]
+    what = ", ".join(parts) or "no service runs"
+    return f"swarm has converged, leader {record.get('leader')}: {what}"
+
+
 def name_of(record: TraceRecord) -> str:
     """Return `web.3`, or `the glob task` of a node."""
     slot = record.get("slot")

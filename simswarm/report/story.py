@@ -25,7 +25,7 @@ from operator import attrgetter
 
 from simswarm.report.left_data import LeftDataFinder
 from simswarm.report.patch_story import PatchTelling
-from simswarm.report.service_story import SecretTelling, ServiceTelling
+from simswarm.report.service_story import SecretTelling, ServiceTelling, converged_words
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import COMMITTED_KINDS, TraceRecord
 from simswarm.swarm.base.words import plural
@@ -84,8 +84,6 @@ class Story:
         self._secrets = SecretTelling(self._open_line)
         self._data = LeftDataFinder()
         self._patches = PatchTelling()
-        self._is_covered = False
-        """True while a record is read that the sentences of a patch have told already."""
         self._leader = ""
         self._lost: Line | None = None
         self._event = ""
@@ -153,9 +151,8 @@ class Story:
                 del self._indexes[next(iter(self._indexes))]
         if teller is not None:
             self._services.catch_up(record.t)
-            self._is_covered = self._patches.covers(record)
-            teller(record)
-            self._is_covered = False
+            with self._patches.reading(record):
+                teller(record)
         left = self._data.on_record(record)
         if left is not None:
             self._say_rarely(left.t, f"data {left.service}", left.message, "")
@@ -216,7 +213,7 @@ class Story:
     def _say(self, t: Instant, text: str, event: str | None = None) -> None:
         """Add a line in order of time. `event`: the event that caused it; empty if there was none;
         None if unknown, so that a recent event is taken."""
-        if not self._up or self._is_covered:
+        if not self._up or self._patches.has_told:
             return
         remark = f"event {event}" if event else ""
         if event is not None:
@@ -259,11 +256,7 @@ class Story:
         self._services.swarm_is_up()
         self._told.clear()
         self.lines[:] = [line for line in self.lines if line.alarm and not line.without_outcome]
-        running = [one.split("=") for one in record.get("tasks")]
-        parts = [f"{name} runs {plural(int(count), 'task')}" for name, count in running]
-        parts += [f"{name} is done" for name in record.get("jobs")]
-        what = ", ".join(parts) or "no service runs"
-        self._say(record.t, f"swarm has converged, leader {record.get('leader')}: {what}")
+        self._say(record.t, converged_words(record))
 
     def _on_event(self, record: TraceRecord) -> None:
         text, id = str(record.get("text", "")), record.get("id") or ""

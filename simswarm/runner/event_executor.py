@@ -34,7 +34,7 @@ from simswarm.scenario.model import Event, ImageBehaviour, Scenario, actions
 from simswarm.swarm.base.effects import Shutdown
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.model.specs import Availability
 from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.worlds.sim.distributions import MILLION
@@ -342,10 +342,11 @@ class EventExecutor:
                         self._world.cancel_pending_crash(name)
                     self._boot(event, name)
 
-    def _reboot(self, event: Event, name: str) -> None:
-        """Switch on a machine that was shut down in order."""
+    def _reboot(self, event: Event, name: str) -> Duration:
+        """Boot a machine that a patch has switched off; return the time that this takes."""
         self.boots.set_off(name, is_off=True)
         self._boot(event, name)
+        return self._cluster.boot_time(name)
 
     def _boot(self, event: Event, name: str) -> None:
         if self._is_wiped(name):

@@ -41,6 +41,8 @@ Docker doesn't show them, so an operator would go on even if they stay wrong."""
 
 Pauses: TypeAlias = Iterator[Duration]
 """A part of a patch: it yields the time for which it waits before it continues."""
+Boot: TypeAlias = Callable[[str], Duration]
+"""Switches a machine on, and returns the time that it takes to boot."""
 
 
 class _Stuck(Exception):
@@ -66,8 +68,8 @@ class Patches:
     _busy: set[str] = field(default_factory=set)
     """The nodes that a patch is working on."""
 
-    def start(self, event: Event, nodes: Sequence[str], boot: Callable[[str], None]) -> None:
-        """Begin the patch of an event. `boot` switches a machine on."""
+    def start(self, event: Event, nodes: Sequence[str], boot: Boot) -> None:
+        """Begin the patch of an event."""
         self.under_way.append(event)
         if event.id is not None and event.id not in self._view.event_times.undone:
             self._view.event_times.start_procedure(event.id)
@@ -83,7 +85,7 @@ class Patches:
         if pause is not None:
             self._world.env.call_in(pause, self._continue, patch)
 
-    def _patch_all(self, event: Event, nodes: Sequence[str], boot: Callable[[str], None]) -> Pauses:
+    def _patch_all(self, event: Event, nodes: Sequence[str], boot: Boot) -> Pauses:
         assert event.patch is not None
         for done, name in enumerate(nodes):
             least = (len(nodes) - done) * (event.patch.down + UPDATE_MONITOR)
@@ -123,7 +125,7 @@ class Patches:
 
     # ── one node ─────────────────────────────────────────────────────────────────────────────
 
-    def _patch(self, event: Event, name: str, boot: Callable[[str], None]) -> Pauses:
+    def _patch(self, event: Event, name: str, boot: Boot) -> Pauses:
         assert event.patch is not None
         view, world = self._view, self._world
         facts = view.committed.node_named(name)
@@ -142,7 +144,7 @@ class Patches:
         world.power_off(name)
         self._record(event, name, "off")
         yield event.patch.down
-        boot(name)
+        yield boot(name)
         yield from self._wait("it is not back", partial(self._why_not_ready, name))
         yield from self._set_availability(event, name, before)
         self._record(event, name, "back", availability=before.name.lower())

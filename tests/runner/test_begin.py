@@ -87,7 +87,8 @@ def test_a_swarm_that_never_converges_fails_the_run(service, image, reason):
     assert done.verdict == "fail"
     begin, own = done.expectations
     assert (begin.name, begin.verdict, own.verdict) == ("begin", "fail", "undecided")
-    assert begin.message.startswith("not converged after 5m") and reason in begin.message
+    assert begin.message.startswith("not converged after 5m")
+    assert reason in begin.message
     assert not done.trace.records("event")
     assert simswarm.run(done.lock()).digest == done.digest
 
@@ -95,7 +96,8 @@ def test_a_swarm_that_never_converges_fails_the_run(service, image, reason):
 def test_a_missing_external_network_is_the_reason():
     more = "networks: [edge]}}, networks: {edge: {external: true"
     message = simswarm.run(text(more)).expectations[0].message
-    assert "the stack was not deployed" in message and "edge" in message
+    assert "the stack was not deployed" in message
+    assert "edge" in message
 
 
 def test_never_makes_no_allowance_for_the_first_deploy():
@@ -119,7 +121,8 @@ def test_a_fork_is_the_same_run_up_to_its_moment():
     scenario = load_scenario(text(more="until: 9s"))
     runs = play(scenario), play(forked(scenario, 5 * SECOND, ["scale: {web: 2}"]))
     plain, fork = ([one for one in run.records if one.t < 5 * SECOND] for run in runs)
-    assert plain == fork and runs[0].digest != runs[1].digest
+    assert plain == fork
+    assert runs[0].digest != runs[1].digest
 
 
 def test_the_first_difference_is_not_merely_another_time_0(tmp_path):

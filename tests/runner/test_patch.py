@@ -65,14 +65,22 @@ def test_every_node_is_rebooted_empty_and_alone(cluster, service):
             assert record.node not in dict(running)
             off[record.node] = record.t
         elif record.kind == "process.restart":
-            assert record.t - off.pop(record.node) >= 20 * SECOND
+            assert record.t - off.pop(record.node) == pytest.approx(25 * SECOND, abs=SECOND / 5)
     web = done.result["services"]["web"]
     assert web["running"] == web["replicas"] > 0
 
 
+def test_a_host_name_and_a_long_boot_do_not_stop_it():
+    cluster = "managers: 1, workers: 1, nodes: {w1: {hostname: db-1, boot: 10m}}"
+    done = simswarm.run(text(cluster, target="w1"))
+    assert done.verdict == "pass"
+    assert steps(done, "back")["w1"] > 620 * SECOND
+
+
 def test_the_window_spans_the_patch_and_after_counts_from_its_end():
     pinned = simswarm.run(text(service=ON_W1, expect=STAYS_UP))
-    assert pinned.expectations[0].verdict == "fail" and pinned.expectations[0].measured > 20
+    assert pinned.expectations[0].verdict == "fail"
+    assert pinned.expectations[0].measured > 20
     expect = f"{STAYS_UP}, {{converged: {{after: night, within: 1s}}}}"
     events = "{id: later, after: night + 90s, note: good morning}"
     done = simswarm.run(text(target="workers", events=events, expect=expect))
@@ -86,7 +94,8 @@ def test_a_node_gets_its_former_availability_and_a_dead_one_is_left_out():
     done = simswarm.run(text("managers: 1, workers: 3", target="workers", events=events))
     nodes = done.result["nodes"]
     assert [nodes[name]["availability"] for name in nodes] == ["active", "drain", "pause", "active"]
-    assert list(steps(done, "done")) == ["w1", "w2"] and not nodes["w3"]["up"]
+    assert list(steps(done, "done")) == ["w1", "w2"]
+    assert not nodes["w3"]["up"]
     assert "the patch has left out w3, which was down at its turn" in done.result["warnings"]
 
 
@@ -135,13 +144,13 @@ def test_the_story_has_three_lines_for_a_worker():
 def test_it_is_locked_replayed_and_forked():
     scenario = load_scenario(text(target="random(workers)"))
     done = play(scenario)
-    assert "random" not in done.lock() and simswarm.run(done.lock()).digest == done.digest
+    assert "random" not in done.lock()
+    assert simswarm.run(done.lock()).digest == done.digest
     fork = play(forked(scenario, 15 * SECOND, ["scale: {web: 4}"]))
     before = [[one for one in run.records if one.t < 15 * SECOND] for run in (done, fork)]
-    assert before[0] == before[1] and steps(fork, "complete")
-    assert any(
-        line.endswith("web 3 -> 4 tasks") for line in (one.text for one in fork.story_lines())
-    )
+    assert before[0] == before[1]
+    assert steps(fork, "complete")
+    assert "web 3 -> 4 tasks" in [line.text for line in fork.story_lines()]
 
 
 def test_random_faults_count_a_patched_manager_as_faulty():

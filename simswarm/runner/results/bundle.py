@@ -282,11 +282,12 @@ def first_difference(a: Bundle, b: Bundle) -> Json | None:
     how long the swarm takes to form or to converge."""
     lead = None
     for number, (left, right) in enumerate(zip_longest(a.records(), b.records()), 1):
+        is_equal = left == right
         if left is not None and right is not None and max(left["t"], right["t"]) < 0:
             lead = left["t"] - right["t"] if lead is None else lead
-            if round(left["t"] - right["t"] - lead, 9) == 0 and left == {**right, "t": left["t"]}:
-                continue
-        if left != right:
+            is_in_step = round(left["t"] - right["t"] - lead, 9) == 0
+            is_equal = is_in_step and left == {**right, "t": left["t"]}
+        if not is_equal:
             times = [record["t"] for record in (left, right) if record is not None]
             return {"record": number, "t": min(times), "a": left, "b": right}
     return None
