@@ -23,9 +23,7 @@ cluster:
 images:
   "web:1": {stop: 4s}
   "web:2": {start: 1s}
-  "web:bad": {exit: {after: 1s, code: 1}}
   "flaky:1": {exit: {after: 1s, code: 1}}
-  "job:1": {exit: {after: 2s}}
 events:
 - {at: 5s, update: {service: web, image: "web:2"}}
 - {at: 8s, for: 10s, crash: m1}

@@ -48,7 +48,7 @@ def header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
 
 
 def warn_of_files(warnings: Iterable[str]) -> None:
-    """Print the warnings of private files to stderr, also with `--quiet`."""
+    """Print warnings about the input files to stderr, also with `--quiet`."""
     for warning in warnings:
         sys.stderr.write(printable(f"warning: {warning}") + "\n")
 

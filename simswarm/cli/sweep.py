@@ -62,7 +62,7 @@ def sweep(
     scenario = load_scenario(find_scenario(file), given, runnable=True)
     require_swarm(scenario)
     planned = plan(scenario, read_seeds(seeds))
-    warn_of_files(planned.file_warnings)
+    warn_of_files((*planned.file_warnings, *planned.notes))
     folder = out or SWEEPS / f"{scenario.name}-{short_id(planned.parameters)}"
     with locked_folder(folder):
         if out is None:

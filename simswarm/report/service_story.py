@@ -106,8 +106,12 @@ class ServiceTelling:
         """Services to check when all records of this change have been read."""
         self._undo: deque[tuple[int, str, str, tuple[str, str] | None]] = deque(maxlen=RECENT)
         """Entry, service, task, and the task's previous state."""
-        self._unhealthy: dict[str, None] = {}
-        """Tasks whose containers have failed their health checks."""
+        self._healthy: dict[str, None] = {}
+        """Tasks whose containers have passed their health checks."""
+        self._unhealthy: dict[str, str] = {}
+        """Task whose container has failed its health check → the words for that."""
+        self._needs: dict[str, TraceRecord] = {}
+        """Task → the last record of a service that it needed in vain."""
         self._up = False
 
     def swarm_is_up(self) -> None:
@@ -190,10 +194,24 @@ class ServiceTelling:
 
     def on_health(self, record: TraceRecord) -> None:
         """Follow a container's health: one that is stopped as unhealthy may still exit with 0."""
+        id = str(record.get("task"))
         if record.get("healthy"):
-            self._unhealthy.pop(record.get("task"), None)
+            self._healthy[id] = None
+            self._unhealthy.pop(id, None)
+            return
+        state, _ = self._service(str(record.get("service", ""))).tasks.get(id, ("", ""))
+        if id in self._healthy or state == "running":
+            words = f"turns unhealthy on {record.node}: it fails its health check and is stopped"
         else:
-            self._unhealthy[record.get("task")] = None
+            words = f"is unhealthy on {record.node}: it never passed a health check and is stopped"
+        need = self._needs.get(id)
+        if need is not None and record.t - need.t <= BURST:
+            words += f"; {_missing(need)}"
+        self._unhealthy[id] = words
+
+    def on_needs(self, record: TraceRecord) -> None:
+        """Note the service for want of which a container exits or fails a health check."""
+        self._needs[str(record.get("task"))] = record
 
     def on_removed(self, record: TraceRecord) -> None:
         """Follow the deletion of a task."""
@@ -201,6 +219,8 @@ class ServiceTelling:
         self._note(service, record, id)
         service.waits.pop(id, None)
         service.forget(id)
+        for known in (self._healthy, self._unhealthy, self._needs):
+            known.pop(id, None)
 
     def on_message(self, record: TraceRecord) -> None:
         """Report why a task doesn't proceed."""
@@ -328,8 +348,14 @@ class ServiceTelling:
         code = record.get("exit_code")
         why = str(record.get("error") or "")
         why = why or (f"exit {code}" if code is not None else str(record.get("message") or ""))
-        if record.get("task") in self._unhealthy and record.get("desired") in ("ready", "running"):
-            what = f"{name} is unhealthy on {node}: it fails its health check and is stopped"
+        unhealthy, need = (
+            self._unhealthy.get(record.get("task")),
+            self._needs.get(record.get("task")),
+        )
+        if unhealthy and (state == "complete" or record.get("desired") in ("ready", "running")):
+            what = f"{name} {unhealthy}"
+        elif need is not None and need.get("effect") == "exit" and code == 1:
+            what = f"{name} exits with 1: {_missing(need)}"
         elif state == "complete":
             what = f"{name} ends by itself on {node}"
         elif record.get("desired") in ("shutdown", "remove"):  # it was replaced before it ended
@@ -345,6 +371,12 @@ def name_of(record: TraceRecord) -> str:
     slot = record.get("slot")
     service = record.get("service")
     return f"the {service} task" if slot is None else f"{service}.{slot}"
+
+
+def _missing(need: TraceRecord) -> str:
+    """Return the words for an `application.needs` record."""
+    error = need.get("error")
+    return f"{need.get('name')} doesn't answer" + (f" ({error})" if error else "")
 
 
 def _tasks(count: int) -> str:

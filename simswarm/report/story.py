@@ -120,6 +120,7 @@ class Story:
             "task.state": self._services.on_task,
             "task.removed": self._services.on_removed,
             "engine.health": self._services.on_health,
+            "application.needs": self._services.on_needs,
             "task.message": self._services.on_message,
             "service.spec": self._services.on_spec,
             "service.update": self._services.on_update,

@@ -14,6 +14,7 @@ Invariants:
 
 from __future__ import annotations
 
+import warnings
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
@@ -25,6 +26,7 @@ from pydantic import ValidationError
 from simswarm.check.invariant import Violation
 from simswarm.docker.client import Done, Followable, UsageError, parse
 from simswarm.docker.client.commands.service import has_start_interval
+from simswarm.problems import did_you_mean
 from simswarm.report.figure import Drawing
 from simswarm.report.viewer import Page, Recording, swarm_page
 from simswarm.report.viewer.tables import swarm_table
@@ -42,9 +44,10 @@ from simswarm.runner.results.run import Trace, warn_of_private_files
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.state.targets import named_nodes
 from simswarm.scenario.grammar.targets import WORDS
+from simswarm.scenario.loading.lint import unused_image_notes
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.stacks import parse_docker_action
-from simswarm.scenario.model import Event, actions
+from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.swarm.base.time import SECOND, Duration, Instant, Span, duration_argument
@@ -118,6 +121,7 @@ class Cluster:
         if images is not None:
             settings["images"] = images
         scenario = load_scenario("simswarm: 1\nname: cluster\n", settings, runnable=True)
+        _warn_of_misspelt_images(scenario)
         self._runner = ScenarioRunner(scenario, seed=seed, shares_objects=self._shares_objects)
         self._runner.form()
         self._action_count = 0
@@ -434,3 +438,15 @@ class Cluster:
     def _view(self) -> Any:
         self._runner.simulation.view.now = self._runner.end
         return self._runner.simulation.view
+
+
+def _warn_of_misspelt_images(scenario: Scenario) -> None:
+    """Warn of unused entries of `images` whose names resemble an image of the stack.
+
+    Other names, and other tags of the stack's images, may be meant for later commands.
+    """
+    used = [service.task.container.image for service in scenario.services]
+    repositories = {image.rpartition(":")[0] for image in used if ":" in image}
+    for name, note in unused_image_notes(scenario).items():
+        if did_you_mean(name, used) and name.rpartition(":")[0] not in repositories:
+            warnings.warn(note, stacklevel=3)

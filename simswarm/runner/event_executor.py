@@ -28,6 +28,7 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.runner.topology_faults import Links, links_between, links_out_of, named_switches
 from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent
 from simswarm.scenario.grammar.targets import Group, Target, write_target
+from simswarm.scenario.loading.lint import plain_image_name
 from simswarm.scenario.model import Event, ImageBehaviour, Scenario, actions
 from simswarm.swarm.base.effects import Shutdown
 from simswarm.swarm.base.entropy import Entropy
@@ -476,7 +477,7 @@ class EventExecutor:
     # ── images and containers ────────────────────────────────────────────────────────────────
 
     def _change_images(self, event: Event, action: actions.ChangeImages) -> Undo:
-        self._record(event, (), f"image {' '.join(action.images)}")
+        self._record(event, (), f"image {' '.join(action.images)}", self._spared_containers(action))
         change = max(self._image_changes, default=0) + 1
         self._image_changes[change] = action
         self._set_images(action)
@@ -491,17 +492,39 @@ class EventExecutor:
                     behaviour = behaviour.changed(action.images[name])
             self._world.set_image(name, simulated_image(behaviour))
 
-    def _exit_container(self, event: Event, action: actions.ExitContainer) -> Undo:
+    def _spared_containers(self, action: actions.ChangeImages) -> list[str]:
+        """Return a remark if `healthy: never` is set for an image that containers run already."""
+        broken = {
+            plain_image_name(name)
+            for name, change in action.images.items()
+            if change.healthy == "never"
+        }
+        for container in self._view.truth.containers.values():
+            if plain_image_name(container.image) in broken:
+                target = f"{container.service}.{container.slot or container.node}"
+                return [
+                    "'healthy: never' reaches only containers that start later; for one that runs, "
+                    f"use container: {{target: {target}, unhealthy: true}}"
+                ]
+        return []
+
+    def _container_fault(self, event: Event, action: actions.ContainerFault) -> Undo:
         wanted = action.target
         place = wanted.slot if wanted.node is None else wanted.node
-        text = f"container {wanted.service}.{place} exits with {action.exit}"
+        verb = "turns unhealthy" if action.unhealthy else "exits"
+        text = f"container {wanted.service}.{place} {verb}"
+        if not action.unhealthy:
+            text += f" with {action.exit_code}"
         for (node, task), container in self._view.truth.containers.items():
             remarks = container.slot if wanted.node is None else node
             if container.service == wanted.service and place in (remarks, task):
                 self._record(event, (node,), text)
-                self._world.exit_container(node, task, action.exit)
+                if action.unhealthy:
+                    self._world.make_unhealthy(node, task)
+                else:
+                    self._world.exit_container(node, task, action.exit_code)
                 return Undo()
-        remark = f"no container {wanted.service}.{place} runs now: nothing exits"
+        remark = f"no container {wanted.service}.{place} runs now: nothing {verb}"
         self._record(event, (), text, [remark], idle=True)
         return Undo()
 
@@ -510,10 +533,10 @@ HANDLERS: dict[type, Callable[[EventExecutor, Event, Any], Undo]] = {
     actions.Call: EventExecutor._call,
     actions.ChangeImages: EventExecutor._change_images,
     actions.ClockFault: EventExecutor._machine_fault,
+    actions.ContainerFault: EventExecutor._container_fault,
     actions.Crash: EventExecutor._process_fault,
     actions.DiskFault: EventExecutor._machine_fault,
     actions.Docker: EventExecutor._docker,
-    actions.ExitContainer: EventExecutor._exit_container,
     actions.Heal: EventExecutor._heal,
     actions.Join: EventExecutor._join,
     actions.Leave: EventExecutor._leave,

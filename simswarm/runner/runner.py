@@ -45,7 +45,7 @@ from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
-from simswarm.scenario.loading.lint import unused_images
+from simswarm.scenario.loading.lint import unused_image_notes
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import ScenarioError
@@ -373,10 +373,7 @@ class ScenarioRunner:
 
     def _warnings(self) -> list[str]:
         found = [*self.scenario.warnings, *self.simulation.actions.warnings]
-        found += dict.fromkeys(
-            f"no service runs the image '{image}', so its entry has no effect: {hint}"
-            for image, _, hint in unused_images(self.scenario)
-        )
+        found += unused_image_notes(self.scenario).values()
         for event in self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             found.append(f"line {event.line}: {name} never fired")

@@ -329,7 +329,38 @@ def test_a_refusal_is_told_without_the_names_of_its_protocol():
 def test_a_task_that_its_health_check_has_stopped_is_told_as_unhealthy(ending):
     check = "w1", "engine.health", {"task": "t1", "healthy": False}
     lines = told(task(1, "starting"), check, task(1, ending))
-    assert "web.1 is unhealthy on w1: it fails its health check and is stopped" in lines
+    assert "web.1 is unhealthy on w1: it never passed a health check and is stopped" in lines
+
+
+def health(*, healthy: bool) -> tuple:
+    return "w1", "engine.health", {"task": "t1", "service": "web", "healthy": healthy}
+
+
+def needs(effect: str, number: int = 1) -> tuple:
+    fields = {"task": f"t{number}", "name": "db", "effect": effect, "error": "no such host"}
+    return "w1", "application.needs", fields
+
+
+TURNS = "web.1 turns unhealthy on w1: it fails its health check and is stopped"
+
+
+@pytest.mark.parametrize("desired", ["running", "shutdown"])
+@pytest.mark.parametrize("before", [health(healthy=True), task(1, "running")])
+def test_a_task_that_was_well_is_told_to_turn_unhealthy(before, desired):
+    assert TURNS in told(before, health(healthy=False), task(1, "complete", desired))
+
+
+@pytest.mark.parametrize(("asked", "cause"), [(9, "; db doesn't answer (no such host)"), (1, "")])
+def test_the_service_that_the_last_health_check_missed_is_named(asked, cause):
+    ending = (*health(healthy=False), 9), (*task(1, "complete"), 12)
+    assert TURNS + cause in told(health(healthy=True), (*needs("unhealthy"), asked), *ending)
+
+
+def test_exits_for_want_of_a_service_are_told_five_times():
+    records = [(needs("exit", n), task(n, "failed", exit_code=1)) for n in range(1, 9)]
+    lines = [line for line in told(*sum(records, ())) if "exits" in line]
+    assert lines[0] == "web.1 exits with 1: db doesn't answer (no such host)"
+    assert len(lines) == 5
 
 
 def test_requests_succeed_again_from_the_first_one_that_does():

@@ -13,14 +13,14 @@
                                         follower's disk, and it said so in this term
 
 All managers have the same state at the same index, because every entry causes the same changes on
-each of them (`raft_safety.py`), and snapshots are equal.
+each of them (`safety.py`), and snapshots are equal.
 
 Invariants:
     I1. O(1) per step; a look at each member when votes are sent, snapshots made or entries
         committed.
 
 Source: PAPER figures 2 and 3; THESIS 4, 5; raft.tla (QuorumLogInv, CommittedIsDurable).
-Not here: the four promises (`raft_safety.py`), durability of messages (`durability.py`).
+Not here: the four promises (`safety.py`), durability of messages (`durability.py`).
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@
     manager 3's store ──tap──┘                    └─> on_committed (each entry once, in order)
 
 The first manager that applies an entry reports its changes. The other managers apply the same ones
-(`raft_safety.py` checks that), so they are passed to `on_applied` only.
+(`raft/safety.py` checks that), so they are passed to `on_applied` only.
 
 `--force-new-cluster` makes one manager continue alone, with the entries that it knows to be
 committed. Entries that only other managers had applied are undone: listeners get the reverse of

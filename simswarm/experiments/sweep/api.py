@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterable, Mapping
 from numbers import Integral
 from pathlib import Path
@@ -63,6 +64,8 @@ def sweep(
         None if grid is None else _grid(scenario, grid),
         None if measure is None else [measure] if isinstance(measure, str) else list(measure),
     )
+    for note in planned.notes:
+        warnings.warn(note, stacklevel=2)
     rows = _run(planned, jobs) if out is None else _run_in(Path(out), planned, jobs)
     return Table(scenario.name, planned.paths, planned.measures, planned.table(rows), scenario)
 

@@ -40,6 +40,7 @@ from simswarm.experiments.sweep.job import (
 )
 from simswarm.report.figure import write_csv
 from simswarm.report.sample import Sample, share_interval
+from simswarm.scenario.loading.lint import unused_image_notes
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.expect import expectation_names
@@ -66,6 +67,8 @@ class Plan(Value, frozen=True):
     measures: tuple[str, ...]
     file_warnings: tuple[str, ...] = ()
     """Warnings of the private files that any cell reads."""
+    notes: tuple[str, ...] = ()
+    """A sentence for each entry of `images` that has no effect in any cell."""
 
     @property
     def base(self) -> str:
@@ -126,9 +129,14 @@ def plan(
     found = tuple(cells(grid))
     text = lock(scenario)
     warnings = dict(scenario.origin.file_warnings)
+    notes = unused_image_notes(scenario)
     for cell in found:
-        warnings |= cell_scenario(text, cell, str(Path(scenario.file).parent)).origin.file_warnings
-    return Plan(scenario, found, chosen, _measures(scenario, measures), tuple(warnings))
+        varied = cell_scenario(text, cell, str(Path(scenario.file).parent))
+        warnings |= varied.origin.file_warnings
+        unused = unused_image_notes(varied)
+        notes = {name: note for name, note in notes.items() if name in unused}
+    measured = _measures(scenario, measures)
+    return Plan(scenario, found, chosen, measured, tuple(warnings), tuple(notes.values()))
 
 
 def _measures(scenario: Scenario, asked: Sequence[str] | None) -> tuple[str, ...]:

@@ -120,7 +120,10 @@ def _actions(scenario: Scenario) -> Iterator[_Finding]:
             case actions.Crash(lose="unsynced") if "lose" in event.action.model_fields_set:
                 message = "a killed process loses no writes: 'lose: unsynced' acts like 'nothing'"
                 yield "W401", path, message, ""
-            case actions.ExitContainer(exit=code) if code != KILLED:
+            case actions.ContainerFault(unhealthy=True):
+                message = "a real container can't be told to fail its health check"
+                yield "E401", path, message, f"exit: {KILLED} is SIGKILL"
+            case actions.ContainerFault(exit_code=code) if code != KILLED:
                 message = f"a real container can't be told to exit with code {code}"
                 yield "E401", path, message, f"exit: {KILLED} is SIGKILL"
             case actions.Docker(command=line) if _prints_secrets(event.action):

@@ -192,6 +192,14 @@ def _unused_images(reading: Reading) -> Iterator[Problem]:
             yield reading.document.problem("W222", message, path, hint, key=True)
 
 
+def unused_image_notes(scenario: Scenario) -> dict[str, str]:
+    """Return a sentence for each image that is described but that no service runs, by its name."""
+    return {
+        image: f"no service runs the image '{image}', so its entry has no effect: {hint}"
+        for image, _, hint in unused_images(scenario)
+    }
+
+
 def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
     """Yield each entry of `images`, or of an `image` event, that no service runs, at the start or
     later: its name, its place and a hint."""
@@ -210,19 +218,19 @@ def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
                 used.append(spec.task.container.image)
             case actions.Docker(parsed=(_, UpdateCommand(change=change))):
                 used.append(str(change.settings.get("task.container.image", "")))
-    known = {_plain_name(image) for image in used}
+    known = {plain_image_name(image) for image in used}
     entries: list[tuple[str, Path]] = [(name, ("images", name)) for name in scenario.images]
     for index, action in enumerate(actions_in_file):
         if isinstance(action, actions.ChangeImages):
             entries += [(name, ("events", index, "image", name)) for name in action.images]
     for name, path in entries:
         # an entry with a digest applies only to services that name this digest
-        if not (name in used if "@" in name else _plain_name(name) in known):
+        if not (name in used if "@" in name else plain_image_name(name) in known):
             hint = did_you_mean(name, used) or "write the image as the service does, with its tag"
             yield name, path, hint
 
 
-def _plain_name(image: str) -> str:
+def plain_image_name(image: str) -> str:
     """Return an image's name without its digest and the tag `latest`."""
     return image.partition("@")[0].removesuffix(":latest")
 

@@ -2,7 +2,7 @@
 
 Operator: Deploy Update Scale Rollback Remove Drain PauseNode Activate Label Promote Demote Join
 Leave Docker Call. Processes: Crash Restart Pause Resume Slow. Network: Partition LinkFault Heal.
-Nodes: DiskFault ClockFault. Containers: ChangeImages ExitContainer. And Note.
+Nodes: DiskFault ClockFault. Containers: ChangeImages ContainerFault. And Note.
 Only in simulations of Raft without the rest of Swarm: Reset Replay RaftRequest.
 
 An action is written as a mapping, or as one value if that is enough (`crash: leader`).
@@ -13,13 +13,11 @@ Not here: carrying them out (`runner/event_executor.py`), those that can't be ru
 """
 
 import base64
-import re
 import zlib
 from collections.abc import Mapping
 from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
 
-from pydantic import ConfigDict, Field, GetJsonSchemaHandler, RootModel, model_validator
-from pydantic_core import CoreSchema
+from pydantic import ConfigDict, Field, RootModel, model_validator
 
 from simswarm.docker.client import CommandLine, UsageError, parse
 from simswarm.problems import did_you_mean
@@ -27,7 +25,6 @@ from simswarm.scenario.grammar.durations import SignedSpan, Span, Spread
 from simswarm.scenario.grammar.forms import (
     CustomSyntax,
     FrozenModel,
-    JsonSchema,
     Many,
     ShorthandModel,
     describe,
@@ -37,7 +34,6 @@ from simswarm.scenario.grammar.quantities import (
     AnyText,
     Drift,
     Flag,
-    Integer,
     Memory,
     Positive,
     Share,
@@ -45,7 +41,9 @@ from simswarm.scenario.grammar.quantities import (
 )
 from simswarm.scenario.grammar.targets import Group, Groups, Target, Targets
 from simswarm.scenario.model.cluster import Link
-from simswarm.scenario.model.images import ImageChange
+from simswarm.scenario.model.container_actions import ChangeImages as ChangeImages
+from simswarm.scenario.model.container_actions import Container as Container
+from simswarm.scenario.model.container_actions import ContainerFault as ContainerFault
 from simswarm.scenario.model.service_actions import Deploy as Deploy
 from simswarm.scenario.model.service_actions import Rollback as Rollback
 from simswarm.scenario.model.service_actions import Scale as Scale
@@ -432,70 +430,6 @@ class ClockFault(OnNodes):
         return self
 
 
-class ChangeImages(RootModel[Mapping[str, ImageChange]]):
-    """Change how images behave from now on: `image: {shop/web:2: {healthy: never}}`."""
-
-    model_config = ConfigDict(frozen=True, defer_build=True)
-
-    @model_validator(mode="before")
-    @classmethod
-    def _expand(cls, data: object) -> object:
-        if isinstance(data, Mapping) and isinstance(data.get("name"), str):
-            return {data["name"]: {key: data[key] for key in data if key != "name"}}
-        return data
-
-    @classmethod
-    def __get_pydantic_json_schema__(
-        cls, schema: CoreSchema, handler: GetJsonSchemaHandler
-    ) -> JsonSchema:
-        whole = handler.resolve_ref_schema(handler(schema))
-        flat = {"properties": {"name": {"type": "string"}}, "required": ["name"]}
-        return {"anyOf": [whole, {"type": "object", **flat}]}
-
-    @property
-    def images(self) -> Mapping[str, ImageChange]:
-        """The changes by image."""
-        return self.root
-
-
-class Container(Value, frozen=True):
-    """A reference to a service's container: by `slot`, or by a node name or task id in `node`."""
-
-    service: str
-    slot: int | None
-    node: str | None
-
-
-_CONTAINER = re.compile(r"([A-Za-z0-9][A-Za-z0-9_-]*)\.([A-Za-z0-9][A-Za-z0-9_-]*)")
-
-
-def _container(value: object) -> Container:
-    found = _CONTAINER.fullmatch(str(getattr(value, "text", value)))
-    if found is None:
-        hint = "SERVICE.SLOT, such as web.3; SERVICE.NODE for a global service"
-        raise invalid("E130", f"{describe(value)} names no container", hint)
-    is_slot = found[2].isdecimal()
-    return Container(
-        found[1], int(found[2][:9]) if is_slot else None, None if is_slot else found[2]
-    )
-
-
-def _write_container(value: Container) -> str:
-    return f"{value.service}.{value.slot if value.node is None else value.node}"
-
-
-class ExitContainer(ShorthandModel):
-    """Make one container exit."""
-
-    short: ClassVar[str] = "target"
-    target: Annotated[
-        Container,
-        CustomSyntax(_container, _write_container, {"type": "string", "examples": ["web.3"]}),
-    ]
-    exit: Annotated[Integer, Field(ge=0, le=255)] = 1
-    """Its exit code."""
-
-
 MembershipChange = Literal["add", "learn", "promote", "demote", "remove", "replace", "leave"]
 """Add a voter or a learner, give or take a vote, remove a member, replace one by another, leave a
 joint configuration."""
@@ -559,7 +493,7 @@ Action: TypeAlias = (
     | DiskFault
     | ClockFault
     | ChangeImages
-    | ExitContainer
+    | ContainerFault
     | Note
 )
 UNDOABLE = (

@@ -106,7 +106,7 @@ class Event(Located):
     disk: actions.DiskFault | None = None
     clock: actions.ClockFault | None = None
     image: actions.ChangeImages | None = None
-    container: actions.ExitContainer | None = None
+    container: actions.ContainerFault | None = None
     note: actions.Note | None = None
 
     @model_validator(mode="before")

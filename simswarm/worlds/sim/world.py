@@ -247,6 +247,10 @@ class World(BaseWorld[Host]):
         """Let a task's container exit by itself. False: none is running there."""
         return self.host(node).engine.exit(task, code)
 
+    def make_unhealthy(self, node: str, task: str) -> None:
+        """Let a task's container fail its health check now, even if it has none."""
+        self.host(node).engine.make_unhealthy(task)
+
     # ── network ──────────────────────────────────────────────────────────────────────────────
 
     def use_profile(self, profile: Profile) -> None:

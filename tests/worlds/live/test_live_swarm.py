@@ -313,6 +313,8 @@ events:
   - {at: 3s, crash: {target: leader, lose: unsynced}}
   - {at: 4s, crash: leader}
   - {at: 5s, clock: {target: m1, jump: 1s}}
+  - {at: 6s, container: {target: web.1, unhealthy: true}}
+  - {at: 7s, container: web.1}
 """)
     assert [(code, line, column) for code, line, column, _ in found] == [
         ("E402", 4, 11),
@@ -323,6 +325,8 @@ events:
         ("E401", 8, 14),
         ("W401", 10, 14),
         ("E401", 12, 14),
+        ("E401", 13, 14),
+        ("E401", 14, 14),
     ]
 
 

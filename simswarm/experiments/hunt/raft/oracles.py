@@ -1,7 +1,7 @@
 """Checks after every step of a member that it keeps the rules of Raft.
 
-The rules that every run checks come from `simswarm/check/` (`raft_safety`, `durability`,
-`raft_rules`). This module adds the checks that need a hunt's reference state machine, or its
+The rules that every run checks come from `simswarm/check/raft/` (`safety`, `durability`,
+`rules`). This module adds the checks that need a hunt's reference state machine, or its
 guarantee that no member returns without its disk:
 
     terms never decrease                 also across crashes

@@ -20,13 +20,20 @@ from simswarm.scenario.loading.stack_files import LOCKED
 
 Data = dict[str, Any]
 
+_QUICK: Data = {"pull": "300ms", "listen": "0s"}
+"""Servers listen at once, because `_health` allows as little as a second for that."""
 IMAGES: dict[str, Data] = {
-    "good:1": {"pull": "300ms", "start": "200ms"},
-    "good:2": {"pull": "300ms", "start": "200ms..1s"},
-    "slow:1": {"pull": "300ms", "start": "1500ms", "stop": "2s"},
-    "deaf:1": {"pull": "300ms", "stop": "30s"},
-    "brief:1": {"pull": "300ms", "start": "200ms", "exit": {"after": "1s..4s"}},
-    "flaky:1": {"pull": "300ms", "start": "200ms", "exit": {"after": "1s..4s", "code": 1}},
+    "good:1": _QUICK | {"start": "200ms"},
+    "good:2": _QUICK | {"start": "200ms..1s"},
+    "slow:1": _QUICK | {"start": "1500ms", "stop": "2s"},
+    "deaf:1": _QUICK | {"stop": "30s"},
+    "brief:1": _QUICK | {"start": "200ms", "exit": {"after": "1s..4s"}},
+    "flaky:1": {
+        "pull": "300ms",
+        "listen": "0s",
+        "start": "200ms",
+        "exit": {"after": "1s..4s", "code": 1},
+    },
     "sick:1": {"pull": "300ms", "start": "200ms", "healthy": "never"},
     "broken:1": {"pull": "300ms", "start": "fail"},
     "absent:1": {"pull": "missing"},

@@ -258,6 +258,10 @@ class LiveWorld(BaseWorld[LiveHost]):
         self._loop.run_in_executor(None, kill_task, self.record.label, task)
         return True
 
+    def make_unhealthy(self, node: str, task: str) -> None:
+        """Raise `Unsupported`: a real container's health is up to its program."""
+        raise Unsupported("a real container can't be told to fail its health check")
+
     def set_image(self, name: str, behaviour: object) -> None:
         """Do nothing: the behaviour of real images can't be changed."""
 

@@ -144,6 +144,11 @@ class Container:
         return self.program is not None and self.program.health_depends_on_others
 
     @property
+    def is_monitored(self) -> bool:
+        """True while its health can change: it runs, and has not been found unhealthy."""
+        return self.running and self.unhealthy_at is None
+
+    @property
     def is_finishing(self) -> bool:
         """True if it accepts no more connections because it has received SIGTERM."""
         return self.sigterm_at is not None and self.behaviour.sigterm == "finish"

@@ -117,7 +117,7 @@ class _Operation:
         self.cancelled = False
         self.over = False
         self.delayed_events: list[EngineOccurrence] = []
-        """Events of the container during its start. They are reported after the outcome."""
+        """Events that are reported after the outcome, such as an exit during the start."""
 
 
 class Engine:
@@ -210,7 +210,7 @@ class Engine:
             case RemoveContainer(container):
                 operation.script = self._remove(container)
             case ListContainers():
-                operation.script = self._list()
+                operation.script = self._list(operation)
             case CallVolumePlugin() | CallSecretDriver() as request:
                 entropy = self._entropy.fork("plugins")
                 operation.script = ask(self._plugins, request, self._env.now, entropy)
@@ -304,11 +304,16 @@ class Engine:
         self._sink.engine_acted("remove", container.config, None)
         return Done(container=id)
 
-    def _list(self) -> Script:
+    def _list(self, operation: _Operation) -> Script:
         while True:  # Containers that finish their requests postpone `_available_at`.
             yield max(0, (self._available_at or 0) - self._env.now) + LOOKUP_TIME
             if (self._available_at or 0) <= self._env.now:
                 break
+        operation.delayed_events += [  # The first report may have been lost in a crash.
+            ContainerUnhealthy(container.id, container.config.task)
+            for container in self.containers.values()
+            if container.running and container.unhealthy_at is not None
+        ]
         return Done(containers=tuple(self.containers[id].info() for id in sorted(self.containers)))
 
     def _start(self, operation: _Operation, id: str) -> Script:
@@ -500,6 +505,13 @@ class Engine:
                 self._die(container, exit_code)
                 return True
         return False
+
+    def make_unhealthy(self, task: str) -> None:
+        """Let a task's running container fail its health check now, even if it has none."""
+        for container in self.containers.values():
+            if container.config.task == task and container.is_monitored:
+                self._on_health(container, False)
+                return
 
     # ── the node's crashes and boots ─────────────────────────────────────────────────────────
 

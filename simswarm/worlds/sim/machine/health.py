@@ -59,7 +59,7 @@ class HealthMonitor:
 
     def on_needs_found(self) -> None:
         """Continue after the program has found what it needs, some time after `begin`."""
-        if self._is_active and not self.container.health_depends_on_others:
+        if self.container.is_monitored and not self.container.health_depends_on_others:
             self._schedule_result(None if self.ready is None else max(self.ready, self._age))
 
     @property
@@ -70,12 +70,8 @@ class HealthMonitor:
     def _age(self) -> Duration:
         return self.env.now - (self.container.started or 0)
 
-    @property
-    def _is_active(self) -> bool:
-        return self.container.running and self.container.unhealthy_at is None
-
     def _report(self, healthy: bool) -> None:
-        if self._is_active:
+        if self.container.is_monitored:
             self.on_change(self.container, healthy)
 
     # ── a calculated result ──────────────────────────────────────────────────────────────────
@@ -104,7 +100,7 @@ class HealthMonitor:
 
     def _probe(self) -> None:
         program = self.container.program
-        if program is None or not self._is_active:
+        if program is None or not self.container.is_monitored:
             return
         on_result = partial(self._on_probed, self._age)
         is_ready = self.ready is not None and self.ready <= self._age
@@ -126,7 +122,7 @@ class HealthMonitor:
             self._failures += 1
             if self._failures >= (self._check.retries or CHECK_RETRIES):
                 self._report(False)
-        if self._is_active:
+        if self.container.is_monitored:
             self._schedule_probe()
 
 
