@@ -5,7 +5,7 @@ name: a-create-spread
 title: Services created on an idle swarm
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..500ms}
 events:
   - {at: 1s, docker: service create --name web --replicas 6 lab/web:v1}
   - {at: 16s, docker: service create --name api --replicas 4 lab/web:v1}

@@ -5,7 +5,7 @@ name: b-scale-up-down
 title: A service scaled up and down
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..500ms}
 events:
   - {at: 1s, docker: service create --name web --replicas 3 lab/web:v1}
   - {at: 16s, docker: service scale web=8}

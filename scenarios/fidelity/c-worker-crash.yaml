@@ -5,7 +5,7 @@ name: c-worker-crash
 title: A worker dies with all its containers, and comes back
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..500ms}
 events:
   - {at: 1s, docker: service create --name web --replicas 6 lab/web:v1}
   - {at: 1500ms, docker: service create --name glob --mode global lab/web:v1}

@@ -5,7 +5,7 @@ name: e-leader-crash
 title: The leader dies with its containers, and comes back
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..500ms}
 events:
   - {at: 1s, docker: service create --name web --replicas 6 lab/web:v1}
   - {id: crash, at: 20s, crash: {target: leader, lose: nothing}}

@@ -5,7 +5,7 @@ name: g-rolling-update
 title: A rolling update, stop-first and then start-first
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..500ms}
   lab/web:v2: *web
 events:
   - at: 1s

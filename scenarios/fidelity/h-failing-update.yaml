@@ -5,7 +5,7 @@ name: h-failing-update
 title: An update to a broken image, paused and then rolled back
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, stop: 100ms..900ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..900ms}
   lab/web:bad: {<<: *web, exit: {after: 2s, code: 1}}
 events:
   - at: 1s

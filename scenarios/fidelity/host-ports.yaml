@@ -5,7 +5,7 @@ name: host-ports
 title: More tasks than ports of nodes, and an update that can't start first
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}
   lab/web:v2: *web
   lab/web:v3: *web
 events:

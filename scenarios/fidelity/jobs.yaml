@@ -5,7 +5,7 @@ name: jobs
 title: Jobs that end, that fail, and that are run again
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 400ms, p99: 3s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 400ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}
   lab/ends:2s: {<<: *web, exit: {after: 2s, code: 0}}
   lab/ends:1s: {<<: *web, exit: {after: 1s, code: 0}}
   lab/fails:1s: {<<: *web, exit: {after: 1s, code: 1}}

@@ -14,7 +14,7 @@ cluster:
     w2: {labels: {zone: z2}}
     w3: {labels: {zone: z3}}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, stop: 100ms..900ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..900ms}
 events:
   - {at: 1s, docker: service create --name p9 --replicas 9 --placement-pref spread=node.labels.zone lab/web:v1}
   - {at: 16s, docker: service rm p9}

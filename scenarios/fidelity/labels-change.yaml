@@ -5,7 +5,7 @@ name: labels-change
 title: Nodes stop fitting a constraint, and others begin to
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}
 events:
   - {at: 1s, docker: node update --label-add disk=ssd w1}
   - {at: 1100ms, docker: node update --label-add disk=ssd w2}

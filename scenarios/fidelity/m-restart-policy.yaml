@@ -5,7 +5,7 @@ name: m-restart-policy
 title: Commands that end, under every restart condition
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..500ms}
   lab/fails:2s: {<<: *web, exit: {after: 2s, code: 1}}
   lab/fails:6s: {<<: *web, exit: {after: 6s, code: 1}}
   lab/ends:2s: {<<: *web, exit: {after: 2s, code: 0}}

@@ -14,7 +14,7 @@ cluster:
     w2: *small
     w3: *small
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..500ms}
 events:
   - {at: 1s, docker: service create --name maxone --replicas 8 --replicas-max-per-node 1 lab/web:v1}
   - {at: 16s, docker: node update --availability drain w3}

@@ -5,7 +5,7 @@ name: roles-change
 title: A worker is promoted, a manager demoted, then the leader
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}
 events:
   - {at: 1s, docker: service create --name web --replicas 6 lab/web:v1}
   - at: 1500ms

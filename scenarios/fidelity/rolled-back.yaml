@@ -5,7 +5,7 @@ name: rolled-back
 title: Updates that fail, by commands that end and by an image that nobody has
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 900ms, p99: 3s}, stop: 100ms..900ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 900ms, p99: 3s}, listen: 0s, stop: 100ms..900ms}
   lab/web:bad: {<<: *web, exit: {after: 2s, code: 1}}
   lab/web:none: {pull: missing}
 events:

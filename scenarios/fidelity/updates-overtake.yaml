@@ -5,7 +5,7 @@ name: updates-overtake
 title: Updates and rollbacks that come while others are under way
 cluster: {managers: 3, workers: 3}
 images:
-  lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, stop: 100ms..500ms}
+  lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}
   lab/web:v2: *web
   lab/web:v3: *web
 events:

@@ -65,9 +65,9 @@ def test_an_image_event_changes_sigterm_for_later_containers():
 @pytest.mark.parametrize("service", ["", CHECK, "healthcheck: {disable: true}"])
 def test_an_unhealthy_container_is_stopped_and_replaced(service):
     expect = """expect:
-  - {always: "services.web.healthy == 0 && services.web.running == 1", during: 10100ms..12s}
+  - {always: "services.web.healthy == 0 && services.web.running == 1", during: 10100ms..11s}
   - {at_end: "services.web.healthy == 1"}
-  - {availability: {service: web, max_downtime: 8s, during: 9s..end}}
+  - {availability: {service: web, max_downtime: 500ms, during: 9s..11s}}
 """
     done = simswarm.run(scenario(service, events=UNHEALTHY, more=expect))
     assert [one["verdict"] for one in done.result["expectations"]] == ["pass", "pass", "fail"]

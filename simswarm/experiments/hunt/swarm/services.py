@@ -28,12 +28,7 @@ IMAGES: dict[str, Data] = {
     "slow:1": _QUICK | {"start": "1500ms", "stop": "2s"},
     "deaf:1": _QUICK | {"stop": "30s"},
     "brief:1": _QUICK | {"start": "200ms", "exit": {"after": "1s..4s"}},
-    "flaky:1": {
-        "pull": "300ms",
-        "listen": "0s",
-        "start": "200ms",
-        "exit": {"after": "1s..4s", "code": 1},
-    },
+    "flaky:1": _QUICK | {"start": "200ms", "exit": {"after": "1s..4s", "code": 1}},
     "sick:1": {"pull": "300ms", "start": "200ms", "healthy": "never"},
     "broken:1": {"pull": "300ms", "start": "fail"},
     "absent:1": {"pull": "missing"},

@@ -169,7 +169,9 @@ class Container:
             return EXEC_ERROR.format(f'"{words[0]}": executable file not found in $PATH')
         return ""
 
-    def start(self, now: Instant, new_program: Callable[[Container], Program] | None) -> None:
+    def start(
+        self, now: Instant, new_program: Callable[[Container], Program] | None = None
+    ) -> None:
         """Mark it as running, and give it its program if the run has programs."""
         assert not self.ran, "a container runs once"
         self.started = now
