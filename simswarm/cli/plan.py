@@ -18,6 +18,10 @@ if TYPE_CHECKING:
 
 MAX_TASKS_SHOWN = 12
 """The maximum number of tasks that are named in order."""
+_AVAILABLE = (
+    "available means healthy and listening; that an image listens 2 s after its start is a guess "
+    "(--on SCENARIO with images.IMAGE.listen sets it)"
+)
 
 
 @guarded
@@ -90,6 +94,8 @@ def _show(found: StackPlan) -> None:
             put(f"  {'':<{width}}  {_restart_order(service)}")
     for warning in found.data_left_behind:
         put(f"data stays behind: {warning}")
+    if any(service.replaced and service.restarts for service in found.services):
+        put(_AVAILABLE)
     if found.assumed:
         put(f"taken to be there: {', '.join(found.assumed)}")
     if found.assumed_labels:
@@ -131,10 +137,10 @@ def _summary(service: ServicePlan) -> str:
 
 
 def _lowest_availability(service: ServicePlan) -> str:
-    """Say how few containers run meanwhile, and for how long."""
+    """Say how few containers are available meanwhile, and for how long."""
     if service.lowest >= service.before:
-        return f"never fewer than {service.before} running"
-    low = f"down to {service.lowest} of {service.before} running"
+        return f"never fewer than {service.before} available"
+    low = f"down to {service.lowest} of {service.before} available"
     is_short = service.lowest < service.after
     digits = 1 if service.lowest_for < 10 else 0
     return f"{low} for {service.lowest_for:.{digits}f} s" if is_short else low

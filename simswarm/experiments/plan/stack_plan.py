@@ -1,5 +1,5 @@
 """Predicts the effect of a changed stack file: which tasks restart, in what order, for how long,
-and how few run in the meantime.
+and how few are available (healthy and listening) in the meantime.
 
 Both stacks are simulated: the old one is deployed and converges, then the new one is deployed over
 it as `docker stack deploy` does. Nodes get the labels that constraints ask for, unless a scenario
@@ -25,6 +25,8 @@ from simswarm.experiments.plan.names import with_stack_name
 from simswarm.report.left_data import left_data
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
+from simswarm.runner.state import ground_truth
+from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.loading.load import load_for_plan
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.cluster import client_choice
@@ -65,13 +67,13 @@ class ServicePlan:
     took: float = 0.0
     """Seconds until nothing more happened to it."""
     before: int = 0
-    """Containers that ran when the change began."""
+    """Containers that were available when the change began."""
     after: int = 0
-    """Containers that run at the end."""
+    """Containers that are available at the end."""
     lowest: int = 0
-    """The fewest that ran (healthy, where there is a check) from then on."""
+    """The fewest that were available from then on."""
     lowest_for: float = 0.0
-    """Seconds for which so few ran."""
+    """Seconds for which so few were available."""
     update: str = ""
     """The result of its update, if there was one."""
     is_job: bool = False
@@ -146,7 +148,7 @@ def plan_change(
     runner.advance(start)
     unsettled = _converge(runner, progress)
     specs = [*first.services, *deployed_later(both)]
-    services = _read(runner.world.trace, start, runner.end, specs)
+    services = _read(runner, start, specs)
     shape = f"{plural(both.cluster.managers, 'manager')}, {plural(both.cluster.workers, 'worker')}"
     for service in services:
         if service.name in left and not prune:
@@ -171,6 +173,10 @@ def _converge(runner: ScenarioRunner, progress: Progress | None) -> str:
     start = runner.end
     lacks = runner.run_until_converged(start + SETTLING, progress)
     if not lacks:
+        view = runner.simulation.view
+        containers = view.truth.containers.values()
+        while runner.end < start + SETTLING and not all(_is_open(view, one) for one in containers):
+            runner.advance(runner.end + SECOND)
         return ""
     errors = {
         record.get("service"): record.get("error")
@@ -178,6 +184,11 @@ def _converge(runner: ScenarioRunner, progress: Progress | None) -> str:
         if record.t >= start and record.kind.startswith("task.") and record.get("error")
     }
     return "; ".join([lacks, *(f"{service}: {error}" for service, error in errors.items())])
+
+
+def _is_open(view: ClusterView, container: ground_truth.Container) -> bool:
+    """True if a container listens, or its image never does."""
+    return container.listening or not view.is_server(container.image)
 
 
 def _settled_at(scenario: Scenario, seed: int, progress: Progress | None, file: Path) -> Instant:
@@ -340,7 +351,7 @@ def deployed_later(scenario: Scenario) -> Sequence[ServiceSpec]:
 
 
 def _read(
-    trace: Iterable[TraceRecord], start: Instant, end: Instant, services: Iterable[ServiceSpec]
+    runner: ScenarioRunner, start: Instant, services: Iterable[ServiceSpec]
 ) -> list[ServicePlan]:
     plans = {
         spec.name: ServicePlan(
@@ -350,20 +361,27 @@ def _read(
     }
     running: dict[str, set[str]] = {name: set() for name in plans}
     levels: dict[str, list[tuple[Instant, int]]] = {name: [] for name in plans}
-    for record in trace:
+    truth = ground_truth.GroundTruth()
+    for record in runner.world.trace:
         plan = plans.get(str(record.get("service")))
         if plan is None:
             continue
         up = running[plan.name]
-        if record.kind in ("engine.container", "engine.health"):
-            _count(up, record)
+        if record.kind.startswith("engine."):
+            truth.on_record(record)
+            task = record.get("task")
+            container = truth.containers.get((record.node, task))
+            if container and container.healthy and _is_open(runner.simulation.view, container):
+                up.add(task)
+            else:
+                up.discard(task)
         if record.t < start:
             plan.before = len(up)
             continue
         levels[plan.name].append((record.t, len(up)))
         _follow(plan, record, (record.t - start) / 1e9)
     for plan in plans.values():
-        steps = [(start, plan.before), *levels[plan.name], (end, 0)]
+        steps = [(start, plan.before), *levels[plan.name], (runner.end, 0)]
         plan.after = steps[-2][1]
         plan.lowest = min(count for _, count in steps[:-1])
         plan.lowest_for = (
@@ -375,18 +393,6 @@ def _read(
             / 1e9
         )
     return list(plans.values())
-
-
-def _count(up: set[str], record: TraceRecord) -> None:
-    """Record which containers run and are healthy, if they have a health check."""
-    task = str(record.get("task"))
-    action = record.get("action")
-    if record.kind == "engine.health":
-        (up.add if record.get("healthy") else up.discard)(task)
-    elif action == "start" and record.get("healthy") is not False:
-        up.add(task)
-    elif action in ("die", "kill", "stop", "remove"):
-        up.discard(task)
 
 
 def _follow(plan: ServicePlan, record: TraceRecord, after: float) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.experiments.plan.stack_plan import plan_change
+from simswarm.scenario.loading.load import load_scenario
 
 
 @pytest.mark.parametrize(
@@ -160,3 +161,17 @@ def test_a_job_ends_and_runs_again_while_a_service_of_its_image_stays(tmp_path):
     plan = planned_files(tmp_path, text, text, client="28")
     assert [(one.is_job, len(one.restarts)) for one in plan.services] == [(False, 0), (True, 1)]
     assert not plan.unsettled
+
+
+def test_a_container_is_available_once_it_listens_or_if_it_never_does(tmp_path):
+    stack = tmp_path / "stack.yml"
+    stack.write_text('version: "3.8"\nservices: {web: {image: "web:${TAG}"}}')
+    gaps = {}
+    for listen in ("0s", "20s", "never"):
+        images = {f"web:{tag}": {"listen": listen} for tag in "12"}
+        on = load_scenario("simswarm: 1\ncluster: {managers: 1, workers: 0}", {"images": images})
+        (web,) = plan_change(stack, stack, on=on, env={"TAG": "2"}, old_env={"TAG": "1"}).services
+        assert (web.before, web.lowest, web.after) == (1, 0, 1)
+        gaps[listen] = web.lowest_for
+    assert gaps["never"] == pytest.approx(gaps["0s"], abs=0.1)
+    assert gaps["20s"] == pytest.approx(gaps["0s"] + 20, abs=0.1)
