@@ -53,7 +53,7 @@ from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
 from simswarm.runner.waiting import POLL_INTERVAL, is_ready, time_limit, unready_reason
 from simswarm.scenario.inference import infer
-from simswarm.scenario.loading.lint import unused_images
+from simswarm.scenario.loading.lint import unused_image_notes
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import ScenarioError
@@ -482,10 +482,7 @@ class ScenarioRunner:
     def _warnings(self) -> list[str]:
         found = [*self.scenario.warnings, *self.simulation.actions.warnings]
         found += self.simulation.actions.patches.warnings
-        found += dict.fromkeys(
-            f"no service runs the image '{image}', so its entry has no effect: {hint}"
-            for image, _, hint in unused_images(self.scenario)
-        )
+        found += unused_image_notes(self.scenario).values()
         for event in [] if self.begin_failure else self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             found.append(f"line {event.line}: {name} never fired")
