@@ -58,6 +58,7 @@ from simswarm.swarm.gossip.timing import (
     NEVER,
     PROBE_INTERVAL,
     PROBE_TIMEOUT,
+    PUSH_PULL_INTERVAL,
     Ticks,
     Tuning,
     push_pull_interval,
@@ -155,6 +156,7 @@ class GossipAgent:
         """The addresses of that attempt that haven't refused it."""
         self._syncs: dict[str, tuple[set[str], Instant]] = {}
         """By network that this node joins: peers that haven't answered, and when to give up."""
+        self._exchange_sleeps = False
 
         def ticks(interval: Duration) -> Ticks:
             return Ticks(interval, now + entropy.integer(1, interval))
@@ -170,8 +172,18 @@ class GossipAgent:
 
     # ── calls of the owner ───────────────────────────────────────────────────────────────────
 
-    def join(self, addresses: Sequence[str]) -> None:
-        """Join the group of these members; repeated until one of them answers."""
+    def join(self, addresses: Sequence[str], now: Instant) -> None:
+        """Join the group of these members; repeated until one of them answers.
+
+        Docker starts its timers here. Each first goes off after a whole interval, and that of the
+        state exchange sleeps a random part of an interval before it begins to count.
+        """
+        self._sync_ticks = Ticks(SYNC_INTERVAL, now + SYNC_INTERVAL)
+        self._rejoin_ticks = Ticks(REJOIN_INTERVAL, now + REJOIN_INTERVAL)
+        self._node_sweep_ticks = Ticks(NODE_SWEEP_PERIOD, now + NODE_SWEEP_PERIOD)
+        sleep = self._entropy.fork("sleep").integer(1, PUSH_PULL_INTERVAL)
+        self._exchange_ticks, self._exchange_sleeps = Ticks(PUSH_PULL_INTERVAL, now + sleep), True
+        self._next_upkeep = self._arm_upkeep(now)
         self._bootstrap = tuple(address for address in addresses if address != self._address)
         self._first_contacts = list(self._bootstrap)
         self._contact(self._bootstrap)
@@ -479,6 +491,9 @@ class GossipAgent:
     def _exchange(self, now: Instant) -> None:
         """Exchange the state with a random member."""
         self._exchange_ticks = Ticks(push_pull_interval(len(self.members.members)), now)
+        if self._exchange_sleeps:
+            self._exchange_sleeps = False
+            return
 
         def is_suitable(one: Member) -> bool:
             return one.name != self.name and one.state is MemberState.ALIVE

@@ -132,7 +132,7 @@ class NodeNetworks:
         self._followed = None
         if not self._has_joined and managers:
             self._has_joined = True
-            self.gossip.join(tuple(managers))
+            self.gossip.join(tuple(managers), self._out.now.mono)
         wanted = {
             attachment.network_id: _ip(attachment.addresses[0]) for attachment in node.attachments
         }
