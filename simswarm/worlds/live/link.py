@@ -27,7 +27,7 @@ from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.faults import HEALTHY, datagram_copies, datagram_delay, stream_delay
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LinkFault
-from simswarm.worlds.sim.network.streams import STREAM_TIMEOUT, retransmission
+from simswarm.worlds.sim.network.streams import STREAM_TIMEOUT, retransmission, syn_retransmission
 
 
 class LinkOwner(Protocol):
@@ -170,7 +170,9 @@ class Link:
                     self._give_up(item)
                     return
             elif cut_since is not None:
-                at = retransmission(round(cut_since * SECOND), round(now * SECOND))
+                opens = self.channel is Channel.GOSSIP_STREAM  # a connection for each exchange
+                repeat = syn_retransmission if opens else retransmission
+                at = repeat(round(cut_since * SECOND), round(now * SECOND))
                 due = max(due, at / SECOND)
                 cut_since = None
                 continue

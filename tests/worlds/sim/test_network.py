@@ -149,6 +149,8 @@ def test_frames_on_the_wire_when_the_link_is_cut_do_not_arrive():
 
 def test_after_a_short_cut_frames_arrive_in_order_at_tcps_next_retransmission():
     wires = Wires("a", "b")
+    wires.send("a", "b", b"open")
+    wires.run(SECOND)
     wires.send("a", "b", b"0")
     wires.run(LATENCY // 2)
     fault = wires.network.faults.partition([["a"], ["b"]])
@@ -158,10 +160,10 @@ def test_after_a_short_cut_frames_arrive_in_order_at_tcps_next_retransmission():
     wires.network.faults.heal(fault)
     wires.send("a", "b", b"3")
     wires.run(SECOND)
-    assert wires["b"].frames == [b"0", b"1", b"2", b"3"]
+    assert wires["b"].frames == [b"open", b"0", b"1", b"2", b"3"]
     assert wires["a"].told == []
     # held since frame 1 was sent; healed 200 ms later, when the first retransmission is over
-    assert wires["b"].got[0][0] == LATENCY // 2 + 600 * MILLISECOND + LATENCY
+    assert wires["b"].got[1][0] == SECOND + LATENCY // 2 + 600 * MILLISECOND + LATENCY
 
 
 def test_a_stream_that_broke_is_replaced_by_the_next_send():

@@ -34,6 +34,12 @@ from simswarm.worlds.sim.network.profiles import LinkProfile
 
 LOOPBACK = LinkProfile(Fixed(10 * MICROSECOND))
 """The link from a node to itself. Source: round trips on Linux loopback take some tens of µs."""
+ARP_EXPIRY = (8 * SECOND, 53 * SECOND)
+"""The range of times for which Linux keeps the address of a silent neighbour. Source: an entry is
+valid for up to 45 s (1.5 base_reachable_time), then for delay_first_probe_time and three probes.
+"""
+ARP_INTERVAL: Duration = SECOND
+"""Time between requests for an unknown address. Source: Linux retrans_time."""
 
 
 class Flow(Protocol):
@@ -61,6 +67,9 @@ class Link:
         self.generation = 0
         """Datagrams that were sent in an earlier generation don't arrive."""
         self.cut = False
+        self._silent_since: Instant | None = None
+        self.arp_answered: Instant = 0
+        """The time at which the source learns the target's address again, after a long cut."""
         self.plain = True
         """Messages are only delayed: none is lost, duplicated, reordered or throttled."""
         self.loss = 0
@@ -114,6 +123,18 @@ class Link:
             held, self._held = self._held, deque()
             for flow, frame in held:
                 flow.released(frame)
+
+    def set_silent(self, now: Instant, *, is_silent: bool) -> None:
+        """Follow whether the target is on the source's LAN, and not even ARP reaches it."""
+        since = self._silent_since
+        if is_silent and since is None:
+            self._silent_since = now
+        elif not is_silent and since is not None:
+            self._silent_since = None
+            entropy = self._entropy.fork(f"arp/{self.source}>{self.target}/{since}")
+            expired = since + entropy.integer(*ARP_EXPIRY)
+            if expired <= now:
+                self.arp_answered = now + ARP_INTERVAL - (now - expired) % ARP_INTERVAL
 
     @property
     def draws(self) -> Draws:

@@ -22,7 +22,7 @@ from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.distributions import sampler
 from simswarm.worlds.sim.kernel import SimEnvironment
-from simswarm.worlds.sim.network.faults import HEALTHY, LinkKind, NetworkFaults
+from simswarm.worlds.sim.network.faults import HEALTHY, LINK_KINDS, LinkKind, NetworkFaults
 from simswarm.worlds.sim.network.links import LOOPBACK, Link
 from simswarm.worlds.sim.network.profiles import Profile
 from simswarm.worlds.sim.network.streams import Datagrams, Port, Receiver, Stream, Tap
@@ -113,13 +113,20 @@ class Network:
             link.configure(LOOPBACK, HEALTHY)
             return
         profile = self._profile
-        link_profile = profile.link
+        link_profile, is_routed = profile.link, profile.link.routed
         if profile.between_zones is not None:
             zones = (self._ports[link.source].zone, self._ports[link.target].zone)
             if all(zones) and zones[0] != zones[1]:
-                link_profile = profile.between_zones
+                link_profile, is_routed = profile.between_zones, True
         condition = self.faults.condition(link.source, link.target, link.kind)
         link.configure(link_profile, condition)
+        is_silent = link.cut and not is_routed and self._cuts_all_kinds(link)
+        link.set_silent(self._env.now, is_silent=is_silent)
+
+    def _cuts_all_kinds(self, link: Link) -> bool:
+        """True if nothing passes; a firewall that blocks some ports lets ARP pass."""
+        others = (kind for kind in LINK_KINDS if kind != link.kind)
+        return all(self.faults.condition(link.source, link.target, kind).cut for kind in others)
 
     # ── nodes come and go ────────────────────────────────────────────────────────────────────
 

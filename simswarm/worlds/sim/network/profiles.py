@@ -30,6 +30,8 @@ class LinkProfile(Value, frozen=True):
     """Delayed by two additional latencies; a stream waits for the earlier message."""
     bandwidth: int = 0
     """Bytes per second for each stream; 0: no limit."""
+    routed: bool = False
+    """The two nodes are not on one LAN, so they don't ask for each other's address (ARP)."""
 
 
 class Profile(Value, frozen=True):
@@ -77,7 +79,7 @@ def wan() -> Profile:
     return replace(
         lan(),
         name="wan",
-        link=LinkProfile(Quantiles(40 * MILLISECOND, 70 * MILLISECOND), loss=100),
+        link=LinkProfile(Quantiles(40 * MILLISECOND, 70 * MILLISECOND), loss=100, routed=True),
     )
 
 

@@ -12,6 +12,10 @@ connection to TCP, which keeps it for a quarter of an hour. A frame that is too 
 (a path that swallows large packets) blocks its stream in the same way. A link with `hold` is
 different: nobody notices anything, and everything arrives late.
 
+A connection that isn't open yet has other timers. Its SYN is repeated after 1, 2, 3, 4, 5, 7 … s,
+until the channel's timeout. During a long cut on one LAN the kernel also forgets the target's
+address. It then asks for it each second (ARP), and the SYN leaves with the answer.
+
 A host answers with a reset if the process that the stream was opened to no longer runs. The first
 frame of a channel uses the existing connection between the two nodes, so it is reset, too, if the
 other node has rebooted since.
@@ -28,8 +32,9 @@ Invariants:
 
 Source: RTO: RFC 6298 and Linux (TCP_RTO_MIN 200 ms, doubled up to 120 s). Timeouts: swarmkit's
 deadlines for the calls that each channel carries, because it never waits for TCP's own.
-Simplified: opening a connection takes no time; acknowledgements are not modelled, so a one-way cut
-doesn't affect the other direction (see `docs/model-card.md`).
+Simplified: on an open path, opening a connection takes no time. Without an answer to ARP an attempt
+lasts until its timeout, where Linux fails it after 3 s. Acknowledgements are not modelled, so a
+one-way cut doesn't affect the other direction (see `docs/model-card.md`).
 Not here: which links are cut (`faults.py`), the opening of streams (`network.py`).
 """
 
@@ -49,6 +54,12 @@ RTO: Duration = 200 * MILLISECOND
 """Initial retransmission timeout. Source: Linux TCP_RTO_MIN."""
 RTO_MAX: Duration = 120 * SECOND
 """Source: Linux TCP_RTO_MAX."""
+SYN_TIMEOUT: Duration = SECOND
+"""Time after which an unanswered SYN is sent again. Source: Linux TCP_TIMEOUT_INIT."""
+SYN_LINEAR_TIMEOUTS = 5
+"""Number of these timeouts before they begin to double. Source: Linux since 6.5, the first and
+net.ipv4.tcp_syn_linear_timeouts more.
+"""
 STREAM_TIMEOUT: dict[Channel, Duration] = {
     Channel.CONSENSUS: 2 * SECOND,  # raft.go DefaultNodeConfig: SendTimeout
     Channel.HEARTBEAT: 5 * SECOND,  # agent/session.go: dispatcherRPCTimeout
@@ -153,6 +164,16 @@ def retransmission(lost: Instant, now: Instant) -> Instant:
     while at <= now:
         at += timeout
         timeout = min(2 * timeout, RTO_MAX)
+    return at
+
+
+def syn_retransmission(lost: Instant, now: Instant) -> Instant:
+    """Return when TCP next repeats a SYN that was first lost at `lost`."""
+    at, timeout = lost, SYN_TIMEOUT
+    while at <= now:
+        if at - lost >= SYN_LINEAR_TIMEOUTS * SYN_TIMEOUT:
+            timeout = min(2 * timeout, RTO_MAX)
+        at += timeout
     return at
 
 
@@ -379,8 +400,24 @@ class Stream:
         """Send the held frames at TCP's next retransmission, if the path is open now."""
         if not self._held or self.link.cut or not (self.target.running or self.target.powered):
             return
-        at = retransmission(self._held_since, self._env.now)
+        now = self._env.now
+        if not self._is_opening():
+            at = retransmission(self._held_since, now)
+        elif self.link.arp_answered > now:
+            at = self.link.arp_answered
+        else:
+            at = syn_retransmission(self._held_since, now)
         self._env.call_at(at, self._on_retransmission, self._held_since)
+
+    def _is_opening(self) -> bool:
+        """True if the held frames wait for a new connection.
+
+        Gossip opens one for each exchange, an agent for each session, and everyone to a node whose
+        process it has lost.
+        """
+        if self.channel is Channel.GOSSIP_STREAM or self.incarnation == _UNOPENED:
+            return True
+        return self.channel is Channel.CONTROL and not self._heard
 
     def _on_retransmission(self, since: Instant) -> None:
         if self.broken or not self._held or self._held_since != since or self.link.cut:
