@@ -17,7 +17,7 @@ from concurrent.futures import Executor
 from itertools import groupby
 from pathlib import Path
 
-from simswarm.experiments.compare.judging import Comparison, compare
+from simswarm.experiments.compare.judging import ENOUGH, Comparison, compare
 from simswarm.experiments.compare.recorded import read_recording
 from simswarm.experiments.compare.showing import (
     equal_facts,
@@ -107,6 +107,8 @@ def main() -> None:
     )
     parser.add_argument("--out", type=Path, default=ROOT / "results")
     args = parser.parse_args()
+    if args.seeds < ENOUGH:
+        parser.error(f"times can be judged only with {ENOUGH} seeds or more")
     page, data_file = args.out / "fidelity.md", args.out / "fidelity.json"
     names = sorted(path.name.removesuffix(".jsonl.gz") for path in RECORDINGS.iterdir())
     parts = earlier(page) if args.only else {}

@@ -8,7 +8,7 @@ Each recorded run is compared with the simulation's results over many seeds:
     work           the time that containers and engines need is shown, not compared
 
 A given run is checked, too: other seeds or the recording must show the same. With fewer than
-`ENOUGH` seeds there is no distribution, so timers are only shown.
+`ENOUGH` seeds there is no distribution, so timers are undecided.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from simswarm.experiments.compare.recorded import POLL
 
 LOW, HIGH = 0.005, 0.995
 ENOUGH = 20
-Verdict = Literal["equal", "inside", "shown", "different"]
+Verdict = Literal["equal", "inside", "shown", "undecided", "different"]
 
 
 @dataclass(frozen=True)
@@ -192,7 +192,7 @@ def _row(
     if name.kind == "work":
         return Row(phase, name, recorded, shown, "shown")
     if name.kind == "timer" and len(drawn[0]) < ENOUGH:
-        return Row(phase, name, recorded, shown, "shown", "too few seeds to judge")
+        return Row(phase, name, recorded, shown, "undecided", "too few seeds to judge")
     wrong = []
     if name.kind == "timer" and set(recorded) == {None} and _must_be_seen(everything):
         wrong.append("it never was")

@@ -5,8 +5,9 @@ or a fault hit one of the two hosts. Changes with the same cause give a median a
 percentile. Not a maximum: now and then gossip misses a single host until the next sync.
 
 Requests count from the time at which their client first had an address for the service, as in
-recordings. They don't count in the phase that creates the service, nor after its removal: recorded
-clients start and stop at times of their own.
+recordings. Recorded clients start and stop at times of their own. So in the phase that creates the
+service, requests count only once its first tasks and all clients have started, and they don't count
+in the phase that removes it.
 """
 
 from __future__ import annotations
@@ -199,7 +200,26 @@ def _failed_requests(history: History, start: float, end: float) -> Facts:
         steps = [step for step in history.steps if step.subject == service and step.effect < end]
         if not steps or steps[-1].verb == "remove":
             continue
-        if steps[-1].verb != "create" or steps[-1].effect < start:
-            count = sum(start <= t < end for t in requests.failed)
+        since = start
+        if created := [step for step in steps if step.verb == "create" and step.effect >= start]:
+            since = _started(history, service, created[-1].t, end)
+        if since < end:
+            count = sum(since <= t < end for t in requests.failed)
             found[Name(service, FAILED_REQUESTS, "count")] = round(count * requests.weight)
     return found
+
+
+def _started(history: History, service: str, created: float, end: float) -> float:
+    """Return when every client may know the first task of each slot of a new service.
+
+    Tasks and clients that haven't started by `end` are left out. Without any task it is `inf`.
+    """
+    by_slot: dict[str, float] = {}
+    for task in history.tasks:
+        if task.service == service and task.running is not None and created <= task.running < end:
+            by_slot[task.slot] = min(task.running, by_slot.get(task.slot, inf))
+    if not by_slot:
+        return inf
+    clients = history.networks.watched.get(service, {}).values()
+    starts = [client.starts[0] for client in clients if client.starts and client.starts[0] < end]
+    return max([*by_slot.values(), *starts]) + SPREAD

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from itertools import groupby
 
-from simswarm.experiments.compare.judging import Comparison, Row, as_text
+from simswarm.experiments.compare.judging import ENOUGH, Comparison, Row, as_text
 from simswarm.experiments.compare.network_facts import FAILED_REQUESTS
 
 KINDS = {"count": "counts", "words": "texts", "order": "orders", "timer": "times"}
@@ -36,6 +36,8 @@ def summary(comparison: Comparison) -> str:
         "shown": "depend on the machine",
         "different": "different",
     }
+    if counts["undecided"]:
+        words["undecided"] = f"not judged (times need {ENOUGH} seeds)"
     listed = ", ".join(f"{counts[verdict]} {text}" for verdict, text in words.items())
     return f"{len(comparison.rows)} facts: {listed}"
 

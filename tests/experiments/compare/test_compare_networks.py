@@ -11,6 +11,7 @@ from simswarm.experiments.compare.judging import compare
 from simswarm.experiments.compare.network_facts import network_facts
 from simswarm.experiments.compare.phases import Phase
 from simswarm.experiments.compare.recorded import read_recording
+from simswarm.experiments.compare.showing import summary
 from simswarm.experiments.compare.sides import run_seeds
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
@@ -88,6 +89,26 @@ def test_a_planted_difference_is_caught(simulated, tmp_path, change, fact):
     assert fact in {row.name.what for row in found.differences}
 
 
+@pytest.mark.parametrize(("since_the_tasks_ran", "counted"), [(0.5, 0), (2.5, 1)])
+def test_failed_requests_to_a_new_service_count_once_it_has_started(since_the_tasks_ran, counted):
+    run = read_recording(RECORDING)[0]
+    ran = max(task.running for task in run.tasks if task.created < SCALE_UP - 1)
+    clients = [client.starts[0] for client in run.networks.watched["web"].values()]
+    failed = (max(ran, *clients) + since_the_tasks_ran,)
+    requests = {"web": replace(run.networks.requests["web"], failed=failed)}
+    run = replace(run, networks=replace(run.networks, requests=requests))
+    first, *_ = (row for row in compare([run], [run]).rows if row.name.what == "failed requests")
+    assert ("create" in first.phase, first.recorded) == (True, (counted,))
+
+
+def test_times_of_too_few_seeds_are_not_blamed_on_the_machine():
+    runs = read_recording(RECORDING)
+    found = compare(runs, runs)
+    kinds = [row.name.kind for row in found.rows]
+    assert f"{kinds.count('work')} depend on the machine" in summary(found)
+    assert summary(found).endswith(f"{kinds.count('timer')} not judged (times need 20 seeds)")
+
+
 def test_a_scenario_without_gossip_and_requests_is_not_the_same():
     found = compare(read_recording(RECORDING), simulate(1, {"traffic": []}))
     assert [text.partition(" were")[0] for text in found.steps] == [
@@ -100,6 +121,8 @@ def test_a_scenario_without_gossip_and_requests_is_not_the_same():
 def test_failed_requests_are_counted_as_in_the_summary_of_the_recording():
     runs = read_recording(RECORDINGS / "nb-names-update.jsonl.gz")
     rows = [row for row in compare(runs, runs[:1]).rows if row.name.what == "failed requests"]
+    assert {row.recorded for row in rows if "create" in row.phase} == {(0, 0, 0)}
+    rows = [row for row in rows if "create" not in row.phase]
     assert [row.recorded for row in rows] == [(79, 95, 86), (55, 55, 57), *[(0, 0, 0)] * 3]
     assert runs[0].networks.requests["u1"].rate == pytest.approx(6 / 0.15, rel=0.02)
 
@@ -139,8 +162,10 @@ def test_a_longer_fault_is_compared_only_for_the_recorded_time():
             run.networks, requests={"web": replace(requests, failed=(*requests.failed, HEAL + 3))}
         ),
     )
-    first, *_ = (row for row in compare([run], [longer]).rows if row.name.what == "failed requests")
-    assert (first.recorded, first.verdict) == ((183,), "equal")
+    _, cut, *_ = (
+        row for row in compare([run], [longer]).rows if row.name.what == "failed requests"
+    )
+    assert (cut.recorded, cut.verdict) == ((183,), "equal")
 
 
 def test_the_boot_time_of_all_managers_is_no_election_timeout():
