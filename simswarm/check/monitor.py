@@ -99,6 +99,7 @@ class Monitor:
         self.loops = nodes.OnlyLeaderRunsControlLoops(history)
         self.runs_once = nodes.ContainersStartOnce(history)
         self.forgetting = nodes.NodesForgetDeletedTasks(history)
+        self.disks = nodes.NodesRefuseOnlyDamagedDisks(history)
         self.timed = (
             replacement.ReplacementsDoNotStartEarly(history),
             replacement.RestartsFollowPolicy(history),
@@ -149,7 +150,7 @@ class Monitor:
     def invariants(self) -> tuple[Invariant, ...]:
         """All invariants, in the order of the results."""
         watching = (self.forgetting, self.secrecy, *self.trust.invariants, self.released)
-        return (*self._consensus, *self.tasks, *watching, *self.gossip)
+        return (*self._consensus, *self.tasks, *watching, self.disks, *self.gossip)
 
     @property
     def inside(self) -> tuple[Invariant, ...]:
@@ -157,7 +158,7 @@ class Monitor:
         or exact times."""
         seeing = (self.durability, *self.rules.invariants, self.secrecy, self.loops)
         nodes = (self.runs_once, self.forgetting, *self.trust.invariants, self.released)
-        return (*seeing, *nodes, *self.timed)
+        return (*seeing, *nodes, self.disks, *self.timed)
 
     @property
     def _consensus(self) -> tuple[Invariant, ...]:
@@ -173,6 +174,8 @@ class Monitor:
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Follow a node that has booted from a disk with these contents."""
         self.trust.booted(host)
+        if isinstance(host.node, Node):
+            self.disks.booted(host.name, host.node, is_restart=host.boot_number > 1)
         self._attach(host, effects)
 
     def _attach(self, host: Host, effects: list[Effect]) -> None:
@@ -339,6 +342,10 @@ class Monitor:
             self._force_new_cluster(record.node, record.get("index", 0))
         elif record.kind == "engine.container":
             notify(self.runs_once, self.runs_once.on_container, record)
+        elif record.kind == "disk.fault":
+            self.disks.on_disk_fault(record)
+        elif record.kind == "process.crash":
+            self.disks.on_crash(record)
 
     def _force_new_cluster(self, host: str, index: int) -> None:
         """Follow `--force-new-cluster`: this manager alone is now the group. The others are ignored

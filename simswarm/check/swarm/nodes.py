@@ -4,6 +4,7 @@
     nodes forget deleted tasks             after a while
     secrets only where needed              a node has a secret or config only while one of its tasks
                                            uses it
+    nodes refuse only damaged disks        a node can read what it wrote, also after a crash
     only the leader runs control loops     else a service gets twice its tasks, at the latest when
                                            that manager leads again
 
@@ -28,6 +29,7 @@ from simswarm.swarm.agent import Agent
 from simswarm.swarm.base.time import MINUTE, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.objects import SecretOrConfigKey, Task, Volume, secrets_and_configs_of
+from simswarm.swarm.node import Node
 from simswarm.swarm.store import Change, Store
 
 TIME_LIMIT: Duration = MINUTE
@@ -62,6 +64,37 @@ class ContainersStartOnce(HistoryInvariant):
             name = f"{record.get('service')}.{record.get('slot')}"
             self.fail(f"task {task} of {name} is started on {record.node} again")
         self._started[task] = record.node
+
+
+class NodesRefuseOnlyDamagedDisks(HistoryInvariant):
+    """A node refuses its disk only after a fault has damaged it."""
+
+    rule = "nodes refuse only damaged disks"
+
+    def __init__(self, history: CommittedHistory) -> None:
+        super().__init__(history)
+        self._nodes: dict[str, Node] = {}
+        """The nodes that are up, by name."""
+        self._damaged: set[str] = set()
+
+    def booted(self, name: str, node: Node, *, is_restart: bool) -> None:
+        """Follow a node. It may refuse its disk at once, or later, when it is unlocked."""
+        self._nodes[name] = node
+        self.checked += is_restart
+
+    def on_disk_fault(self, record: TraceRecord) -> None:
+        """Note a disk that a fault has damaged."""
+        if record.get("corrupt"):
+            self._damaged.add(record.node)
+
+    def on_crash(self, record: TraceRecord) -> None:
+        """Check the reason why a node has stopped."""
+        name = record.node
+        node = self._nodes.pop(name, None)
+        if node is not None and node.has_refused_disk and name not in self._damaged:
+            self.fail(f"{name} refuses its disk, which no fault damaged: {record.get('reason')}")
+        if record.get("lose") == "disk":
+            self._damaged.discard(name)
 
 
 class NodesForgetDeletedTasks(HistoryInvariant):

@@ -95,6 +95,8 @@ class Node:
         self._stepping = False
         self._stopping = False
         self._halted = False
+        self.has_refused_disk = False
+        """True if the node has halted because it can't read its disk."""
 
     @classmethod
     def boot(
@@ -321,6 +323,7 @@ class Node:
     def _halt_on_corrupt_disk(self, error: StorageCorrupt) -> None:
         """Halt, and drop the effects of this step: nothing may leave a node with a damaged disk."""
         self._out.drain()
+        self.has_refused_disk = True
         self._halt(error.message)
 
 

@@ -1,0 +1,45 @@
+"""A node may refuse a disk that a fault has damaged, and no other."""
+
+from __future__ import annotations
+
+import msgspec
+
+import simswarm
+from simswarm.swarm.agent import taskdb
+from simswarm.swarm.base.values import Value
+
+RULE = "nodes refuse only damaged disks"
+SCENARIO = """
+simswarm: 1
+cluster: {managers: 3, workers: 1}
+until: 12s
+events:
+  - {at: 0s, docker: "service create --name web --mode global web:1"}
+"""
+
+
+def verdict(*events):
+    """Return the run's verdict, the rule's number of checks, and whether a node has halted."""
+    text = SCENARIO + "".join(f"  - {event}\n" for event in events)
+    run = simswarm.run(text)
+    (rule,) = (one for one in run.result["invariants"] if one["name"] == RULE)
+    reasons = [one.get("reason") for one in run.records if one.kind == "process.crash"]
+    return run.verdict, rule["checked"], any(reasons)
+
+
+def test_a_node_that_reads_its_disk_is_checked_at_each_restart():
+    assert verdict("{at: 8s, crash: w1, for: 1s}") == ("pass", 1, False)
+
+
+def test_a_node_that_cannot_read_what_it_wrote_is_found(monkeypatch):
+    class StatusChanged(Value, frozen=True, tag=2):
+        task_id: int
+
+    decoder = msgspec.msgpack.Decoder(taskdb.TaskAssigned | StatusChanged | taskdb.TaskDropped)
+    monkeypatch.setattr(taskdb, "_decoder", decoder)
+    assert verdict("{at: 8s, crash: w1, for: 1s}") == ("fail", 1, True)
+
+
+def test_a_damaged_disk_may_be_refused():
+    damage = "{at: 7s, disk: {target: m3, corrupt: 50%}}"
+    assert verdict(damage, "{at: 8s, crash: m3, for: 1s}") == ("pass", 1, True)
