@@ -42,7 +42,7 @@ from simswarm.swarm.wire.forward import ForwardMessage
 from simswarm.swarm.wire.raft_join import JoinRaftMessage
 
 FORMAT_VERSION = 1
-TAG_AT = 3
+_TAG_AT = 3
 """The position of the tag in a frame."""
 FEATURE_LEVEL = 1
 """Increase it for a version with new messages. They are used once every manager announces it."""
@@ -109,7 +109,7 @@ def decode(frame: bytes) -> Message:
 def tag_of(frame: bytes) -> int:
     """Read the tag of a frame's message without decoding it; 0 if there is none."""
     try:
-        return frame[TAG_AT]
+        return frame[_TAG_AT]
     except IndexError:
         return 0
 

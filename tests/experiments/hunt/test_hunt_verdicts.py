@@ -6,7 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.experiments.hunt.raft.draw import plan_of
-from simswarm.experiments.hunt.raft.plan import BadDisk, Late, Link, Plan, Slow
+from simswarm.experiments.hunt.raft.plan import BadDisk, Change, Late, Link, Plan, Slow, Transfer
 from simswarm.experiments.hunt.raft.run import HELD, play
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.runner import ScenarioRunner
@@ -67,6 +67,21 @@ def test_an_invariant_counts_its_own_checks():
     assert more["a lease is exclusive"] > 0
     assert more["snapshots match the log"] > 0
     assert more["a stable leader"] == 1
+
+
+@pytest.mark.parametrize(
+    ("faults", "checked"),
+    [
+        ((), []),
+        ((Transfer(500, "m1"),), ["leadership transfers end"]),
+        ((Change(500, "replace", "m1", "m4", joint=True),), ["joint configurations end"]),
+        ((Change(500, "learn", "m4"),), ["learners are promoted"]),
+    ],
+)
+def test_a_rule_of_recovery_counts_only_if_its_subject_occurred(faults, checked):
+    rules = ("leadership transfers end", "joint configurations end", "learners are promoted")
+    outcome = play(Plan(spares=1, faults=faults))
+    assert [rule for rule in rules if outcome.checked[rule]] == checked
 
 
 @pytest.mark.slow

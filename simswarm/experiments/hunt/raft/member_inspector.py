@@ -15,7 +15,7 @@ from simswarm.experiments.hunt.raft.oracles import ACKNOWLEDGEMENT, VOTE, VOTE_R
 from simswarm.swarm.base.effects import Effect, Send, Write
 from simswarm.swarm.raft import Role
 from simswarm.swarm.raftmember.snapshots import is_snapshot
-from simswarm.swarm.wire.codec import TAG_AT
+from simswarm.swarm.wire.codec import tag_of
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import World
 
@@ -51,7 +51,7 @@ class MemberInspector:
         tags, files = [], []
         for effect in effects:
             if type(effect) is Send:
-                tags.append(effect.frame[TAG_AT])
+                tags.append(tag_of(effect.frame))
             elif type(effect) is Write:
                 files.append(effect.file)
         if VOTE in tags:

@@ -10,8 +10,7 @@ It is driven like every node (boot from a disk's files; one input, a list of eff
 Invariants:
     I1. A client gets an answer after its command was applied here, or a redirect to the leader. A
         read without a log entry is answered from the applied state when Raft permits it.
-    I2. Raft's own invariants are asserted after each step during which a write is in progress, and
-        after every `CHECKED_STEPS`th other one.
+    I2. Raft's own invariants are asserted after each step.
 
 Not here: the checks of a hunt (`oracles.py`).
 """
@@ -62,7 +61,6 @@ from simswarm.swarm.raftmember.group import Capture
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.consensus import TransportMessage
 
-CHECKED_STEPS = 4
 _RAFT: frozenset[type] = frozenset(get_args(RaftMessage))
 
 
@@ -126,7 +124,6 @@ class HuntNode:
         """Number of the last read that was requested before this step."""
         self._session_life = plan.session_life
         self._encrypted = plan.encrypted
-        self._steps = 0
         settings = _settings(plan, config, pre_vote=pre_vote)
         self.consensus = Consensus(settings, disk, out, entropy, state_machine=self, owner=self)
         self.raw = self.consensus.raw
@@ -175,9 +172,7 @@ class HuntNode:
             self._out.halt("asked to stop")
         consensus.process_ready()
         effects = self._out.drain()
-        self._steps += 1
-        if self._steps % CHECKED_STEPS == 0 or self.wal.under_way:
-            consensus.check_invariants()
+        consensus.check_invariants()
         return effects
 
     def _on_message(self, delivery: Deliver) -> None:

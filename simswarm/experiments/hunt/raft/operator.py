@@ -68,6 +68,11 @@ class Operator:
     _stopped: bool = False
     _count: int = 0
 
+    @property
+    def has_asked_for_transfer(self) -> bool:
+        """True if a leader was asked to hand over its leadership."""
+        return self._fired[TRANSFER] > 0
+
     def stop(self) -> None:
         """Send no more requests, and cancel those that no member has received."""
         self._stopped = True

@@ -79,7 +79,7 @@ from simswarm.swarm.raft.messages import NO_LEADER, AppendEntriesReply, HardStat
 from simswarm.swarm.raftmember.group import decode_content
 from simswarm.swarm.raftmember.keys import KEYS_FILE
 from simswarm.swarm.raftmember.wal import is_segment
-from simswarm.swarm.wire.codec import TAG_AT, tag_of, tags, term_of
+from simswarm.swarm.wire.codec import tag_of, tags, term_of
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import World
 
@@ -195,7 +195,7 @@ class Oracles:
             self._work_limit.check(self._steps, self.safety.committed)
         state, tag = self._states[host.name], 0
         if type(input) is Deliver:
-            tag = input.frame[TAG_AT]
+            tag = tag_of(input.frame)
         elif type(input) is Written:
             self.rules.written(host.name, input)
             if input.error is None:

@@ -33,6 +33,7 @@ from simswarm.experiments.hunt.raft.member_inspector import leader_of
 from simswarm.experiments.hunt.raft.node import HuntNode
 from simswarm.experiments.hunt.raft.operator import Operator
 from simswarm.experiments.hunt.raft.plan import Plan, raft_id
+from simswarm.experiments.hunt.raft.reference import Reference
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.raft import ProgressState
 from simswarm.swarm.raft import membership as members
@@ -71,6 +72,7 @@ class Recovery:
     operator: Operator
     core: tuple[str, ...]
     checks: Checks
+    reference: Reference
     inside: bool = True
     """True to inspect the members' state; otherwise only answers to clients count."""
 
@@ -101,7 +103,21 @@ class Recovery:
                 next_request = world.now + self.clients.timeout
                 self._request_changes()
             world.run(world.now + _CHECK_INTERVAL)
-        self.checks.count(*(_CONDITIONS if self.inside else ("progress",)))
+        self.checks.count(*self._checked_conditions())
+
+    def _checked_conditions(self) -> list[str]:
+        """Return the conditions that could have been unmet in this run."""
+        if not self.inside:
+            return ["progress"]
+        configs = [config for _, config in self.reference.configs]
+        applies = {
+            "leadership transfers end": self.operator.has_asked_for_transfer,
+            "joint configurations end": any(config.outgoing for config in configs),
+            "learners are promoted": any(
+                f"m{id}" in self.core for config in configs for id in config.learners
+            ),
+        }
+        return [condition for condition in _CONDITIONS if applies.get(condition, True)]
 
     def _first_unmet(self, probe: Probe) -> tuple[str, str] | None:
         """Return the first condition that is not met, and the reason."""

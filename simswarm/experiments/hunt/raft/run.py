@@ -283,9 +283,9 @@ class _Hunt(Trial):
         if not self.can_recover(core):
             return UNKNOWN if not clients.judge() else NOT_RECOVERABLE
         inside = self.watch == "all"
-        operator = self.nemesis.operator
+        operator, reference = self.nemesis.operator, self.oracles.reference
         recovery = Recovery(
-            world, plan, clients, operator, core, self._recovery_checks, inside=inside
+            world, plan, clients, operator, core, self._recovery_checks, reference, inside=inside
         )
         recovery.recover()
         read_all(world, clients, core)
