@@ -188,7 +188,8 @@ class LabTrial(Trial):
         self.watch = ViewChecker(world, _step_limit(plan))
         self.inspector = LabInspector()
         self.nemesis = Nemesis(world, plan, self.inspector)
-        world.observers.extend((self.watch, SharingChecker(), self.nemesis))
+        self._sharing = SharingChecker()
+        world.observers.extend((self.watch, self._sharing, self.nemesis))
         members = tuple(Member(n, name, name) for n, name in enumerate(plan.names, 1))
         for name in plan.names:
             world.add(NodeConfig(name, name, NodeRole.MANAGER, (), members))
@@ -231,14 +232,17 @@ class LabTrial(Trial):
         """End the faults of the members that have to recover."""
         self.nemesis.heal_core(core)
 
+    @property
+    def _may_stall(self) -> bool:
+        return self._promises == "safety" and _has_faults(self.plan)
+
     @contextmanager
     def _unless_safety_only(self) -> Iterator[None]:
         """Ignore a lack of progress after a fault, if only safety is promised."""
         try:
             yield
         except InvariantViolated as violation:
-            may_stall = self._promises == "safety" and _has_faults(self.plan)
-            if not may_stall or violation.invariant not in LIVENESS:
+            if not self._may_stall or violation.invariant not in LIVENESS:
                 raise
             self._is_stalled = True
 
@@ -246,6 +250,7 @@ class LabTrial(Trial):
         """Counts for `Outcome.counters`."""
         history, seen = self.clients.history, self.watch.counters
         shows_raft = seen["elections"] and seen["commits"]
+        must_replicate = self.plan.members > 1 and not self._may_stall
         return {
             **seen,
             **self.nemesis.fired,
@@ -254,6 +259,7 @@ class LabTrial(Trial):
             "operations": len(history),
             "answers": sum(operation.end is not None for operation in history),
             "writes before the recovery": self._writes_before_recovery,
+            "unreplicated writes": self._sharing.unreplicated_writes if must_replicate else 0,
             "stalled runs": int(self._is_stalled),
             "runs that served without a view": int(bool(_writes(history)) and not shows_raft),
         }

@@ -2,6 +2,7 @@
 
 A member can learn a value only from a client, from another member's message, or from its own disk.
 The check doesn't read messages or records: it supposes that each holds all that its author knew.
+It also counts writes that a member acknowledges before any other member can have confirmed them.
 
 Invariants:
     I1. A node whose members share nothing never violates this check.
@@ -14,6 +15,8 @@ from collections.abc import Mapping
 
 from simswarm.experiments.hunt.raft.found import InvariantViolated
 from simswarm.experiments.hunt.raft.kv_state_machine import (
+    APPEND,
+    WRITE,
     Done,
     decode_answer,
     decode_command,
@@ -34,6 +37,11 @@ class SharingChecker:
         self._on_disk: defaultdict[str, int] = defaultdict(int)
         self._ever: defaultdict[str, int] = defaultdict(int)
         """The values of all boots of a member: its messages may arrive after it has crashed."""
+        self._confirmed: defaultdict[str, int] = defaultdict(int)
+        """The values that a member knew when it last heard from another one."""
+        self._writes: dict[int, int] = {}
+        """The value of each write or append, by the id of its call."""
+        self.unreplicated_writes = 0
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Forget the values that a member hasn't saved."""
@@ -48,14 +56,16 @@ class SharingChecker:
         name = host.name
         if isinstance(given, Deliver):
             self._in_memory[name] |= self._ever[given.source]
-        elif isinstance(given, Call) and (value := decode_command(entry_data(given.frame)).input):
-            self._in_memory[name] |= self._bits.setdefault(value, 1 << len(self._bits))
+            if given.source != name:
+                self._confirmed[name] |= self._in_memory[name]
+        elif isinstance(given, Call):
+            self._on_call(name, given)
         self._ever[name] |= self._in_memory[name]
         for effect in effects:
             if isinstance(effect, Write):
                 self._on_disk[name] = self._in_memory[name]
             elif isinstance(effect, Reply):
-                self._check(name, effect.frame)
+                self._check(name, effect)
 
     def on_record(self, record: TraceRecord) -> None:
         """Do nothing."""
@@ -63,8 +73,19 @@ class SharingChecker:
     def on_crash(self, host: Host) -> None:
         """Do nothing."""
 
-    def _check(self, name: str, frame: bytes) -> None:
-        match decode_answer(frame):
+    def _on_call(self, name: str, call: Call) -> None:
+        command = decode_command(entry_data(call.frame))
+        if command.input:
+            bit = self._bits.setdefault(command.input, 1 << len(self._bits))
+            self._in_memory[name] |= bit
+            if command.op in (WRITE, APPEND):
+                self._writes[call.id] = bit
+
+    def _check(self, name: str, reply: Reply) -> None:
+        answer, written = decode_answer(reply.frame), self._writes.pop(reply.call, 0)
+        if isinstance(answer, Done) and written & ~self._confirmed[name]:
+            self.unreplicated_writes += 1
+        match answer:
             case Done(str(output)):
                 # a register ends with the value of the last command that has changed it
                 last = sum(bit for value, bit in self._bits.items() if output.endswith(value))

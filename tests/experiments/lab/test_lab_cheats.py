@@ -82,6 +82,13 @@ def test_six_seeds_in_a_row_find_a_group_that_depends_on_one_member():
         assert report.invariant == "progress"
 
 
+@pytest.mark.parametrize("settings", [{"members": 2}, {"promises": "safety"}], ids=str)
+def test_a_calm_stage_needs_replication(settings):
+    stage = Stage(**{"name": "c", "profile": "calm", "seeds": 2, **settings})
+    assert "before it had heard from any other member" in failure(cheats.InMemory, stage)
+    assert failure(MyRaft, stage) == ""
+
+
 @pytest.mark.parametrize("op", ["read", "write", "append", "cas"])
 def test_every_run_requires_every_operation(op):
     class Picky(MyRaft):

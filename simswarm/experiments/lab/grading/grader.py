@@ -41,6 +41,8 @@ class Grade:
             return f"violated: {report.invariant}"
         if not report.held:
             return f"undecided: {report.why_undecided}"
+        if report.counters["unreplicated writes"]:
+            return "a member acknowledged a write before it had heard from any other member"
         # only a view shows that the leader is stable
         needs_view = stage.needs_view or stage.stable_leader
         if needs_view and report.counters["runs that served without a view"]:
