@@ -9,7 +9,7 @@ scripts.
 
 from __future__ import annotations
 
-import sys
+import argparse
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -50,7 +50,9 @@ def as_stored(notebook: nbformat.NotebookNode) -> str:
 
 
 def main() -> None:
-    for source in [Path(name) for name in sys.argv[1:]] or sorted(FOLDER.glob("*.py")):
+    parser = argparse.ArgumentParser("python -m tools.notebooks", description=__doc__)
+    parser.add_argument("sources", nargs="*", type=Path, help="default: all notebooks")
+    for source in parser.parse_args().sources or sorted(FOLDER.glob("*.py")):
         write_file(source.with_suffix(".ipynb"), as_stored(execute(source)))
         print(source.with_suffix(".ipynb").name)
 

@@ -8,6 +8,7 @@ them without a build. The picture of the viewer needs Chromium or Chrome.
 
 from __future__ import annotations
 
+import argparse
 import re
 import shutil
 from contextlib import chdir
@@ -59,6 +60,7 @@ def save(png: bytes, name: str) -> None:
 
 
 def main() -> None:
+    argparse.ArgumentParser("python -m tools.pictures", description=__doc__).parse_args()
     with TemporaryDirectory() as folder, chdir(folder):
         write_examples(ROOT / "README.md", Path())
         write_examples(ROOT / "docs" / "tutorial.md", Path())
