@@ -77,8 +77,8 @@ def _wait_for_prediction() -> None:
 
 
 def verdicts(run: Run) -> None:
-    """Print every expectation with its margin, every violated invariant, and the totals. In text
-    format this goes to stdout."""
+    """Print every expectation with its margin, every violated invariant, the guesses and the
+    totals. In text format this goes to stdout."""
     width = max([len(outcome.name) for outcome in run.expectations], default=0)
     for outcome in run.expectations:
         _verdict(outcome.verdict, f"{outcome.name:<{min(width, 40)}}  {outcome.message}")
@@ -93,6 +93,8 @@ def verdicts(run: Run) -> None:
             _line(f"     -  {invariant.name}: nothing to check in this run")
         elif state.verbose and invariant.holds:
             _verdict("pass", f"{invariant.name}: held, checked {plural(invariant.checked, 'time')}")
+    for line in run.guess_lines():
+        _line(f"  guess {line}")
     _summary(run)
 
 
@@ -167,7 +169,9 @@ def footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None:
     """
     is_instant = all(machine.service_time == 0 for machine in run.scenario.cluster.machines)
     remarks = ["1 seed: an example, not a probability"]
-    if is_instant:
+    if is_instant and run.scenario.traffic:  # requests do take time
+        remarks.append("the steps of managers and agents take no time in this model")
+    elif is_instant:
         remarks.append("processing takes no time in this model")
     say("        " + " · ".join(remarks), style="dim")
     for warning in run.result["warnings"]:

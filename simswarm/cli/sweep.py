@@ -146,12 +146,16 @@ def show_failures(failures: Sequence[dict[str, Any]]) -> None:
 
 
 def _report(running: Sweep, paths: list[Path], asked: Sequence[str]) -> None:
+    from simswarm.scenario.guesses import guess_lines
+
     failures = _failures(running, asked)
     summaries = running.summary()
     verdicts = Counter(row["verdict"] for row in running.rows)
     if state.format == "text":
         for summary in summaries:
             _show_cell(summary)
+        for line in guess_lines(running.guesses()):
+            put(f"guess {line}")
     else:
         put_json(_json(running, summaries, paths) | {"failures": failures})
     show_failures(failures)
@@ -186,4 +190,5 @@ def _json(running: Sweep, summaries: list[CellSummary], paths: list[Path]) -> di
         "folder": str(running.folder),
         "files": [str(path) for path in paths],
         "cells": summary_rows(summaries),
+        "guessed_inputs": running.guesses(),
     }

@@ -368,7 +368,7 @@ class Cluster:
         scenario = self._runner.scenario
         result = {
             "simulated_seconds": self.now,
-            "model": model_json(scenario),
+            "model": model_json(scenario, self._runner.guesses()),
             "verdict": "fail" if self.violations else None,
             "invariants": [invariant_json(invariant) for invariant in self._runner.invariants],
         }

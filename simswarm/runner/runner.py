@@ -27,6 +27,7 @@ from simswarm.runner.bootstrap import SwarmBootstrap, build_world
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
+from simswarm.runner.results.guesses import Usage, relevant_guesses, run_guesses, usage_of
 from simswarm.runner.results.result import (
     ENGINE,
     Json,
@@ -45,6 +46,7 @@ from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
+from simswarm.scenario.guesses import Guess
 from simswarm.scenario.loading.lint import unused_images
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
@@ -322,7 +324,16 @@ class ScenarioRunner:
             self.world.checkpoints,
             self.views,
             self.simulation.actions.resolved,
+            guesses=relevant_guesses(self.guesses(), self.scenario, self.usage()),
         )
+
+    def usage(self) -> Usage:
+        """Return the parts of the scenario that the run has used so far."""
+        return usage_of(self.scenario, self.simulation)
+
+    def guesses(self) -> list[Guess]:
+        """Return the guesses that the run has used so far."""
+        return run_guesses(self.scenario, self.simulation.inferred, self.usage())
 
     # ── the result ───────────────────────────────────────────────────────────────────────────
 
@@ -338,7 +349,7 @@ class ScenarioRunner:
             "digest": world.digest,
             "trace_digest": trace_digest(world.trace) if self._hashes_trace else "",
             "warnings": self._warnings() + list(dict.fromkeys(one.message for one in left)),
-            "model": model_json(self.scenario),
+            "model": model_json(self.scenario, self.guesses()),
             "verdict": overall(self.expectations, invariants),
             "simulated_seconds": self.end / 1e9,
             "events": world.steps,

@@ -1,7 +1,7 @@
 """Runs some seeds of one cell in a worker process and returns one row of figures per run.
 
-A row has seed, verdict, digest and a few numbers. The bundle of a failed run is saved to a file. If
-simswarm itself fails, the row has the verdict `bug`: a single seed never ends a sweep.
+A row has seed, verdict, digest, guesses and a few numbers. The bundle of a failed run is saved to a
+file. If simswarm itself fails, the row has the verdict `bug`: a single seed never ends a sweep.
 
 A cell is a combination of grid values, and runs with every seed. A measure is the name of an
 expectation (or its kind, if no other has the same kind), or one of `COUNTS`. If a run ended before
@@ -67,8 +67,10 @@ def run_job(job: Job) -> list[Row]:
         row: Row = {"cell": job.number, "seed": seed}
         rows.append(row)
         try:
-            result = ScenarioRunner(scenario, seed=seed, hashes_trace=False).run().result
+            run = ScenarioRunner(scenario, seed=seed, hashes_trace=False).run()
+            result = run.result
             row |= {name: result[name] for name in FIGURES}
+            row["guesses"] = [str(guess) for guess in run.guesses]
             for name in job.measures:
                 row[name], row[f"{name}.waited"] = measure(result, name)
                 row[f"{name}.partial"] = is_partial(result, name)

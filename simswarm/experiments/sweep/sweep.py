@@ -234,6 +234,10 @@ class Sweep:
         """Return the results so far, one summary per cell."""
         return summarise(self.plan.cells, self.rows, self.plan.measures)
 
+    def guesses(self) -> list[str]:
+        """Return the guesses that can bear on the verdict of any run so far."""
+        return guesses_of(self.table())
+
     def write(self) -> list[Path]:
         """Write the tables, sorted by cell and seed, and return their paths."""
         table = self.table()
@@ -316,6 +320,11 @@ def summarise(
         )
         for number, found in sorted(by_cell.items())
     ]
+
+
+def guesses_of(rows: Iterable[Row]) -> list[str]:
+    """Return the guesses of these runs, each once."""
+    return list(dict.fromkeys(guess for row in rows for guess in row.get("guesses", ())))
 
 
 def sample(rows: Sequence[Row], name: str) -> Sample:

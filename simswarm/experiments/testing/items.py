@@ -143,7 +143,7 @@ class ScenarioItem(pytest.Item):
 
 
 def _lines_of(run: Run) -> Iterator[str]:
-    """Return a line for everything that did not hold."""
+    """Return a line for everything that did not hold, and the guesses."""
     for expectation in run.expectations:
         if expectation.verdict != "pass":
             where = f"  (line {expectation.line})" if expectation.line else ""
@@ -157,3 +157,4 @@ def _lines_of(run: Run) -> Iterator[str]:
         yield f"undecided  {run.why_undecided}"
     if run.recorded_digest is not None and run.misses_recorded_digest:
         yield f"undecided  {run.recorded_digest.message}"
+    yield from (f"guess  {line}" for line in run.guess_lines())

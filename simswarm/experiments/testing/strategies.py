@@ -237,7 +237,8 @@ def simulate(
         done = run(scenario, seed, shares_objects=False)
         save_if_test_fails(_FinishedRun(done))
     if check and (wrong := broken(done)):
-        raise CheckFailed("\n".join([f"verdict: {done.verdict}", *wrong]))
+        guesses = [f"guess: {line}" for line in done.guess_lines()]
+        raise CheckFailed("\n".join([f"verdict: {done.verdict}", *wrong, *guesses]))
     return done
 
 

@@ -17,7 +17,9 @@ from hashlib import sha256
 from html import escape
 from pathlib import Path
 
+from simswarm.scenario.guesses import guess_lines
 from simswarm.swarm.base.printable import printable
+from simswarm.swarm.base.words import plural
 from simswarm.userfiles import write_file
 
 _FOLDER = Path(__file__).parent
@@ -51,6 +53,8 @@ class Heading:
     notes: Sequence[str] = ()
     code: str = ""
     """A Python test that repeats the run, where no command does."""
+    guesses: Sequence[str] = ()
+    """As in a result's `guessed_inputs`."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -114,6 +118,12 @@ def _heading(heading: Heading) -> str:
     parts = [f"<h1>{_text(heading.name)} <span>{_text(heading.title)}</span></h1>"]
     verdict = f"{_badge(heading.verdict)} {_text(heading.summary)}"
     details = [*map(_check, heading.checks), *map(_text, heading.notes)]
+    if heading.guesses:
+        verdict += f' <span class="guessed">{plural(len(heading.guesses), "guessed input")}</span>'
+        details += [
+            f'<b class="guessed">guess</b> <code>{_text(line)}</code>'
+            for line in guess_lines(heading.guesses)
+        ]
     if details:
         parts.append(
             f'<details class="verdict answer"><summary>{verdict}</summary>'

@@ -9,6 +9,7 @@ from typing import Any
 
 from simswarm.report.viewer.page import Check, Heading
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
@@ -46,10 +47,11 @@ class Recording:
         result, scenario, checks = self.result, self.scenario, self._checks()
         model = result.get("model", {})
         traffic = [
-            f"{flow['failed']:,} of {plural(flow['requests'], 'request')} to {flow['to']} failed"
-            for flow in result.get("traffic", ())
+            f"{name}: {flow['failed']:,} of {plural(flow['requests'], 'request')} failed"
+            for name, flow in zip(
+                flow_names(scenario.traffic), result.get("traffic", ()), strict=False
+            )
         ]
-        guesses = [f"Assumed: {guess}" for guess in model.get("guessed_inputs", ())]
         return Heading(
             scenario.name,
             title=scenario.title,
@@ -60,7 +62,8 @@ class Recording:
             question=scenario.question,
             look_for=scenario.look_for,
             checks=checks,
-            notes=[*traffic, *result.get("warnings", ()), *guesses],
+            notes=[*traffic, *result.get("warnings", ())],
+            guesses=model.get("guessed_inputs", ()),
         )
 
     def _checks(self) -> list[Check]:

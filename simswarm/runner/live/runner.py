@@ -33,6 +33,7 @@ from simswarm.runner.live.support import live_differences
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.scenario.loading.lint import NO_EFFECT
+from simswarm.scenario.guesses import Guess
 from simswarm.scenario.model import Cluster, Scenario
 from simswarm.swarm.base.effects import Write
 from simswarm.swarm.base.entropy import Entropy
@@ -240,6 +241,10 @@ class LiveRunner(ScenarioRunner):
                         self._leader = ""
         except Exception as error:  # as in `check/monitor.py`: the run goes on and says so
             stop(raft.invariants, error)
+
+    def guesses(self) -> list[Guess]:
+        """Return none: a scenario's images, applications and network have no effect live."""
+        return []
 
     def _result(self) -> Json:
         result = super()._result()

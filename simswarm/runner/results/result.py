@@ -20,6 +20,7 @@ from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.variables import update_word
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import TrafficRunner
+from simswarm.scenario.guesses import Guess
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.edition import ENGINE as ENGINE
 from simswarm.swarm.base.time import Instant
@@ -208,29 +209,22 @@ def nemesis_json(scenario: Scenario) -> Json:
 
 CARD = "docs/model-card.md"
 NO_REQUESTS = "what travels on networks, unless there is `traffic`: requests, names, gossip"
+OTHER_CALLS = "calls between services that are neither declared nor inferred"
 NOT_MODELLED = (
     NO_REQUESTS,
+    OTHER_CALLS,
     "what volumes hold",
     "CPU and memory use of containers (only what they reserve)",
 )
 """The model card repeats these and lists more."""
 
 
-def model_json(scenario: Scenario) -> Json:
-    """Return what the model leaves out, and the inputs that are guesses."""
-    used = {service.task.container.image for service in scenario.services}
-    profile = scenario.cluster.network.profile
+def model_json(scenario: Scenario, guesses: Sequence[Guess]) -> Json:
+    """Return what the model leaves out, and the guesses of a run as `KEY=VALUE (REASON)`."""
+    applies = {NO_REQUESTS: not scenario.cluster.gossip, OTHER_CALLS: bool(scenario.traffic)}
     return {
         "card": CARD,
         "engine": scenario.cluster.engine,
-        "not_modelled": [
-            one for one in NOT_MODELLED if one is not NO_REQUESTS or not scenario.cluster.gossip
-        ],
-        "guessed_inputs": [
-            f"network '{profile}': a profile of the model, not a measured network",
-            *(
-                f"image {name}: not listed under 'images', so pull 2s, start 500ms, healthy at once"
-                for name in sorted(used - scenario.images.keys())
-            ),
-        ],
+        "not_modelled": [one for one in NOT_MODELLED if applies.get(one, True)],
+        "guessed_inputs": [str(guess) for guess in guesses],
     }

@@ -25,6 +25,7 @@ from simswarm.runner.results.bundle import bundle_name, write_bundle
 from simswarm.runner.results.recorded_digest import RecordedDigest, compare_digest, digest_lines
 from simswarm.runner.results.result import ENGINE, Json
 from simswarm.scenario.grammar.targets import Named
+from simswarm.scenario.guesses import Guess, guess_lines
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Cluster, Event, Scenario
 from simswarm.swarm.base.errors import InvalidSpec, PrivateFileWarning
@@ -91,6 +92,8 @@ class Run:
     """The command line that repeats the run, if it is known."""
     recorded_digest: RecordedDigest | None = None
     """The comparison with the scenario's `x-digest`, if it has one."""
+    guesses: Sequence[Guess] = ()
+    """The guesses that can bear on the verdict. The result lists all that the run has used."""
 
     def __repr__(self) -> str:
         held = sum(outcome.verdict == "pass" for outcome in self.expectations)
@@ -129,6 +132,10 @@ class Run:
     def why_undecided(self) -> str:
         """The reason why there is no verdict, if no expectation or invariant gives it."""
         return str(self.result.get("live", {}).get("undecided") or "")
+
+    def guess_lines(self) -> list[str]:
+        """Return the guesses that can bear on the verdict as a few lines, with their keys."""
+        return guess_lines(map(str, self.guesses))
 
     def story_lines(self) -> list[Line]:
         """Return the sentences of the story, with their times and causes."""

@@ -14,7 +14,7 @@ Not here: what is committed (`committed.py`).
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -87,6 +87,10 @@ class GroundTruth:
     """Node → other node → True if it is in the first one's gossip group."""
     gossip_deaths: Counter[str] = field(default_factory=Counter)
     """Node → the number of times that some node took it for dead."""
+    image_actions: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """An action of engines (`start`, `stop`, …, and `check` of health) → the images it was for."""
+    has_restarted: bool = False
+    """True once any node has started again."""
 
     def is_up(self, node: str) -> bool:
         """True if a node's process runs and is not paused."""
@@ -163,6 +167,7 @@ class GroundTruth:
             case "secret.removed" | "config.removed":
                 self.secret_holders.get(_secret_or_config(record), {}).pop(record.node, None)
             case "process.restart":
+                self.has_restarted = True
                 self.down.pop(record.node, None)
                 self.halted.pop(record.node, None)
                 self._forget_secrets(record.node)
@@ -194,9 +199,12 @@ class GroundTruth:
 
     def _on_container(self, record: TraceRecord) -> None:
         key = (record.node, record.get("task", ""))
+        self.image_actions[record.get("action", "")].add(record.get("image", ""))
         match record.get("action"):
             case "start":
                 container = Container(record)
+                if not container.healthy:
+                    self.image_actions["check"].add(container.image)
                 self.containers[key] = container
                 self._adjust_healthy(container, 1)
             case "die":

@@ -19,8 +19,12 @@ _QUOTED = frozenset("{}[],:#&*!|>'\"%@`")
 
 
 def lock(scenario: Scenario) -> str:
-    """Return a locked scenario: its text with every default, and stacks inlined."""
-    return as_file(scenario.model_dump(exclude_none=True))
+    """Return a locked scenario: its text with stacks inlined, and every default but guesses."""
+    data = scenario.model_dump(exclude_none=True)
+    for name, image in scenario.images.items():
+        for field in image.guessed_times:
+            del data["images"][name][field]
+    return as_file(data)
 
 
 def written(scenario: Scenario, remark: str = "") -> str:

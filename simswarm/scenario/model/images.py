@@ -73,6 +73,11 @@ class ImageBehaviour(FrozenModel):
     command: tuple[AnyText, ...] | None = None
     """The image's `ENTRYPOINT` and `CMD`. A container follows them with `cluster.commands`."""
 
+    @property
+    def guessed_times(self) -> list[str]:
+        """Those of `pull` and `start` that aren't written."""
+        return [field for field in ("pull", "start") if field not in self.model_fields_set]
+
     def changed(self, change: ImageChange) -> Self:
         """Return the behaviour after an `image` event."""
         given = {name: getattr(change, name) for name in sorted(change.model_fields_set)}

@@ -10,6 +10,7 @@ Not here: the engine (`engine.py`).
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Literal, TypeAlias
 
 from simswarm.swarm.base.engine import ContainerConfig
@@ -95,12 +96,15 @@ class Images:
 
     def of(self, name: str) -> ImageBehaviour:
         """Return an image's behaviour; `name`, `name:latest`, `name@sha256:…` are one image."""
-        found = self._behaviours.get(name)
-        if found is None and "@" in name:
-            return self.of(name.partition("@")[0])
-        if found is None:
-            found = self._behaviours.get(_other_name(name), self._default)
-        return found
+        return self._behaviours.get(entry_name(name, self._behaviours), self._default)
+
+
+def entry_name(image: str, entries: Container[str]) -> str:
+    """Return the entry that describes an image; if there is none, its name without a digest."""
+    if image in entries:
+        return image
+    plain = image.partition("@")[0]
+    return _other_name(plain) if plain not in entries and _other_name(plain) in entries else plain
 
 
 def _other_name(plain: str) -> str:

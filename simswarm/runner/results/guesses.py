@@ -1,0 +1,168 @@
+"""Finds the guesses that a run has used, and those among them that can bear on its verdict.
+
+    simulation ──> Usage ──> run_guesses ──> the result, the page, `sensitivity`
+                                  └──> relevant_guesses ──> the terminal, sweeps, pytest
+
+Not here: inference (`scenario/inference.py`), varying guesses (`experiments/sweep/`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+
+from simswarm.runner.simulation import Simulation
+from simswarm.scenario.grammar.durations import write_distribution
+from simswarm.scenario.guesses import Guess
+from simswarm.scenario.inference import Inferred
+from simswarm.scenario.loading.write import flow as one_line
+from simswarm.scenario.model import Expectation, Flow, ImageBehaviour, Scenario
+from simswarm.scenario.model.applications import TAKES, Application
+from simswarm.scenario.model.traffic import CheckingBalancer
+from simswarm.swarm.base.values import Value
+from simswarm.worlds.sim.machine.images import LISTEN, entry_name
+from simswarm.worlds.sim.machine.images import ImageBehaviour as SimulatedImage
+
+NETWORK = "cluster.network"
+UNKNOWN_CALLS = "dependencies are unknown: none is declared, and none could be inferred"
+
+
+class Usage(Value, frozen=True):
+    """The parts of a scenario that a run has used. Images are named as under `images`."""
+
+    pulled: frozenset[str] = frozenset()
+    """Images that a node needed."""
+    started: frozenset[str] = frozenset()
+    checked: frozenset[str] = frozenset()
+    """Images of which a container had a health check."""
+    stopped: frozenset[str] = frozenset()
+    """Images of which a container was asked to stop."""
+    reached: frozenset[str] = frozenset()
+    """Services that a request was sent to."""
+    has_rebooted: bool = False
+
+    def __or__(self, other: Usage) -> Usage:
+        return Usage(
+            self.pulled | other.pulled,
+            self.started | other.started,
+            self.checked | other.checked,
+            self.stopped | other.stopped,
+            self.reached | other.reached,
+            self.has_rebooted or other.has_rebooted,
+        )
+
+
+def usage_of(scenario: Scenario, simulation: Simulation) -> Usage:
+    """Return what a run has used so far."""
+    view = simulation.view
+
+    def entries(images: Iterable[str]) -> frozenset[str]:
+        return frozenset(entry_name(image, scenario.images) for image in set(images))
+
+    actions = view.truth.image_actions
+    assigned = [
+        task.spec.container.image
+        for facts in view.committed.services.values()
+        for task in facts.tasks.values()
+        if task.node_id
+    ]
+    flows = [state.summary() for state in simulation.traffic.flows]
+    return Usage(
+        pulled=entries([*assigned, *actions["create"]]),
+        started=entries(actions["start"]),
+        checked=entries(actions["check"]),
+        stopped=entries(actions["stop"]),
+        reached=frozenset(name for flow in flows for name in flow.get("reached", [flow["to"]])),
+        has_rebooted=view.truth.has_restarted,
+    )
+
+
+def image_key(image: str, field: str) -> str:
+    """Return the path of an image's setting, as `--set` takes it."""
+    return f'images["{image}"].{field}'
+
+
+def run_guesses(scenario: Scenario, inferred: Inferred, usage: Usage) -> list[Guess]:
+    """Return every value that a run has used and its scenario doesn't state."""
+    found = [
+        *inferred.guesses,
+        *_unknown_calls(scenario, inferred, usage),
+        *_of_images(scenario, usage),
+        *_of_requests(inferred, usage),
+    ]
+    network = scenario.cluster.network
+    if network.latency is None:
+        found.append(Guess(NETWORK, network.profile, "a profile, not a measured network"))
+    return found
+
+
+def _unknown_calls(scenario: Scenario, inferred: Inferred, usage: Usage) -> Iterator[Guess]:
+    is_declared = any(one.calls is not None for one in inferred.applications.values())
+    has_needs = any(one.needs for one in inferred.applications.values())
+    proxies = {flow.through for flow in inferred.flows}
+    services = {spec.name for spec in scenario.services} | usage.reached
+    if len(services - proxies) > 1 and not (is_declared or has_needs):
+        for service in sorted(usage.reached - proxies):
+            yield Guess(f"applications.{service}.calls", "[]", UNKNOWN_CALLS)
+
+
+def _of_images(scenario: Scenario, usage: Usage) -> Iterator[Guess]:
+    for name in sorted(usage.pulled | usage.started):
+        image = scenario.images.get(name, ImageBehaviour())
+        if name in usage.started and image.listen is None:
+            yield Guess(image_key(name, "listen"), str(write_distribution(LISTEN)))
+        if name in usage.started and image.sigterm is None:
+            yield Guess(image_key(name, "sigterm"), SimulatedImage().sigterm)
+        for field in image.guessed_times:
+            yield Guess(image_key(name, field), str(write_distribution(getattr(image, field))))
+
+
+def _of_requests(inferred: Inferred, usage: Usage) -> Iterator[Guess]:
+    for service in sorted(usage.reached):
+        application = inferred.applications.get(service, Application())
+        if application.takes is None:
+            yield Guess(f"applications.{service}.takes", str(write_distribution(TAKES)))
+        if application.capacity is None:
+            yield Guess(f"applications.{service}.capacity", "null", "no limit")
+    for number, flow in enumerate(inferred.flows):
+        if flow.is_from_outside and flow.balancer is None:
+            key = f"traffic.{_flow_step(number, flow)}.balancer"
+            yield Guess(key, one_line(CheckingBalancer().model_dump()))
+
+
+def _flow_step(number: int, flow: Flow) -> str:
+    """Return a flow's name if a path can hold it, else its index."""
+    return flow.name if flow.name and re.fullmatch(r"[A-Za-z][\w-]*", flow.name) else str(number)
+
+
+def relevant_guesses(guesses: Iterable[Guess], scenario: Scenario, usage: Usage) -> list[Guess]:
+    """Return the guesses of a run that can bear on its expectations or its requests."""
+    is_about_tasks = bool(scenario.traffic) or any(map(_is_about_tasks, scenario.expect))
+    idle = {image_key(name, "sigterm") for name in usage.started - usage.stopped}
+    idle |= {
+        image_key(name, "listen") for name in usage.started if not is_awaited(name, scenario, usage)
+    }
+    if not (scenario.expect or scenario.traffic):
+        idle.add(NETWORK)
+    return [
+        guess
+        for guess in guesses
+        if guess.key not in idle and (is_about_tasks or not guess.key.startswith("images"))
+    ]
+
+
+def is_awaited(image: str, scenario: Scenario, usage: Usage) -> bool:
+    """Return True if a request, a health check or an expectation waits until an image listens."""
+    return (
+        bool(scenario.traffic)
+        or any(application.needs for application in scenario.applications.values())
+        or any(expectation.availability for expectation in scenario.expect)
+        or (image in usage.checked and scenario.image(image).healthy is None)
+    )
+
+
+def _is_about_tasks(expectation: Expectation) -> bool:
+    condition = getattr(expectation.check, "condition", None)
+    if condition is None:
+        return expectation.kind not in ("leader_elected", "raft")
+    return any(path.parts[0] not in ("raft", "time") for path in condition.paths)
