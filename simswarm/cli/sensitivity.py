@@ -16,7 +16,8 @@ from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
-    from simswarm.experiments.sweep.sensitivity import Effect, Input, Sensitivity
+    from simswarm.experiments.sweep.inputs import Input
+    from simswarm.experiments.sweep.sensitivity import Effect, Flip, Sensitivity, Switch
 
 MIN_TIME_CHANGE = 0.05
 """Seconds. Measured times that move less are not reported."""
@@ -33,7 +34,7 @@ def sensitivity(
     executor: EXECUTOR = "local",
     scheduler: SCHEDULER = None,
 ) -> None:
-    """Rank a scenario's times by their effect on its verdicts, and say where these flip."""
+    """Rank a scenario's guesses and times by their effect on its verdicts; say where these flip."""
     from simswarm.experiments.executor import open_workers
     from simswarm.experiments.sweep.sensitivity import Sensitivity
     from simswarm.runner.runner import require_swarm
@@ -56,8 +57,10 @@ def sensitivity(
         failure_json(cell, "not passed", failed, asked)
         for cell, failed in analysis.failures.items()
     ]
+    skipped = [{"input": one.path, "reason": one.reason} for one in analysis.skipped]
+    result = {"scenario": scenario.name, "seeds": chosen, "inputs": rows, "skipped": skipped}
     put_result(
-        {"scenario": scenario.name, "seeds": chosen, "inputs": rows, "failures": failures},
+        result | {"failures": failures},
         lambda: _show(scenario.name, len(chosen), analysis, effects),
     )
     show_failures(failures)
@@ -75,40 +78,69 @@ def _show(name: str, seeds: int, analysis: Sensitivity, effects: list[Effect]) -
     for effect in effects:
         now = _current_value(effect.input)
         put(f"  {effect.input.path:<{width}}  {now:<16}  {_describe(effect)}")
+    skipped: dict[str, list[str]] = {}
+    for one in analysis.skipped:
+        skipped.setdefault(one.reason, []).append(one.path)
+    for reason, paths in skipped.items():
+        put(f"skipped, because {reason}: {', '.join(paths)}")
 
 
 def _current_value(given: Input) -> str:
+    from simswarm.experiments.sweep.inputs import Choice
     from simswarm.experiments.sweep.sensitivity import format_time
 
+    if isinstance(given, Choice):
+        return f"{'no limit' if given.now == 'null' else given.now} (a guess)"
     return format_time(given.middle) + (" (a guess)" if given.guessed else "")
 
 
 def _describe(effect: Effect) -> str:
-    from simswarm.experiments.sweep.sensitivity import format_time
-
-    flips = [
-        f"'{flip.expectation}' {'holds' if flip.holds_now else 'would hold'} while it is "
-        f"{'<' if flip.below else '>'} {format_time(flip.value)}"
-        for flip in effect.flips
-    ]
-    if flips:
-        return "; ".join(flips)
+    if effect.flips:
+        return "; ".join(map(_describe_flip, effect.flips))
     if effect.verdict_change:
         return f"changes the verdict of {effect.verdict_change:.0%} of seeds"
-    lowest, highest = (format_time(value) for value in effect.tried)
-    unchanged = f"no verdict changes between {lowest} and {highest}"
-    if effect.time_change > MIN_TIME_CHANGE:
-        return f"{unchanged}; '{effect.measure}' moves by up to {effect.time_change:.1f} s"
-    return unchanged
+    if not effect.tried:
+        return "the scenario is invalid with each other value"
+    if isinstance(effect.input.now, str):
+        parts = [f"no verdict changes with {' or '.join(effect.tried)}"]
+    else:
+        parts = [f"no verdict changes between {effect.tried[0]} and {effect.tried[-1]}"]
+    count, seconds = effect.count, effect.seconds
+    if count.amount >= 1:
+        parts.append(f"'{count.expectation}' moves by up to {count.amount:,.0f}")
+    if seconds.amount > MIN_TIME_CHANGE:
+        parts.append(f"'{seconds.expectation}' moves by up to {seconds.amount:.1f} s")
+    return "; ".join(parts)
+
+
+def _describe_flip(flip: Flip | Switch) -> str:
+    from simswarm.experiments.sweep.sensitivity import Switch, format_time
+
+    if isinstance(flip, Switch):
+        verb = "would not hold" if flip.holds_now else "would hold"
+        return f"'{flip.expectation}' {verb} with {flip.value}"
+    return (
+        f"'{flip.expectation}' {'holds' if flip.holds_now else 'would hold'} while it is "
+        f"{'<' if flip.below else '>'} {format_time(flip.value)}"
+    )
 
 
 def _json(effect: Effect) -> dict[str, Any]:
+    """Return an effect as JSON: times in seconds, other values as `--set` takes them."""
+    from simswarm.experiments.sweep.inputs import Time
+
+    given = effect.input
     return {
-        "input": effect.input.path,
-        "now": effect.input.middle / 1e9,
-        "guessed": effect.input.guessed,
+        "input": given.path,
+        "now": given.middle / 1e9 if isinstance(given, Time) else given.now,
+        "guessed": given.guessed,
         "verdicts_moved": effect.verdict_change,
-        "seconds_moved": effect.time_change,
-        "of": effect.measure,
-        "flips": [asdict(flip) | {"value": flip.value / 1e9} for flip in effect.flips],
+        "seconds_moved": effect.seconds.amount,
+        "of": effect.seconds.expectation,
+        "count_moved": effect.count.amount,
+        "count_of": effect.count.expectation,
+        "flips": [
+            asdict(flip) | ({} if isinstance(flip.value, str) else {"value": flip.value / 1e9})
+            for flip in effect.flips
+        ],
     }

@@ -1,82 +1,41 @@
 """Finds the inputs of a scenario that its verdicts depend on, and the values at which a verdict
 changes.
 
-    inputs ──> each at 0.1, 0.3, 3 and 10 times its value, over some seeds ──> verdicts
-           ──> if one changes: find the value by bisection ──> "holds while start < 1.4 s"
+    times ──> each at 0.1, 0.3, 3 and 10 times its value, over some seeds ──> verdicts
+          ──> if one changes: find the value by bisection ──> "holds while start < 1.4 s"
+    other guesses ──> each alternative ──> verdicts ──> "fails with dns"
 
-Inputs are times that were estimated or measured: the behaviour of images, the delay of the network,
-the tick of managers. A distribution is scaled as a whole and described by its middle. The verdict
-is that of most seeds.
+The verdict is that of most seeds.
 
-Not here: how a worker runs a cell (`job.py`).
+Not here: which inputs there are (`inputs.py`), how a worker runs a cell (`job.py`).
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import Executor
+from concurrent.futures import Executor, Future
 from dataclasses import dataclass
-from itertools import chain
+from functools import reduce
+from operator import or_
 from statistics import median
+from typing import NamedTuple, TypeVar
 
 from simswarm.experiments.executor import result_of
-from simswarm.experiments.plan.stack_plan import deployed_later
+from simswarm.experiments.sweep.inputs import Choice, Input, Skipped, Time, inputs
 from simswarm.experiments.sweep.job import Cell, cell_scenario
+from simswarm.runner.results.guesses import Usage
+from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner
-from simswarm.scenario.grammar.durations import (
-    Distribution,
-    Fixed,
-    Quantiles,
-    Uniform,
-    write_distribution,
-)
+from simswarm.scenario.guesses import Guess
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration
 
-FACTORS = (0.1, 0.3, 3.0, 10.0)
-VALUES_FOR_ZERO: tuple[Duration, ...] = (100 * MILLISECOND, SECOND, 10 * SECOND)
-"""The values that are tried for an input that is 0."""
 BISECTION_STEPS = 6
 """This finds the value to within a few per cent."""
-LAN_LATENCY: Duration = 250 * MICROSECOND
 
-
-@dataclass(frozen=True)
-class Input:
-    """A time that the verdicts may depend on."""
-
-    path: str
-    """The path as in `--set`."""
-    now: Distribution
-    guessed: bool
-    """True if it is a default of the model that the scenario doesn't set."""
-
-    @property
-    def middle(self) -> Duration:
-        """The present middle of its distribution."""
-        match self.now:
-            case Fixed(span):
-                return span
-            case Uniform(low, high):
-                return (low + high) // 2
-        return self.now.p50
-
-    def at(self, middle: Duration) -> Distribution:
-        """Return the same distribution around another middle."""
-        old = self.middle
-        if old == 0 or isinstance(self.now, Fixed):
-            return Fixed(middle)
-        if isinstance(self.now, Uniform):
-            return Uniform(self.now.low * middle // old, self.now.high * middle // old)
-        return Quantiles(middle, self.now.p99 * middle // old)
-
-    def cell(self, middle: Duration) -> Cell:
-        """Return the settings for another middle."""
-        return Cell(((self.path, json.dumps(write_distribution(self.at(middle)))),))
+Result = TypeVar("Result")
 
 
 @dataclass(frozen=True)
@@ -91,19 +50,34 @@ class Flip:
 
 
 @dataclass(frozen=True)
+class Switch:
+    """An alternative to a guess with which an expectation has another verdict."""
+
+    expectation: str
+    holds_now: bool
+    value: str
+
+
+class Move(NamedTuple):
+    """The largest change of a measured value, beyond the difference between seeds."""
+
+    amount: float = 0.0
+    expectation: str = ""
+
+
+@dataclass(frozen=True)
 class Effect:
     """The effect of an input on the verdicts."""
 
     input: Input
     verdict_change: float
     """The largest change in the share of seeds for which an expectation holds."""
-    time_change: float
-    """The largest change of a measured time in seconds, beyond the difference between seeds."""
-    measure: str
-    """The expectation whose time changed most."""
-    flips: tuple[Flip, ...]
-    tried: tuple[Duration, Duration]
-    """The lowest and the highest value with which the scenario could run."""
+    seconds: Move
+    count: Move
+    """Of failed requests, for example."""
+    flips: tuple[Flip | Switch, ...]
+    tried: tuple[str, ...]
+    """The values with which the scenario could run. Times ascend, and include the present one."""
 
 
 @dataclass(frozen=True)
@@ -113,34 +87,17 @@ class Outcome:
     pass_rates: dict[str, float]
     """Expectation → share of seeds for which it held."""
     measured: dict[str, float]
-    """Expectation → median in seconds, if it measures a time."""
+    """Expectation → median, if it measures a time in seconds or a count."""
     spread: dict[str, float]
-    """Expectation → difference between seeds in that time."""
-    failed: tuple[int, ...] = ()
+    """Expectation → difference between seeds in that value."""
+    counted: frozenset[str]
+    """The expectations that measure a count."""
+    failed: tuple[int, ...]
     """The seeds for which an expectation didn't hold."""
 
-
-def inputs(scenario: Scenario) -> Iterator[Input]:
-    """Return every time in a scenario that can be varied; ticks last."""
-    used = dict.fromkeys(
-        service.task.container.image for service in (*scenario.services, *deployed_later(scenario))
-    )
-    for image in dict.fromkeys([*scenario.images, *used]):
-        known = scenario.images.get(image)
-        behaviour = known or ImageBehaviour()
-        path = f'images["{image}"]'
-        for field in ("pull", "start", "healthy", "stop"):
-            value = getattr(behaviour, field)
-            if isinstance(value, Fixed | Uniform | Quantiles):
-                guessed = known is None or field not in known.model_fields_set
-                yield Input(f"{path}.{field}", value, guessed)
-        if behaviour.exit is not None and not isinstance(behaviour.exit.after, str):
-            yield Input(f"{path}.exit.after", behaviour.exit.after, False)
-    cluster = scenario.cluster
-    latency = cluster.network.latency
-    yield Input("cluster.network.latency", latency or Fixed(LAN_LATENCY), latency is None)
-    yield Input("cluster.dispatcher_heartbeat", Fixed(cluster.dispatcher_heartbeat), False)
-    yield Input("cluster.raft.tick", Fixed(cluster.raft.tick), False)
+    def holds(self, expectation: str) -> bool:
+        """Return True if an expectation held for most seeds."""
+        return self.pass_rates[expectation] > 0.5
 
 
 class Sensitivity:
@@ -153,46 +110,58 @@ class Sensitivity:
         pool: Executor,
         on_run: Callable[[int, int], None] | None = None,
     ) -> None:
-        """`on_run` gets the numbers of finished and of planned runs. Each verdict that flips adds
-        to the latter."""
+        """Run the scenario unchanged.
+
+        `on_run` gets the numbers of finished and of planned runs. The latter grows once the inputs
+        are known, and with each verdict that flips.
+
+        Raises:
+            ScenarioError: the scenario has no expectations.
+        """
+        if not scenario.expect:
+            raise ScenarioError("the scenario has no expectations, so no verdict to compare")
         self._text = lock(scenario)
-        self._inputs = list(inputs(scenario))
         self._seeds = tuple(seeds)
         self._pool, self._on_run = pool, on_run
-        cells = 1 + sum(len(FACTORS if given.middle else VALUES_FOR_ZERO) for given in self._inputs)
-        self._finished, self._planned = 0, cells * len(seeds)
-        self.base = self._run_cells([Cell(())])[0] or Outcome({}, {}, {})
+        self._finished, self._planned = 0, len(seeds)
+        runs = self._results([pool.submit(survey_run, self._text, seed) for seed in seeds])
+        self.base = _outcome(seeds, [run.verdicts for run in runs])
         """The results without changes."""
         self.failures = {Cell(()): self.base.failed} if self.base.failed else {}
         """Seeds that fail without changes, and further ones with the nearest value of an input."""
+        usage = reduce(or_, (run.usage for run in runs))
+        found = inputs(scenario, usage, [guess for run in runs for guess in run.guesses])
+        self.skipped = [one for one in found if isinstance(one, Skipped)]
+        """The inputs that aren't varied."""
+        self._inputs = [one for one in found if not isinstance(one, Skipped)]
+        self._planned += sum(len(given.others) for given in self._inputs) * len(seeds)
 
     def effects(self, on_done: Callable[[Input], None] | None = None) -> list[Effect]:
         """Return every input with its effect, the strongest first.
 
         `on_done` is called after each input.
-
-        Raises:
-            ScenarioError: the scenario has no expectations.
         """
-        if not self.base.pass_rates:
-            raise ScenarioError("the scenario has no expectations, so no verdict to compare")
         found = []
         for given in self._inputs:
-            found.append(self._effect(given))
+            found.append(
+                self._of_time(given) if isinstance(given, Time) else self._of_choice(given)
+            )
             if on_done is not None:
                 on_done(given)
         return sorted(
-            found, key=lambda one: (-one.verdict_change, -one.time_change, one.input.path)
+            found,
+            key=lambda one: (
+                -one.verdict_change,
+                -one.count.amount,
+                -one.seconds.amount,
+                one.input.path,
+            ),
         )
 
-    def _effect(self, given: Input) -> Effect:
+    def _of_time(self, given: Time) -> Effect:
         now = given.middle
-        tried = [round(now * factor) for factor in FACTORS] if now else list(VALUES_FOR_ZERO)
-        outcomes = self._run_cells([given.cell(middle) for middle in tried])
-        known = [(middle, one) for middle, one in zip(tried, outcomes, strict=True) if one]
-        verdict_change = max((self._verdict_change(one) for _, one in known), default=0.0)
-        time_changes = [change for _, one in known for change in self._time_changes(one)]
-        time_change, measure = max(time_changes, default=(0.0, ""))
+        outcomes = self._run_cells([given.cell(middle) for middle in given.others])
+        known = [(middle, one) for middle, one in zip(given.others, outcomes, strict=True) if one]
         flips = [
             flip
             for name in self.base.pass_rates
@@ -202,15 +171,42 @@ class Sensitivity:
             )
             if (flip := self._flip(given, name, side)) is not None
         ]
-        self._note_failures(given, known)
-        values = [now, *(middle for middle, _ in known)]
-        extent = min(values), max(values)
-        return Effect(given, verdict_change, time_change, measure, tuple(flips), extent)
+        nearest_first = sorted(known, key=lambda one: abs(one[0] - now))
+        self._note_failures([(given.cell(middle), one) for middle, one in nearest_first])
+        tried = map(format_time, sorted([now, *(middle for middle, _ in known)]) if known else ())
+        return self._effect(given, [one for _, one in known], tuple(flips), tuple(tried))
 
-    def _note_failures(self, given: Input, known: Sequence[tuple[Duration, Outcome]]) -> None:
-        for middle, outcome in sorted(known, key=lambda one: abs(one[0] - given.middle)):
+    def _of_choice(self, given: Choice) -> Effect:
+        outcomes = self._run_cells([given.cell(value) for value in given.others])
+        known = {value: one for value, one in zip(given.others, outcomes, strict=True) if one}
+        switches = [
+            Switch(name, self.base.holds(name), value)
+            for name in self.base.pass_rates
+            for value, outcome in known.items()
+            if outcome.holds(name) != self.base.holds(name)
+        ]
+        self._note_failures([(given.cell(value), one) for value, one in known.items()])
+        return self._effect(given, list(known.values()), tuple(switches), tuple(known))
+
+    def _effect(
+        self,
+        given: Input,
+        outcomes: Sequence[Outcome],
+        flips: tuple[Flip | Switch, ...],
+        tried: tuple[str, ...],
+    ) -> Effect:
+        verdict_change = max(map(self._verdict_change, outcomes), default=0.0)
+        moves = [move for outcome in outcomes for move in self._moves(outcome)]
+        counts = [move for move in moves if move.expectation in self.base.counted]
+        times = [move for move in moves if move.expectation not in self.base.counted]
+        seconds, count = max(times, default=Move()), max(counts, default=Move())
+        return Effect(given, verdict_change, seconds, count, flips, tried)
+
+    def _note_failures(self, known: Sequence[tuple[Cell, Outcome]]) -> None:
+        """Keep the first cell in which further seeds fail."""
+        for cell, outcome in known:
             if seeds := tuple(seed for seed in outcome.failed if seed not in self.base.failed):
-                self.failures[given.cell(middle)] = seeds
+                self.failures[cell] = seeds
                 return
 
     def _verdict_change(self, outcome: Outcome) -> float:
@@ -218,22 +214,24 @@ class Sensitivity:
             abs(outcome.pass_rates[name] - share) for name, share in self.base.pass_rates.items()
         )
 
-    def _time_changes(self, outcome: Outcome) -> Iterator[tuple[float, str]]:
-        for name, seconds in self.base.measured.items():
-            if name in outcome.measured:
-                change = abs(outcome.measured[name] - seconds)
+    def _moves(self, outcome: Outcome) -> Iterator[Move]:
+        for name, value in self.base.measured.items():
+            # a failed expectation may measure another of its limits
+            is_alike = (name in outcome.counted) == (name in self.base.counted)
+            if name in outcome.measured and is_alike:
+                change = abs(outcome.measured[name] - value)
                 # ignore differences that seeds have anyway
-                yield max(0.0, change - self.base.spread[name]), name
+                yield Move(max(0.0, change - self.base.spread[name]), name)
 
     def _flip(
-        self, given: Input, name: str, side: Sequence[tuple[Duration, Outcome]]
+        self, given: Time, name: str, side: Sequence[tuple[Duration, Outcome]]
     ) -> Flip | None:
         """Find the value between the present one and the first one with another verdict at which
         the verdict changes."""
-        holds = self.base.pass_rates[name] > 0.5
+        holds = self.base.holds(name)
         same, other = given.middle, None
         for middle, outcome in side:
-            if (outcome.pass_rates[name] > 0.5) != holds:
+            if outcome.holds(name) != holds:
                 other = middle
                 break
             same = middle
@@ -246,7 +244,7 @@ class Sensitivity:
             if between in (same, other) or result is None:
                 self._planned -= steps_left * len(self._seeds)
                 break
-            if (result.pass_rates[name] > 0.5) == holds:
+            if result.holds(name) == holds:
                 same = between
             else:
                 other = between
@@ -258,15 +256,35 @@ class Sensitivity:
             [self._pool.submit(judge_run, self._text, cell, seed) for seed in self._seeds]
             for cell in cells
         ]
-        for future in chain(*futures):
+        rows = [self._results(row) for row in futures]
+        return [_outcome(self._seeds, row) if any(row) else None for row in rows]
+
+    def _results(self, futures: Sequence[Future[Result]]) -> list[Result]:
+        """Wait for runs, and report the progress."""
+        for future in futures:
             result_of(future)
             self._finished += 1
             if self._on_run is not None:
                 self._on_run(self._finished, self._planned)
-        return [_outcome(self._seeds, [result_of(future) for future in row]) for row in futures]
+        return [result_of(future) for future in futures]
 
 
 Verdicts = dict[str, tuple[bool, float | None]]
+"""Expectation → True if it held, and what it measured: seconds, or a count as an `int`."""
+
+
+class Survey(NamedTuple):
+    """The result of an unchanged run."""
+
+    verdicts: Verdicts
+    usage: Usage
+    guesses: list[Guess]
+
+
+def survey_run(text: str, seed: int) -> Survey:
+    """Run a locked scenario unchanged in a worker."""
+    runner = ScenarioRunner(cell_scenario(text, Cell(())), seed=seed, hashes_trace=False)
+    return Survey(_verdicts(runner.run()), runner.usage(), runner.guesses())
 
 
 def judge_run(text: str, cell: Cell, seed: int) -> Verdicts | None:
@@ -276,30 +294,37 @@ def judge_run(text: str, cell: Cell, seed: int) -> Verdicts | None:
         scenario = cell_scenario(text, cell)
     except ScenarioError:
         return None
+    return _verdicts(ScenarioRunner(scenario, seed=seed, hashes_trace=False).run())
+
+
+def _verdicts(run: Run) -> Verdicts:
     found: Verdicts = {}
-    run = ScenarioRunner(scenario, seed=seed, hashes_trace=False).run()
     # without `deployed`, which only some runs have
-    for one in run.result["expectations"][: len(scenario.expect)]:
+    for one in run.result["expectations"][: len(run.scenario.expect)]:
         value = one["measured"]
-        timed = isinstance(value, float) and not one.get("partial")
-        found[one["name"]] = one["verdict"] == "pass", value if timed else None
+        is_number = type(value) in (int, float) and not one.get("partial")
+        found[one["name"]] = one["verdict"] == "pass", value if is_number else None
     return found
 
 
-def _outcome(seeds: Sequence[int], runs: Sequence[Verdicts | None]) -> Outcome | None:
+def _outcome(seeds: Sequence[int], runs: Sequence[Verdicts | None]) -> Outcome:
+    """Sum up the runs of a cell, of which at least one could run."""
     known = [run for run in runs if run is not None]
-    if not known:
-        return None
     held = {name: sum(run[name][0] for run in known) / len(known) for name in known[0]}
-    times = {name: [one for run in known if (one := run[name][1]) is not None] for name in held}
-    measured = {name: median(seconds) for name, seconds in times.items() if seconds}
-    spread = {name: max(times[name]) - min(times[name]) for name in measured}
+    values = {name: [one for run in known if (one := run[name][1]) is not None] for name in held}
+    alike = {name: found for name, found in values.items() if len(set(map(type, found))) == 1}
     failed = tuple(
         seed
         for seed, run in zip(seeds, runs, strict=True)
         if run is not None and not all(holds for holds, _ in run.values())
     )
-    return Outcome(held, measured, spread, failed)
+    return Outcome(
+        held,
+        {name: median(found) for name, found in alike.items()},
+        {name: max(found) - min(found) for name, found in alike.items()},
+        frozenset(name for name, found in alike.items() if isinstance(found[0], int)),
+        failed,
+    )
 
 
 def format_time(middle: Duration) -> str:

@@ -21,10 +21,11 @@ from numpy.typing import NDArray
 
 from simswarm.experiments.journal import Row
 from simswarm.experiments.sweep.axes import Axis, axis_of
-from simswarm.experiments.sweep.sweep import sample
+from simswarm.experiments.sweep.sweep import guesses_of, sample
 from simswarm.report.band import band
 from simswarm.report.figure import Drawing
 from simswarm.report.sample import Sample, ecdf, share_interval
+from simswarm.scenario.guesses import guess_lines
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.words import plural
 
@@ -210,6 +211,7 @@ class Table:
             verdicts = sorted(Counter(row["verdict"] for row in rows).items())
             lines.append(f"{words}: {', '.join(f'{count} {word}' for word, count in verdicts)}")
             lines += [f"    {name:<20} {sample(rows, name).words}" for name in self.measures]
+        lines += [f"guess {line}" for line in guess_lines(guesses_of(self._rows))]
         return "\n".join([*lines, f"columns: {', '.join(self.columns)}"])
 
 

@@ -32,8 +32,8 @@ from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_conf
 from simswarm.runner.live.support import live_differences
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
-from simswarm.scenario.loading.lint import NO_EFFECT
 from simswarm.scenario.guesses import Guess
+from simswarm.scenario.loading.lint import NO_EFFECT
 from simswarm.scenario.model import Cluster, Scenario
 from simswarm.swarm.base.effects import Write
 from simswarm.swarm.base.entropy import Entropy
