@@ -150,32 +150,33 @@ def roles(records: Iterable[Record], end: float) -> Drawing:
 
 
 def failed_requests(records: Iterable[Record], end: float) -> Drawing:
-    """Plot the failed requests of each second by reason, with faults shaded."""
+    """Plot a line for each flow with failed requests: their number by the second in which they
+    were sent, with faults shaded."""
     figure, axes = new_figure("Failed requests")
     mark_events(figure, records, end)
-    counts = Counter(
-        (f"{one['service']}: {one['error']}", int(one["t"]))
-        for one in records
-        if one["kind"] == "request.failed"
-    )
-    reasons = sorted({reason: None for reason, _ in counts})
-    below: Counter[int] = Counter()
-    for number, reason in enumerate(reasons):
-        seconds = sorted(second for known, second in counts if known == reason)
-        heights = [counts[reason, second] for second in seconds]
-        bottoms = [below[second] for second in seconds]
-        colour, _ = line_style(number)
-        axes.bar(seconds, heights, 1, bottoms, align="edge", color=colour, label=reason)
-        below.update(dict(zip(seconds, heights, strict=True)))
-    axes.set_ylabel("failed requests per second")
+    flows: dict[str, Counter[int]] = {}
+    for one in records:
+        if one["kind"] == "request.failed":
+            sent = round(one["t"] - one["duration"], 6)
+            flows.setdefault(one.get("flow") or one["service"], Counter())[int(sent)] += 1
+    for number, (flow, counts) in enumerate(sorted(flows.items())):
+        seconds = sorted({0, end, *counts, *(second + 1 for second in counts)})
+        heights = [counts[int(second)] for second in seconds]
+        colour, dash = line_style(number)
+        label = flow.replace("$", r"\$") + f": {counts.total():,}"
+        axes.step(seconds, heights, where="post", color=colour, linestyle=dash, label=label)
+        axes.fill_between(seconds, heights, step="post", color=colour, alpha=0.15, linewidth=0)
+    axes.set_ylabel("failed, of those sent in each second")
     axes.set_ylim(bottom=0)
-    if reasons:
+    axes.locator_params("y", integer=True)
+    if flows:
         axes.legend(frameon=False, fontsize=9, loc="upper left", bbox_to_anchor=(1, 1))
     rows: list[dict[str, Cell]] = [
-        {"reason": reason, "second": second, "failed": count}
-        for (reason, second), count in sorted(counts.items())
+        {"flow": flow, "second": second, "failed": count}
+        for flow, counts in sorted(flows.items())
+        for second, count in sorted(counts.items())
     ]
-    return Drawing(figure, ("reason", "second", "failed"), rows)
+    return Drawing(figure, ("flow", "second", "failed"), rows)
 
 
 def faults(records: Sequence[Record], end: float) -> list[Span]:

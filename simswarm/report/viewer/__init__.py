@@ -1,6 +1,6 @@
 """Shows a run as one HTML file that needs no server and no network.
 
-    trace ──> tracks.py ─────────────────> swarm.py ────┐
+    trace ──> tracks.py, calls.py ───────> swarm.py ────┐
     trace ──> raft_trace.py ──┐                         ├──> page.py + page.js + page.css
     the lab's nodes ──────────┴> steps.py > protocol.py ┘
 

@@ -9,12 +9,13 @@ from itertools import accumulate, zip_longest
 from typing import Any
 
 from simswarm.report.story import Line, Story
+from simswarm.report.viewer.calls import call_graph
 from simswarm.report.viewer.page import Page, make_page
 from simswarm.report.viewer.recording import Recording
 from simswarm.report.viewer.tracks import Status, Track, Tracks, milliseconds, natural_order
-from simswarm.scenario.grammar.targets import write_target
+from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.worlds.sim.recorder import FULL_ONLY
 
 MAX_POINTS = 1_000
@@ -129,6 +130,7 @@ def _run_data(run: Recording, story: Sequence[Line]) -> dict[str, object]:
         "running": _count(tracks, ("running",)),
         "believed": _count(tracks, ("running", "gone")),
         "traffic": _traffic(run),
+        "calls": call_graph(run.scenario, run.records),
     }
 
 
@@ -146,21 +148,21 @@ def _count(tracks: Tracks, statuses: tuple[Status, ...]) -> list[tuple[int, int]
 
 
 def _traffic(run: Recording) -> dict[str, object] | None:
-    """Return the rate of requests, and the failures of each interval by reason."""
-    if not run.scenario.traffic:
+    """Return the flows with their rates, and the failures by flow, error and the interval in which
+    they were sent."""
+    flows = run.scenario.traffic
+    if not flows:
         return None
     interval = 100 * (milliseconds(run.end) // (100 * MAX_POINTS) + 1)
-    counts: Counter[tuple[int, str]] = Counter()
+    counts: Counter[tuple[int, str, str]] = Counter()
     for record in run.records:
         if record.kind == "request.failed":
-            until = min(-(-milliseconds(record.t) // interval) * interval, milliseconds(run.end))
-            counts[until, f"{record.get('service')}: {record.get('error')}"] += 1
-    rates = [
-        f"{1e9 / flow.rate.interval:.4g}/s to {write_target(flow.to)}"
-        for flow in run.scenario.traffic
-    ]
+            sent = milliseconds(record.t - round(record.get("duration") * SECOND))
+            until = min(-(-sent // interval) * interval, milliseconds(run.end))
+            counts[until, record.get("flow") or record.get("service"), record.get("error")] += 1
+    rates = [f"{SECOND / flow.rate.interval:.4g}/s" for flow in flows]
     return {
-        "rates": ", ".join(rates),
+        "flows": list(zip(flow_names(flows), rates, strict=True)),
         "interval": interval,
-        "failures": [[t, reason, count] for (t, reason), count in counts.items()],
+        "failures": [[t, error, count, flow] for (t, flow, error), count in sorted(counts.items())],
     }
