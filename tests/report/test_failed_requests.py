@@ -10,13 +10,20 @@ def failure(t, error):
     return {"t": t, "node": "w1", "kind": "request.failed", "service": "web", "error": error}
 
 
-def test_failures_are_counted_by_second_and_reason():
-    records = [failure(1.2, "timed out"), failure(1.9, "timed out"), failure(1.3, "refused")]
+def test_each_flow_has_a_line_of_its_failures_by_the_second_in_which_they_were_sent():
+    records = [
+        failure(1.2, "refused") | {"flow": "phones", "duration": 0.001},
+        failure(1.3, "refused") | {"flow": "customers", "duration": 0.001},
+        failure(6.9, "timed out") | {"flow": "phones", "duration": 5.0},
+    ]
     drawing = failed_requests(records, 10.0)
     assert [tuple(row.values()) for row in drawing.rows] == [
-        ("web: refused", 1, 1),
-        ("web: timed out", 1, 2),
+        ("customers", 1, 1),
+        ("phones", 1, 2),
     ]
+    lines = drawing.figure.axes[0].lines
+    assert [line.get_label() for line in lines] == ["customers: 1", "phones: 2"]
+    assert lines[1].get_xydata().tolist() == [[0, 0], [1, 2], [2, 0], [10, 0]]
     assert failed_requests([], 10.0).rows == []
 
 

@@ -111,6 +111,7 @@ def _edges(scenario: Scenario) -> Iterator[Edge]:
             for callee in services.meant(call.to):
                 kind: Literal["optional", "call"] = "optional" if call.optional else "call"
                 yield Edge(Box(name), Box(callee.name), kind, is_inferred)
+    for name, application in inferred.applications.items():
         for needed in application.needs:
             yield from (Edge(Box(name), Box(one.name), "needs") for one in services.meant(needed))
 

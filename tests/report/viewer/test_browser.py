@@ -41,6 +41,19 @@ stack: {services: {web: {image: "web:1", ports: ["80:80"], deploy: {replicas: 2}
 traffic: [{to: web, rate: 20/s}]
 events: [{at: 10s, crash: w1}]
 """
+CALLS = """\
+simswarm: 1
+name: calls
+begin: converged
+until: 25s
+cluster: {managers: 1, workers: 0}
+stack:
+  services:
+    web: {image: "web:1", ports: ["80:80"], environment: {DB_HOST: db}}
+    db: {image: "db:1"}
+traffic: [{name: customers, to: web, rate: 5/s}]
+events: [{at: 3s, scale: {db: 0}}, {at: 10s, scale: {db: 1}}]
+"""
 ZONES = """\
 simswarm: 1
 name: zones
@@ -186,8 +199,20 @@ def test_failed_requests_are_counted_and_drawn(visit):
     run = simswarm.run(REQUESTS)
     tab = visit(run.view(at="20s"))
     failed = run.result["traffic"][0]["failed"]
-    assert f"20/s to web; {failed} failed so far" in tab.inner_text(".services")
+    assert f"web via ingress: 20/s; {failed} failed so far" in tab.inner_text(".services")
     assert tab.locator("path.failures").bounding_box()["width"] > 100
+
+
+def test_the_broken_call_is_marked_with_its_cause_while_requests_fail(visit, outage):
+    tab = visit(simswarm.run(CALLS).view(at="9s"))
+    assert tab.locator(".edge.broken.inferred title").text_content() == "web calls db (inferred)"
+    assert re.search(r"web → db fails requests of customers\s+db ", tab.inner_text(".causes"))
+    assert tab.locator(".box.down title").all_text_contents() == ["customers", "db"]
+    assert serious_findings(tab) == []
+    for key in ("Home", "End"):
+        press(tab, key)
+        assert tab.locator(".broken, .causes li, .box.down").count() == 0
+    assert visit(outage.view()).locator(".calls").count() == 0
 
 
 def test_a_laptop_shows_the_failure_of_a_zone_without_scrolling(visit):

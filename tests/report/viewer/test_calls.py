@@ -1,0 +1,78 @@
+"""The graph of calls on a page: its edges, its layout, and the edge that is broken."""
+
+from __future__ import annotations
+
+from simswarm.report.viewer.calls import call_graph
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace import record_of
+
+STACK = """
+simswarm: 1
+stack:
+  services:
+    proxy: {image: "proxy:1", ports: ["80:80"]}
+    web: {image: "web:1"}
+    api: {image: "api:1", environment: {DB_HOST: db}}
+    db: {image: "db:1"}
+    cache: {image: "cache:1"}
+"""
+SHOP = f"""{STACK}
+applications:
+  web: {{calls: [tasks.api, db, {{to: cache, optional: true}}]}}
+  db: {{needs: {{api: unhealthy}}}}
+traffic: [{{name: customers, to: web, through: proxy, rate: 1/s}}]
+"""
+
+
+def edges(graph) -> dict[str, dict]:
+    names = [box["name"] for box in graph["boxes"]]
+    return {f"{names[one['caller']]} > {names[one['callee']]}": one for one in graph["edges"]}
+
+
+def state(seconds: int, word: str, age: float, **fields):
+    fields |= {"flow": "customers", "service": "web", "state": word, "age": age}
+    return record_of(seconds * SECOND, "", "traffic.state", tuple(fields.items()))
+
+
+def test_a_run_without_requests_or_applications_has_no_graph():
+    assert call_graph(load_scenario(STACK), []) is None
+
+
+def test_edges_come_from_flows_calls_needs_and_inference():
+    found = edges(call_graph(load_scenario(SHOP), []))
+    assert {name: (one["kind"], one["inferred"]) for name, one in found.items()} == {
+        "customers > proxy": ("call", False),
+        "proxy > web": ("call", False),
+        "web > api": ("call", False),
+        "web > db": ("call", False),
+        "web > cache": ("optional", False),
+        "api > db": ("call", True),
+        "db > api": ("needs", False),
+    }
+
+
+def test_calls_lead_to_the_right_and_cross_no_box():
+    graph = call_graph(load_scenario(SHOP), [])
+    columns = {box["name"]: box["place"][0] for box in graph["boxes"]}
+    assert columns == {"customers": 0, "proxy": 1, "web": 2, "api": 3, "cache": 3, "db": 4}
+    [passed] = edges(graph)["web > db"]["passes"]
+    assert passed[0] == 3
+    assert len({passed, *(box["place"] for box in graph["boxes"])}) == 7
+
+
+def test_an_edge_is_broken_from_when_requests_began_to_fail_there():
+    records = [
+        state(12, "failing", 2, caller="api", callee="db", cause="db is down"),
+        state(20, "failing", 0, caller=None, callee="proxy", cause="w1 is down"),
+        state(31, "ok", 1),
+    ]
+    graph = call_graph(load_scenario(SHOP), records)
+    number = list(edges(graph)).index
+    assert graph["breaks"] == [
+        [
+            [10_000, [number("api > db"), "customers", "db is down"]],
+            [20_000, [number("customers > proxy"), "customers", "w1 is down"]],
+            [30_000, None],
+        ]
+    ]
