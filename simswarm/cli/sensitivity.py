@@ -77,7 +77,7 @@ def _show(name: str, seeds: int, analysis: Sensitivity, effects: list[Effect]) -
     width = max(len(effect.input.path) for effect in effects)
     for effect in effects:
         now = _current_value(effect.input)
-        put(f"  {effect.input.path:<{width}}  {now:<16}  {_describe(effect)}")
+        put(f"  {effect.input.path:<{width}}  {now:<18}  {_describe(effect)}")
     skipped: dict[str, list[str]] = {}
     for one in analysis.skipped:
         skipped.setdefault(one.reason, []).append(one.path)
@@ -106,8 +106,8 @@ def _describe(effect: Effect) -> str:
     else:
         parts = [f"no verdict changes between {effect.tried[0]} and {effect.tried[-1]}"]
     count, seconds = effect.count, effect.seconds
-    if count.amount >= 1:
-        parts.append(f"'{count.expectation}' moves by up to {count.amount:,.0f}")
+    if amount := round(count.amount, 1):
+        parts.append(f"'{count.expectation}' moves by up to {amount:g} ({count.quantity})")
     if seconds.amount > MIN_TIME_CHANGE:
         parts.append(f"'{seconds.expectation}' moves by up to {seconds.amount:.1f} s")
     return "; ".join(parts)

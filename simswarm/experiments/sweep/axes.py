@@ -21,6 +21,11 @@ class Axis(NamedTuple):
     title: str
     limit: float | None = None
 
+    @property
+    def is_time(self) -> bool:
+        """True if its values are seconds."""
+        return self.title.startswith("seconds ") or self.title.endswith(" in seconds")
+
 
 def axis_of(scenario: Scenario, measure: str) -> Axis:
     """Return the axis of a measure: a count, or the name or kind of an expectation."""

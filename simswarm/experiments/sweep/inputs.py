@@ -16,7 +16,14 @@ from typing import TypeAlias
 
 from simswarm.experiments.plan.stack_plan import deployed_later
 from simswarm.experiments.sweep.job import Cell
-from simswarm.runner.results.guesses import NETWORK, UNKNOWN_CALLS, Usage, image_key, is_awaited
+from simswarm.runner.results.guesses import (
+    NETWORK,
+    UNKNOWN_CALLS,
+    Usage,
+    asks_about_data,
+    idle_settings,
+    image_key,
+)
 from simswarm.scenario.grammar.durations import (
     Distribution,
     Fixed,
@@ -139,7 +146,7 @@ def _of_images(scenario: Scenario, usage: Usage) -> Iterator[Input | Skipped]:
     named = [spec.task.container.image for spec in (*scenario.services, *deployed_later(scenario))]
     entries = [entry_name(image, scenario.images) for image in named]
     for name in dict.fromkeys([*scenario.images, *entries, *sorted(usage.pulled)]):
-        unused = _unused_settings(name, scenario, usage)
+        unused = idle_settings(name, scenario, usage)
         for field, given in _image_inputs(name, scenario):
             yield Skipped(given.path, unused[field]) if field in unused else given
 
@@ -155,28 +162,15 @@ def _image_inputs(name: str, scenario: Scenario) -> Iterator[tuple[str, Input]]:
         "exit.after": image.exit and image.exit.after,
     }
     guessed = [*image.guessed_times, *(["stop"] if image.stop == Fixed(0) else [])]
+    assumed = [one.key for one in scenario.assumed]
     for field, value in times.items():
         if isinstance(value, Fixed | Uniform | Quantiles):
-            yield field, Time(image_key(name, field), value, field in guessed)
+            key = image_key(name, field)
+            yield field, Time(key, value, field in guessed or key.startswith(tuple(assumed)))
     if image.listen is None:
         yield "listen", Time(image_key(name, "listen"), LISTEN, True, VALUES_FOR_LISTEN)
     if image.sigterm is None:
         yield "sigterm", _choice(Guess(image_key(name, "sigterm"), "drop"))
-
-
-def _unused_settings(name: str, scenario: Scenario, usage: Usage) -> dict[str, str]:
-    """Return the settings of an image that the runs didn't use, each with the reason."""
-    unused: dict[str, str] = {}
-    if not is_awaited(name, scenario, usage):
-        unused["listen"] = "nothing waited for the image to listen"
-    if name not in usage.stopped:
-        unused |= dict.fromkeys(("stop", "sigterm"), "no container of the image was stopped")
-    if name not in usage.started:
-        later = ("listen", "healthy", "stop", "sigterm", "exit.after")
-        unused |= dict.fromkeys(later, "no container of the image ran")
-    if name not in usage.pulled:
-        unused |= dict.fromkeys(("pull", "start"), "no container of the image ran")
-    return unused
 
 
 def _of_applications(scenario: Scenario, usage: Usage) -> Iterator[Input | Skipped]:
@@ -205,6 +199,8 @@ def _of_guess(guess: Guess, scenario: Scenario, usage: Usage) -> Input | Skipped
             return Skipped(key, "dependencies are unknown, so there is nothing to try")
         case "calls" | "resolve" if key.split(".")[1] not in usage.reached:
             return Skipped(key, NOT_REACHED)
+        case "state" if not asks_about_data(scenario):
+            return Skipped(key, "no expectation is about data")
         case field if field in ALTERNATIVES:
             return _choice(guess)
     return Skipped(key, "there is no other value to try")

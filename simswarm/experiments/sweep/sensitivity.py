@@ -21,6 +21,7 @@ from statistics import median
 from typing import NamedTuple, TypeVar
 
 from simswarm.experiments.executor import result_of
+from simswarm.experiments.sweep.axes import axis_of
 from simswarm.experiments.sweep.inputs import Choice, Input, Skipped, Time, inputs
 from simswarm.experiments.sweep.job import Cell, cell_scenario
 from simswarm.runner.results.guesses import Usage
@@ -29,6 +30,7 @@ from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.expect import KINDS
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration
 
@@ -63,6 +65,8 @@ class Move(NamedTuple):
 
     amount: float = 0.0
     expectation: str = ""
+    quantity: str = ""
+    """The title of its axis: `failed requests`."""
 
 
 @dataclass(frozen=True)
@@ -74,7 +78,7 @@ class Effect:
     """The largest change in the share of seeds for which an expectation holds."""
     seconds: Move
     count: Move
-    """Of failed requests, for example."""
+    """Of a value that is no time, such as failed requests."""
     flips: tuple[Flip | Switch, ...]
     tried: tuple[str, ...]
     """The values with which the scenario could run. Times ascend, and include the present one."""
@@ -87,11 +91,9 @@ class Outcome:
     pass_rates: dict[str, float]
     """Expectation → share of seeds for which it held."""
     measured: dict[str, float]
-    """Expectation → median, if it measures a time in seconds or a count."""
+    """Expectation → median, if it measures a number."""
     spread: dict[str, float]
     """Expectation → difference between seeds in that value."""
-    counted: frozenset[str]
-    """The expectations that measure a count."""
     failed: tuple[int, ...]
     """The seeds for which an expectation didn't hold."""
 
@@ -129,6 +131,7 @@ class Sensitivity:
         """The results without changes."""
         self.failures = {Cell(()): self.base.failed} if self.base.failed else {}
         """Seeds that fail without changes, and further ones with the nearest value of an input."""
+        self._axes = {name: axis_of(scenario, name) for name in self.base.measured}
         usage = reduce(or_, (run.usage for run in runs))
         found = inputs(scenario, usage, [guess for run in runs for guess in run.guesses])
         self.skipped = [one for one in found if isinstance(one, Skipped)]
@@ -197,8 +200,8 @@ class Sensitivity:
     ) -> Effect:
         verdict_change = max(map(self._verdict_change, outcomes), default=0.0)
         moves = [move for outcome in outcomes for move in self._moves(outcome)]
-        counts = [move for move in moves if move.expectation in self.base.counted]
-        times = [move for move in moves if move.expectation not in self.base.counted]
+        counts = [move for move in moves if not self._axes[move.expectation].is_time]
+        times = [move for move in moves if self._axes[move.expectation].is_time]
         seconds, count = max(times, default=Move()), max(counts, default=Move())
         return Effect(given, verdict_change, seconds, count, flips, tried)
 
@@ -216,12 +219,10 @@ class Sensitivity:
 
     def _moves(self, outcome: Outcome) -> Iterator[Move]:
         for name, value in self.base.measured.items():
-            # a failed expectation may measure another of its limits
-            is_alike = (name in outcome.counted) == (name in self.base.counted)
-            if name in outcome.measured and is_alike:
+            if name in outcome.measured:
                 change = abs(outcome.measured[name] - value)
                 # ignore differences that seeds have anyway
-                yield Move(max(0.0, change - self.base.spread[name]), name)
+                yield Move(max(0.0, change - self.base.spread[name]), name, self._axes[name].title)
 
     def _flip(
         self, given: Time, name: str, side: Sequence[tuple[Duration, Outcome]]
@@ -270,7 +271,7 @@ class Sensitivity:
 
 
 Verdicts = dict[str, tuple[bool, float | None]]
-"""Expectation → True if it held, and what it measured: seconds, or a count as an `int`."""
+"""Expectation → True if it held, and the number that it measured."""
 
 
 class Survey(NamedTuple):
@@ -299,11 +300,10 @@ def judge_run(text: str, cell: Cell, seed: int) -> Verdicts | None:
 
 def _verdicts(run: Run) -> Verdicts:
     found: Verdicts = {}
-    # without `deployed`, which only some runs have
-    for one in run.result["expectations"][: len(run.scenario.expect)]:
-        value = one["measured"]
-        is_number = type(value) in (int, float) and not one.get("partial")
-        found[one["name"]] = one["verdict"] == "pass", value if is_number else None
+    for one in run.expectations:
+        if one.kind in KINDS:  # not `begin` and `deployed`, which only some runs have
+            value = one.measured if isinstance(one.measured, float) and not one.partial else None
+            found[one.name] = one.verdict == "pass", value
     return found
 
 
@@ -312,19 +312,14 @@ def _outcome(seeds: Sequence[int], runs: Sequence[Verdicts | None]) -> Outcome:
     known = [run for run in runs if run is not None]
     held = {name: sum(run[name][0] for run in known) / len(known) for name in known[0]}
     values = {name: [one for run in known if (one := run[name][1]) is not None] for name in held}
-    alike = {name: found for name, found in values.items() if len(set(map(type, found))) == 1}
+    measured = {name: median(found) for name, found in values.items() if found}
+    spread = {name: max(values[name]) - min(values[name]) for name in measured}
     failed = tuple(
         seed
         for seed, run in zip(seeds, runs, strict=True)
         if run is not None and not all(holds for holds, _ in run.values())
     )
-    return Outcome(
-        held,
-        {name: median(found) for name, found in alike.items()},
-        {name: max(found) - min(found) for name, found in alike.items()},
-        frozenset(name for name, found in alike.items() if isinstance(found[0], int)),
-        failed,
-    )
+    return Outcome(held, measured, spread, failed)
 
 
 def format_time(middle: Duration) -> str:

@@ -84,7 +84,10 @@ def call_graph(scenario: Scenario, records: Iterable[TraceRecord]) -> dict[str, 
             for edge, path in zip(edges, paths, strict=True)
         ],
         "breaks": [
-            [[t, one and [numbers[one.caller, one.callee], one.flow, one.cause]] for t, one in track]
+            [
+                [t, one and [numbers[one.caller, one.callee], one.flow, one.cause]]
+                for t, one in track
+            ]
             for track in tracks
         ],
     }
@@ -162,7 +165,9 @@ def _places(paths: Sequence[list[Slot]], columns: dict[Box, int]) -> dict[Slot, 
         return mean([places[source][1] for source in sources[slot] if source in places] or [0])
 
     for column in range(max(columns.values()) + 1):
-        here = [one for one in sources if (columns[one] if isinstance(one, Box) else one[1]) == column]
+        here = [
+            one for one in sources if (columns[one] if isinstance(one, Box) else one[1]) == column
+        ]
         for row, slot in enumerate(sorted(here, key=wanted_row)):
             places[slot] = column, row - (len(here) - 1) / 2
     return places

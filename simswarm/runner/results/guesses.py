@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from simswarm.runner.simulation import Simulation
+from simswarm.scenario.assumptions import cluster_guesses
 from simswarm.scenario.grammar.durations import write_distribution
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.inference import Inferred
@@ -25,6 +26,9 @@ from simswarm.worlds.sim.machine.images import ImageBehaviour as SimulatedImage
 
 NETWORK = "cluster.network"
 UNKNOWN_CALLS = "dependencies are unknown: none is declared, and none could be inferred"
+IMAGE_GUESSES = ("listen", "sigterm", "pull", "start")
+_OF_RUNNING = ("listen", "healthy", "stop", "sigterm", "exit.after")
+"""The settings of an image that only a running container uses."""
 
 
 class Usage(Value, frozen=True):
@@ -39,7 +43,8 @@ class Usage(Value, frozen=True):
     """Images of which a container was asked to stop."""
     reached: frozenset[str] = frozenset()
     """Services that a request was sent to."""
-    has_rebooted: bool = False
+    launched: frozenset[str] = frozenset()
+    """Images that were pulled or started after time 0, which `begin: converged` may make few."""
 
     def __or__(self, other: Usage) -> Usage:
         return Usage(
@@ -48,7 +53,7 @@ class Usage(Value, frozen=True):
             self.checked | other.checked,
             self.stopped | other.stopped,
             self.reached | other.reached,
-            self.has_rebooted or other.has_rebooted,
+            self.launched | other.launched,
         )
 
 
@@ -59,21 +64,21 @@ def usage_of(scenario: Scenario, simulation: Simulation) -> Usage:
     def entries(images: Iterable[str]) -> frozenset[str]:
         return frozenset(entry_name(image, scenario.images) for image in set(images))
 
-    actions = view.truth.image_actions
-    assigned = [
+    actions, last_starts = view.truth.image_actions, view.truth.started_last.items()
+    unstarted = [
         task.spec.container.image
         for facts in view.committed.services.values()
         for task in facts.tasks.values()
-        if task.node_id
+        if task.node_id and view.committed.times[task.id].started is None
     ]
     flows = [state.summary() for state in simulation.traffic.flows]
     return Usage(
-        pulled=entries([*assigned, *actions["create"]]),
+        pulled=entries([*unstarted, *actions["create"]]),
         started=entries(actions["start"]),
         checked=entries(actions["check"]),
         stopped=entries(actions["stop"]),
         reached=frozenset(name for flow in flows for name in flow.get("reached", [flow["to"]])),
-        has_rebooted=view.truth.has_restarted,
+        launched=entries([*unstarted, *(image for image, at in last_starts if at > 0)]),
     )
 
 
@@ -89,6 +94,7 @@ def run_guesses(scenario: Scenario, inferred: Inferred, usage: Usage) -> list[Gu
         *_unknown_calls(scenario, inferred, usage),
         *_of_images(scenario, usage),
         *_of_requests(inferred, usage),
+        *cluster_guesses(scenario),
     ]
     network = scenario.cluster.network
     if network.latency is None:
@@ -107,7 +113,7 @@ def _unknown_calls(scenario: Scenario, inferred: Inferred, usage: Usage) -> Iter
 
 
 def _of_images(scenario: Scenario, usage: Usage) -> Iterator[Guess]:
-    for name in sorted(usage.pulled | usage.started):
+    for name in sorted(usage.pulled):
         image = scenario.images.get(name, ImageBehaviour())
         if name in usage.started and image.listen is None:
             yield Guess(image_key(name, "listen"), str(write_distribution(LISTEN)))
@@ -138,27 +144,44 @@ def _flow_step(number: int, flow: Flow) -> str:
 def relevant_guesses(guesses: Iterable[Guess], scenario: Scenario, usage: Usage) -> list[Guess]:
     """Return the guesses of a run that can bear on its expectations or its requests."""
     is_about_tasks = bool(scenario.traffic) or any(map(_is_about_tasks, scenario.expect))
-    idle = {image_key(name, "sigterm") for name in usage.started - usage.stopped}
-    idle |= {
-        image_key(name, "listen") for name in usage.started if not is_awaited(name, scenario, usage)
+    idle = {
+        image_key(image, field)
+        for image in usage.pulled
+        for field in (idle_settings(image, scenario, usage) if is_about_tasks else IMAGE_GUESSES)
     }
     if not (scenario.expect or scenario.traffic):
         idle.add(NETWORK)
     return [
         guess
         for guess in guesses
-        if guess.key not in idle and (is_about_tasks or not guess.key.startswith("images"))
+        if guess.key not in idle and (guess.field != "state" or asks_about_data(scenario))
     ]
 
 
-def is_awaited(image: str, scenario: Scenario, usage: Usage) -> bool:
-    """Return True if a request, a health check or an expectation waits until an image listens."""
-    return (
-        bool(scenario.traffic)
-        or any(application.needs for application in scenario.applications.values())
-        or any(expectation.availability for expectation in scenario.expect)
-        or (image in usage.checked and scenario.image(image).healthy is None)
-    )
+def idle_settings(image: str, scenario: Scenario, usage: Usage) -> dict[str, str]:
+    """Return the settings of an image that can't have changed a run, each with the reason."""
+    if image not in usage.pulled:
+        return dict.fromkeys(("pull", "start", *_OF_RUNNING), "no node needed the image")
+    if image not in usage.started:
+        return dict.fromkeys(_OF_RUNNING, "no container of the image ran")
+    idle: dict[str, str] = {}
+    # a slow server can fail a health check, or the start of another service, even before time 0
+    is_checked = image in usage.checked and scenario.image(image).healthy is None
+    is_needed = any(one.needs for one in scenario.applications.values())
+    is_asked = bool(scenario.traffic) or any(one.availability for one in scenario.expect)
+    if not (is_checked or is_needed or is_asked):
+        idle["listen"] = "nothing waited for the image to listen"
+    if image not in usage.launched and not is_needed:
+        fields = ("pull", "start") if is_checked else ("pull", "start", "listen")
+        idle |= dict.fromkeys(fields, "the image started only before time 0")
+    if image not in usage.stopped:
+        idle |= dict.fromkeys(("stop", "sigterm"), "no container of the image was stopped")
+    return idle
+
+
+def asks_about_data(scenario: Scenario) -> bool:
+    """Return True if an expectation depends on which services keep data."""
+    return any(expectation.kind == "data_kept" for expectation in scenario.expect)
 
 
 def _is_about_tasks(expectation: Expectation) -> bool:

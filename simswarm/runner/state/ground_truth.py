@@ -89,8 +89,8 @@ class GroundTruth:
     """Node → the number of times that some node took it for dead."""
     image_actions: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     """An action of engines (`start`, `stop`, …, and `check` of health) → the images it was for."""
-    has_restarted: bool = False
-    """True once any node has started again."""
+    started_last: dict[str, Instant] = field(default_factory=dict)
+    """Image → the time at which its newest container was started."""
 
     def is_up(self, node: str) -> bool:
         """True if a node's process runs and is not paused."""
@@ -130,6 +130,7 @@ class GroundTruth:
     def move_origin(self, delay: Duration) -> None:
         """Count the times so far from a later t = 0."""
         self.leader_changes = [one._replace(at=one.at - delay) for one in self.leader_changes]
+        self.started_last = {image: at - delay for image, at in self.started_last.items()}
 
     def leader_since(self, instant: Instant) -> LeaderChange | None:
         """Return the first election won at or after this time."""
@@ -171,7 +172,6 @@ class GroundTruth:
             case "secret.removed" | "config.removed":
                 self.secret_holders.get(_secret_or_config(record), {}).pop(record.node, None)
             case "process.restart":
-                self.has_restarted = True
                 self.down.pop(record.node, None)
                 self.halted.pop(record.node, None)
                 self._forget_secrets(record.node)
@@ -207,6 +207,7 @@ class GroundTruth:
         match record.get("action"):
             case "start":
                 container = Container(record)
+                self.started_last[container.image] = record.t
                 if not container.healthy:
                     self.image_actions["check"].add(container.image)
                 self.containers[key] = container

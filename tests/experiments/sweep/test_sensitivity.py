@@ -1,6 +1,7 @@
 """Inputs that change a verdict, and the values at which they do."""
 
 import json
+import re
 import shlex
 from concurrent.futures import ThreadPoolExecutor
 
@@ -8,8 +9,11 @@ import pytest
 
 from simswarm.cli.app import run
 from simswarm.experiments import executor
-from simswarm.experiments.sweep.sensitivity import Effect, Sensitivity, format_time
+from simswarm.experiments.sweep.inputs import Skipped, inputs
+from simswarm.experiments.sweep.job import cell_scenario
+from simswarm.experiments.sweep.sensitivity import Effect, Sensitivity, format_time, survey_run
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.write import lock
 from simswarm.swarm.base.errors import ScenarioError
 
 FILE = """
@@ -61,6 +65,55 @@ def test_failed_seeds_are_named_with_commands_that_repeat_them(tmp_path, monkeyp
     assert (failure["cell"], failure["seeds"]) == ('images["web:1"].pull="3s"', [2])
     assert f"NOT PASSED  seed 2\n  again  {failure['again']}" in printed.err
     assert run(shlex.split(failure["again"])[1:]) == 1
+
+
+UPDATE = """
+simswarm: 1
+begin: converged
+until: 12s
+cluster: {managers: 1, workers: 0, network: perfect}
+stack:
+  services:
+    web: {image: "web:1", ports: ["80:80"], environment: {DB_HOST: db}}
+    db: {image: "db:1", deploy: {resources: {reservations: {memory: 5g}}}}
+    idle: {image: "idle:1"}
+traffic: [{to: web, rate: 2/s}]
+events: [{at: 1s, update: {service: web, image: "web:2"}}]
+expect: [{name: served, availability: {service: web, failed_requests: 12, during: 0s..11s}}]
+"""
+
+
+def test_every_guess_of_a_run_is_varied_or_skipped_with_a_reason() -> None:
+    scenario = load_scenario(UPDATE)
+    run = survey_run(lock(scenario), 1)
+    found = {one.path: one for one in inputs(scenario, run.usage, run.guesses)}
+    assert {guess.key for guess in run.guesses} - set(found) == {"cluster.network"}
+    tried = {path: one.others for path, one in found.items() if not isinstance(one, Skipped)}
+    assert tried['images["web:2"].listen'] == (0, 0.5e9, 5e9, 10e9)
+    assert tried['images["web:1"].sigterm'] == ("finish", "ignore")
+    assert tried["traffic.0.balancer"] == ("dns", "perfect")
+    assert tried["applications.web.calls"] == ("[]",)
+    assert tried["applications.db.capacity"] == ("10", "1")
+    assert tried["cluster.node.memory"] == ("4096m", "16384m")
+    assert [path for path in tried if "idle" in path] == []
+    assert found['images["web:2"].sigterm'].reason == "no container of the image was stopped"
+    assert found['images["db:1"].pull'].reason == "the image started only before time 0"
+    assert found["applications.idle.takes"].reason == "no request reached the service"
+    for path, values in tried.items():
+        cell_scenario(lock(scenario), found[path].cell(values[0]))  # raises if it isn't accepted
+
+
+@pytest.mark.slow
+def test_guesses_that_decide_a_verdict_are_named(tmp_path, monkeypatch, capsys) -> None:
+    monkeypatch.chdir(tmp_path)
+    pool = executor.Workers(ThreadPoolExecutor(1), 1)
+    monkeypatch.setattr(executor, "open_workers", lambda *_, **__: pool)
+    (tmp_path / "update.yaml").write_text(UPDATE)
+    assert run(["sensitivity", "update.yaml", "--seeds", "1..1"]) == 0
+    out = capsys.readouterr().out
+    assert re.search(r"web:2\"\].listen +2 s \(a guess\) +'served' holds while it is < ", out)
+    assert re.search(r"node.memory +8g \(a guess\) +'served' would not hold with 4096m\n", out)
+    assert "skipped, because no request reached the service: applications.idle.takes\n" in out
 
 
 def test_scenario_without_expectations_is_refused() -> None:
