@@ -14,7 +14,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from simswarm.experiments.plan.stack_plan import deployed_later
 from simswarm.experiments.sweep.job import Cell
 from simswarm.runner.results.guesses import (
     NETWORK,
@@ -22,6 +21,7 @@ from simswarm.runner.results.guesses import (
     Usage,
     asks_about_data,
     idle_settings,
+    image_entries,
     image_key,
 )
 from simswarm.scenario.grammar.durations import (
@@ -36,7 +36,7 @@ from simswarm.scenario.grammar.quantities import cpus, memory, write_cpus
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration
-from simswarm.worlds.sim.machine.images import LISTEN, entry_name
+from simswarm.worlds.sim.machine.images import LISTEN
 
 FACTORS = (0.1, 0.3, 3.0, 10.0)
 VALUES_FOR_ZERO: tuple[Duration, ...] = (100 * MILLISECOND, SECOND, 10 * SECOND)
@@ -143,8 +143,8 @@ def _has_own_key(guess: Guess) -> bool:
 
 
 def _of_images(scenario: Scenario, usage: Usage) -> Iterator[Input | Skipped]:
-    named = [spec.task.container.image for spec in (*scenario.services, *deployed_later(scenario))]
-    entries = [entry_name(image, scenario.images) for image in named]
+    named = [spec.task.container.image for one in scenario.all_stacks for spec in one.services]
+    entries = image_entries(named, scenario)
     for name in dict.fromkeys([*scenario.images, *entries, *sorted(usage.pulled)]):
         unused = idle_settings(name, scenario, usage)
         for field, given in _image_inputs(name, scenario):

@@ -398,7 +398,7 @@ class CallGraph {
     const viewBox = `-4 ${-(rows + 0.5) * ROW_HEIGHT} ${width} ${height}`;
     const description = `${label}${edges.map((edge) => this.words(edge)).join("; ")}`;
     this.element = html("div", "calls",
-      svg("svg", { viewBox, width, role: "img", "aria-label": description }, this.arrows, this.shapes),
+      svg("svg", { viewBox, style: { "max-width": `${width}px` }, role: "img", "aria-label": description }, this.arrows, this.shapes),
       html("div", {}, this.causes, legend.length > 1 && html("ul", "legend", legend)));
   }
 
@@ -459,10 +459,12 @@ class CallGraph {
       this.shapes[n].classList.toggle("down", count === 0);
       this.shapes[n].lastChild.textContent = words;
     });
-    setChildren(this.causes, broken.map(([edge, flow, cause]) => {
+    setChildren(this.causes, [...groupBy(broken, ([edge, , cause]) => `${edge} ${cause}`).values()].map((group) => {
+      const [[edge, , cause]] = group;
+      const flows = [...new Set(group.map(([, flow]) => flow))].join(", ");
       const [caller, callee] = [this.edges[edge].caller, this.edges[edge].callee].map((n) => this.boxes[n]);
       return html("li", {}, html("b", "alarm", `✕ ${caller.name} → ${callee.name}`),
-        !caller.is_flow && html("span", "muted", ` fails requests of ${flow}`), html("p", {}, cause));
+        !caller.is_flow && html("span", "muted", ` for ${flows}`), html("p", {}, cause));
     }));
   }
 }

@@ -62,7 +62,7 @@ def usage_of(scenario: Scenario, simulation: Simulation) -> Usage:
     view = simulation.view
 
     def entries(images: Iterable[str]) -> frozenset[str]:
-        return frozenset(entry_name(image, scenario.images) for image in set(images))
+        return frozenset(image_entries(set(images), scenario))
 
     actions, last_starts = view.truth.image_actions, view.truth.started_last.items()
     unstarted = [
@@ -71,15 +71,23 @@ def usage_of(scenario: Scenario, simulation: Simulation) -> Usage:
         for task in facts.tasks.values()
         if task.node_id and view.committed.times[task.id].started is None
     ]
-    flows = [state.summary() for state in simulation.traffic.flows]
     return Usage(
         pulled=entries([*unstarted, *actions["create"]]),
         started=entries(actions["start"]),
         checked=entries(actions["check"]),
         stopped=entries(actions["stop"]),
-        reached=frozenset(name for flow in flows for name in flow.get("reached", [flow["to"]])),
+        reached=frozenset(name for flow in simulation.traffic.flows for name in flow.reached),
         launched=entries([*unstarted, *(image for image, at in last_starts if at > 0)]),
     )
+
+
+def image_entries(images: Iterable[str], scenario: Scenario) -> Iterator[str]:
+    """Yield the name of each image under `images`, or else as the stacks write it: tasks have
+    `nginx:latest` for `nginx`."""
+    written = {spec.task.container.image for one in scenario.all_stacks for spec in one.services}
+    for image in images:
+        entry = entry_name(image, scenario.images)
+        yield entry if entry in scenario.images else entry_name(entry, written)
 
 
 def image_key(image: str, field: str) -> str:
