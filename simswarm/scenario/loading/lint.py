@@ -200,6 +200,14 @@ def _unused_images(reading: Reading) -> Iterator[Problem]:
             yield reading.document.problem("W222", message, path, hint, key=True)
 
 
+def unused_image_notes(scenario: Scenario) -> dict[str, str]:
+    """Return a sentence for each image that is described but that no service runs, by its name."""
+    return {
+        image: f"no service runs the image '{image}', so its entry has no effect: {hint}"
+        for image, _, hint in unused_images(scenario)
+    }
+
+
 def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
     """Yield each entry of `images`, or of an `image` event, that no service runs, at the start or
     later: its name, its place and a hint."""
