@@ -144,6 +144,9 @@ class _Writer:
         yield f"  managers: {assumed.pop('managers', cluster.managers)}"
         yield f"  workers: {assumed.pop('workers', cluster.workers)}"
         yield _line(f"  node: {flow(node)}", "of each node; boot: until dockerd answers")
+        yield _line(
+            f"  network: {cluster.network.profile}", "or wan, or {latency: 1ms, loss: 0.1%}"
+        )
         if cluster.client:
             yield _line(f"  client: {scalar(cluster.client)}", "older clients refuse the stack")
         guesses = self._scenario.assumed
@@ -156,6 +159,8 @@ class _Writer:
 
     def images(self) -> Iterator[str]:
         server = {"listen": write_distribution(LISTEN), "sigterm": ImageBehaviour().sigterm}
+        default = self._scenario.image("")
+        times = {key: write_distribution(one) for key, one in default if key in ("pull", "start")}
         entries: dict[str, dict[str, Any]] = {}
         hidden = []
         for service in self._services:
@@ -163,7 +168,7 @@ class _Writer:
             if self._shows_variable(image):
                 hidden.append(service.name)
             else:
-                entries.setdefault(image, {}).update({} if service.is_job else server)
+                entries.setdefault(image, dict(times)).update({} if service.is_job else server)
                 entries[image].update(self._assumed.get("images", {}).get(image, {}))
         yield "# listen: the time until it accepts connections; `never` if it is no server."
         yield "# sigterm: `drop` its open requests, `finish` them, or `ignore` the signal."

@@ -16,7 +16,7 @@ from simswarm.swarm.model.specs import ContainerSpec
 
 _HOST_KEY = re.compile(
     r"(HOST(NAME)?|SERVER|ADDR(ESS)?(ES)?|UR[LI]|ENDPOINT|UPSTREAM|BACKEND|BROKER|_SERVICE"
-    r"|(^|_)(IP|DSN|NODE|SEED|PEER|TARGET|CONNECT|JOIN|MASTER|PRIMARY|REPLICAOF|SLAVEOF|PROXY"
+    r"|(^|_)(IP|DSN|NODES|SEED|PEER|TARGET|CONNECT|JOIN|MASTER|PRIMARY|REPLICAOF|SLAVEOF|PROXY"
     r"|PROXY_PASS|GATEWAY|HOST_NAME|SOURCE|TO))S?(_?[0-9]+)?$"
     r"|(^|_)HOSTS?_|^(H|DB|DATABASE|CACHE|API)$"
 )
@@ -25,13 +25,14 @@ _OTHER_KEY = re.compile(
     r"(^|_)(ALLOW(ED)?|TRUSTED|WHITELIST|CORS|ORIGINS|NO_PROXY|VIRTUAL|LETSENCRYPT|PUBLIC"
     r"|ADVERTISED?|LISTEN(ERS?)?|BIND)(_|$)"
     r"|(USER(NAME)?|PASSW(OR)?D|(?<!PROXY_)PASS|SECRET|TOKEN|IMAGE|VERSION|(^|_)TAG)$"
+    r"|^(APP|DD|LOG|OTEL)_SERVICE$"
 )
 """Names whose value is never something that the container calls, whatever it looks like."""
 _CREDENTIALS = re.compile(r"(?<=://)[^/\s]*@")
 _WORDS = re.compile(r"""[^\s;"'`&|()\[\]{}]+""")
 _SETTING = re.compile(r"-*([\w.-]+)=(.*)")
 _ADDRESS = re.compile(
-    r"(?:(?P<scheme>[\w+:.-]*://)|(?P<user>[^@/]*:[^@]*@))?"
+    r"(?:(?P<scheme>[\w+:.-]*://)|(?P<user>[^@/:]*:[^@]*@))?"
     r"(?P<host>[A-Za-z0-9][\w.-]*)(?P<port>:[0-9]{1,5})?(?P<rest>[/?:].*)?"
 )
 _LOWEST_PORT = 80
@@ -73,10 +74,10 @@ def _key(name: str) -> str:
 
 
 def _in_text(text: str, place: str, own_key: str) -> Iterator[Mention]:
+    text = _CREDENTIALS.sub("", text)
     words = [word for word in _WORDS.findall(text) if len(word) <= _LONGEST]
     for index, word in enumerate(words):
         key, before = own_key, words[index - 1] if index else ""
-        word = _CREDENTIALS.sub("", word)
         if setting := _SETTING.fullmatch(word):
             key, word = _key(setting[1]), setting[2]
         elif before.startswith("-") and "=" not in before:
