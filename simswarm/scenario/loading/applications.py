@@ -68,7 +68,7 @@ def application_lints(reading: Reading) -> Iterator[Problem]:
     found = (
         *_unanswered(scenario, services),
         *_proxies_apart(inferred, services),
-        *_shared_names(inferred, services),
+        *_shared_names(scenario, inferred, services),
         *_circles(scenario, services, of_needs=True),
         *_unchecked_needs(scenario, services),
         *_calls_to_each_member(scenario, inferred, services),
@@ -174,11 +174,13 @@ def _wrong_quorums(scenario: Scenario, services: Services) -> Iterator[_Finding]
 def _wrong_proxy(flow: Flow, services: Services, path: Path) -> Iterator[_Finding]:
     if flow.through is None:
         return
-    proxy, *others = services.meant(flow.through) or [None]
-    if proxy is None:
+    meant = services.meant(flow.through)
+    if not meant:
         yield _unknown(flow.through, services, path)
-    elif others:
-        hint = f"write {' or '.join(one.name for one in services.meant(flow.through))}"
+        return
+    proxy = meant[0]
+    if len(meant) > 1:
+        hint = f"write {' or '.join(one.name for one in meant)}"
         yield _Finding("E182", f"several services have the alias '{flow.through}'", path, hint)
     elif flow.service is not None and flow_targets(flow, services) == [proxy]:
         hint = "`to` is the service behind the proxy; or leave out `through`"
@@ -230,10 +232,17 @@ def _hosts_apart(reading: Reading, services: Services) -> Iterator[Problem]:
                     yield stack.document.problem("W230", message, path, hint, key=True)
 
 
-def _shared_names(inferred: Inferred, services: Services) -> Iterator[_Finding]:
+def _shared_names(scenario: Scenario, inferred: Inferred, services: Services) -> Iterator[_Finding]:
     """Yield the names in use that several services have on one network."""
+    written = [use.path for use in _uses(scenario.applications, services)]
+    # an inferred call has no place in the file
+    cause: Path = ("traffic",) if scenario.traffic else ("applications",)
     used = [
-        (use.name, services.resolved(use.name, use.caller), use.path)
+        (
+            use.name,
+            services.resolved(use.name, use.caller),
+            use.path if use.path in written else cause,
+        )
         for use in _uses(inferred.applications, services)
     ]
     used += [
