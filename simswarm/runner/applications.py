@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.quorum import members
+from simswarm.runner.state.quorum import members, quorum_of
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import write_target
 from simswarm.scenario.inference import Inferred
@@ -47,18 +47,8 @@ class ServiceDirectory:
             capacity=written.capacity,
             resolve=written.resolve or "always",
             retries=written.retries,
-            quorum=self._quorum(service),
+            quorum=quorum_of(self._view, service),
         )
-
-    def _quorum(self, service: str) -> tuple[str, ...]:
-        """Return the services that form a quorum with this one, whichever of them declares it."""
-        for name, application in self._inferred.applications.items():
-            state = application.state
-            if state == "quorum" and name == service:
-                return (service,)
-            if isinstance(state, model.Quorum) and service in (name, *state.quorum):
-                return tuple(dict.fromkeys((name, *state.quorum)))
-        return ()
 
     def attachments(self, service: str, task: str) -> Sequence[Attachment]:
         """Return the networks of a task, by its id."""

@@ -6,8 +6,8 @@ With `begin: converged`, t = 0 is moved to the time at which the stacks are read
 are, it stays where it was, no event fires, and the run fails.
 
 A run ends at `until` if that is given. Otherwise it covers all events and expectations, and then
-continues until the swarm has converged, for 60 s at most. After either end it waits for the requests
-that were sent in the window of an expectation; no event fires in that time.
+continues until the swarm has converged, for 60 s at most. After either end it waits for the
+requests that were sent in the window of an expectation; no event fires in that time.
 
 Invariants:
     I1. The same scenario, seed and engine number give the same digest, with any observers.

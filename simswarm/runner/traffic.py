@@ -28,7 +28,15 @@ from simswarm.swarm.model.objects import Service
 from simswarm.worlds.sim.traffic.balancer import Balancer, Checks
 from simswarm.worlds.sim.traffic.client import SimulatedClient
 from simswarm.worlds.sim.traffic.exchange import KeptConnections
-from simswarm.worlds.sim.traffic.requests import BY_PORT, Break, Client, Outcome, Request
+from simswarm.worlds.sim.traffic.requests import (
+    BY_PORT,
+    NO_MATCH,
+    NO_NETWORK,
+    Break,
+    Client,
+    Outcome,
+    Request,
+)
 from simswarm.worlds.sim.traffic.servers import MOST_EXCHANGES, Servers
 from simswarm.worlds.sim.traffic.tcp import tables_of
 from simswarm.worlds.sim.world import World
@@ -36,8 +44,6 @@ from simswarm.worlds.sim.world import World
 HTTP_PORT = 80
 WARM_UP_PERIOD: Duration = SECOND
 """Before t = 0, clients and load balancers look for their services in this period."""
-NO_MATCH = "no service matches the selector"
-NO_NETWORK = "client and service have no network in common"
 
 
 @dataclass(slots=True, eq=False)

@@ -11,7 +11,7 @@ PAGE = (Path(__file__).resolve().parents[2] / "docs/reference/conditions.md").re
 
 
 def test_the_page_names_every_variable_and_every_expectation():
-    names = [*variables.SERVICE, *variables.NODE]
+    names = [*variables.SERVICE, *variables.TASK, *variables.FLOW, *variables.NODE]
     names += [f"raft.{name}" for name in variables.RAFT]
     missing = [name for name in names if f"`{name}`" not in PAGE]
     missing += [name for name in variables.COMMAND if f".{name}`" not in PAGE]

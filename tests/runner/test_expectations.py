@@ -12,6 +12,7 @@ from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import snapshot
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.expect import Expectation, Spread
+from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import record_of
@@ -566,9 +567,11 @@ def test_a_window_that_never_opens_or_ends_leaves_it_undecided(stage, expectatio
 
 @pytest.mark.parametrize(("ends", "verdict"), [(False, "undecided"), (True, "fail")])
 def test_a_window_is_whole_once_its_slowest_request_has_ended(stage, ends, verdict):
+    stage.view.flows = {"users": Flow.model_validate({"to": "web", "rate": "1/s"})}
     stage.expect(availability={"service": "web", "latency": {"p99": "1s"}, "during": "0s..10s"})
-    log = stage.view.requests.by_service["web"]
+    log = stage.view.requests.log("users", "web")
     stage.look()
+    log.begin(SECOND)
     log.add(SECOND, 1000)
     log.begin(9 * SECOND)
     log.begin(11 * SECOND)

@@ -10,7 +10,6 @@ from simswarm.cli.app import run as cli
 from simswarm.runner.fork import forked
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner, play
-from simswarm.runner.state.requests import RequestLog
 from simswarm.scenario.loading.load import check, load_locked, load_scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic.tcp import tables_of
@@ -243,13 +242,6 @@ expect:
     assert (whole["measured"], part["measured"]) == pytest.approx((3, 1), abs=0.06)
 
 
-def test_latencies_are_sorted_once(monkeypatch):
-    calls = []
-    monkeypatch.setattr(RequestLog, "latency", lambda *given: calls.append(given) or 1)
-    judged("service: web, latency: {p99: 1s}, during: 5s..6s", "events: [{at: 9s, crash: w1}]\n")
-    assert len(calls) == 1
-
-
 @pytest.mark.parametrize(
     "fault", ["latency: 600ms", "hold: true", "mtu: 1499b", "bandwidth: 8kbit"]
 )
@@ -404,14 +396,6 @@ def test_a_successful_request_is_explained_by_playing_the_run_again(tmp_path, ca
 )
 def test_check_finds_mistakes_in_flows(flow, message):
     assert [problem.message for problem in check(SCENARIO + f"traffic: [{{{flow}}}]")] == [message]
-
-
-def test_a_request_that_ends_late_counts_when_it_was_sent():
-    log = RequestLog()
-    for second, latency in ((1, 5), (6, 7), (7, None), (2, None), (4, None)):
-        log.add(second * SECOND, latency)
-    span = (0, 5 * SECOND)
-    assert (log.sent(span), log.failed(span), log.longest_outage(span)) == (3, 2, 2 * SECOND)
 
 
 @pytest.mark.parametrize(

@@ -56,7 +56,7 @@ class WatchedFlow:
     log: RequestLog
     failures: FailureSeries
     is_certain: bool
-    """False for a selector, which may never choose the expectation's service."""
+    """True if it names the expectation's service, or the expectation names it."""
 
 
 class Available(AlwaysChecker):
@@ -84,7 +84,7 @@ class Available(AlwaysChecker):
         if not check.has_request_limits and check.max_downtime is None:
             return
         for name, flow in self.view.flows.items():
-            if check.is_about(name, flow):
+            if check.flow in (None, name):
                 log = self.view.requests.log(name, check.service)
                 failures = FailureSeries(log, flow.rate.interval, check.max_downtime)
                 is_named = check.service in (flow.service, flow.through)
@@ -100,7 +100,7 @@ class Available(AlwaysChecker):
 
     @property
     def _flows(self) -> list[WatchedFlow]:
-        """The flows that are judged: selectors only if they chose the service in the window."""
+        """The flows that are judged: others than the certain ones if they went to the service."""
         period = self._period
         return [
             one
@@ -156,8 +156,12 @@ class Available(AlwaysChecker):
     @property
     def _downtime(self) -> Downtime:
         """The downtime that counts beside that of the flows."""
-        may_be_measured = self._flows if self._is_finished else self._watched
-        return self._own if may_be_measured else self._inferred
+        known = self.view.committed.services_by_name
+        # A flow to a selector or an alias may still go to the service.
+        is_open = not self._is_finished and any(
+            one.flow.service not in known for one in self._watched
+        )
+        return self._own if self._flows or is_open else self._inferred
 
     # ── the length of the run ────────────────────────────────────────────────────────────────
 
@@ -228,7 +232,7 @@ class Available(AlwaysChecker):
                     f"requests of '{watched.name}' were not sent from {seconds(first)} to "
                     f"{seconds(last)}: {reason}"
                 )
-        if (counts or check.service is None) and not watched.log.sent(self._period):
+        if (counts or check.flow is not None) and not watched.log.sent(self._period):
             to = "" if check.service is None else f" to '{check.service}'"
             return f"no request{self._of(watched)} was sent{to} in the window"
         return ""

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from simswarm.runner.state.quorum import members
+from simswarm.runner.state.quorum import members, quorum_of
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.model.applications import Call, Quorum
+from simswarm.scenario.model.applications import Call
 from simswarm.swarm.model.specs import ServiceSpec
 
 
@@ -27,7 +27,7 @@ def broken_dependency(view: ClusterView, service: str, callers: tuple[str, ...] 
 
     It can't without its quorum, or without a service that it must call. Empty if it can.
     """
-    if (joined := _quorum_of(view, service)) and not _has_majority(view, service, joined):
+    if (joined := quorum_of(view, service)) and not _has_majority(view, service, joined):
         return f"{service} has no quorum"
     callers = (*callers, service)
     for call in _calls(view, service):
@@ -67,16 +67,6 @@ def _names(spec: ServiceSpec, networks: set[str]) -> list[str]:
     """Return a service's names on some networks, in lower case."""
     shared = [network for network in spec.task.networks if network.target in networks]
     return [name.lower() for network in shared for name in (spec.name, *network.aliases)]
-
-
-def _quorum_of(view: ClusterView, service: str) -> tuple[str, ...]:
-    """Return the services that form a quorum with this one, itself included; empty without one."""
-    for name, application in view.applications.items():
-        match application.state:
-            case Quorum(quorum=joined) if service in (name, *joined):
-                return tuple(dict.fromkeys((name, *joined)))
-    own = view.applications.get(service)
-    return (service,) if own is not None and own.state == "quorum" else ()
 
 
 def _has_majority(view: ClusterView, service: str, joined: tuple[str, ...]) -> bool:

@@ -1,12 +1,24 @@
-"""Counts the members of services whose `state` is a quorum."""
+"""Finds the services that form a quorum, and counts its members."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
 from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.model.applications import Quorum
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.specs import Availability
+
+
+def quorum_of(view: ClusterView, service: str) -> tuple[str, ...]:
+    """Return the services that form a quorum with this one, whichever of them declares it."""
+    for name, application in view.applications.items():
+        state = application.state
+        if state == "quorum" and name == service:
+            return (service,)
+        if isinstance(state, Quorum) and service in (name, *state.quorum):
+            return tuple(dict.fromkeys((name, *state.quorum)))
+    return ()
 
 
 def members(view: ClusterView, services: Iterable[str]) -> int:

@@ -5,8 +5,8 @@
 
 The runner fills the tree; a condition's names are checked against it when the file is read.
 
-Invariant: the names below `services`, `tasks`, `nodes`, `flows` and `events` come from the scenario;
-everything else is listed here.
+Invariant: the names below `services`, `tasks`, `nodes`, `flows` and `events` come from the
+scenario; everything else is listed here.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ something that doesn't exist is a mistake that a scenario may want to show.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from pydantic_core import PydanticCustomError
@@ -33,15 +33,17 @@ from simswarm.scenario.grammar.moments import (
     Throughout,
     Window,
 )
-from simswarm.scenario.inference import infer
+from simswarm.scenario.inference import flow_targets, infer
 from simswarm.scenario.loading.networks import topology_errors
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.expect import KINDS, Availability, expectation_names
-from simswarm.scenario.model.traffic import flow_names
+from simswarm.scenario.model.traffic import Flow, flow_names
+from simswarm.scenario.services import Services
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.model.versions import rules_of
+from simswarm.worlds.sim.traffic.requests import ERRORS
 from simswarm.yamltext import Path
 
 METRICS = ("leader_changes", "term", "tasks")
@@ -56,7 +58,6 @@ _OWNERS = {
 }
 _ANY_KEY: dict[str, object] = {
     variables.IMAGES: 0,
-    variables.ERRORS: 0,
     variables.RESOLVES: ["10.0.1.2"],
 }
 """Variables in which any key may be asked for, with an example of its value."""
@@ -104,6 +105,18 @@ def _services(scenario: Scenario) -> Iterator[str]:
                 yield from (scoped(prefix, spec.name) for spec in content.services)
 
 
+def flows_to(scenario: Scenario, service: str | None) -> dict[str, Flow]:
+    """Return by name the flows whose requests can count for a service; for None, all flows."""
+    services = Services(scenario)
+    return {
+        name: flow
+        for name, flow in zip(flow_names(scenario.traffic), infer(scenario).flows, strict=True)
+        if flow.service is None
+        or service in (None, flow.service, flow.through)
+        or any(one.name == service for one in flow_targets(flow, services))
+    }
+
+
 def _sample(scenario: Scenario, names: Names) -> dict[str, Any]:
     """Return a snapshot in which everything that can be named has a value of the right type."""
     service, task, node, flow, command, raft = (
@@ -114,11 +127,12 @@ def _sample(scenario: Scenario, names: Names) -> dict[str, Any]:
         )
     )
     of_node = {**node, variables.LAST_COMMAND: command, variables.RESOLVES: {}}
+    of_flow = {**flow, variables.ERRORS: dict.fromkeys(ERRORS, 0)}
     return {
         "services": {name: {**service, variables.IMAGES: {}} for name in names.services},
         "tasks": {f"{name}.1": task for name in names.services},
         "nodes": dict.fromkeys(names.nodes, of_node),
-        "flows": {name: {**flow, variables.ERRORS: {}} for name in flow_names(scenario.traffic)},
+        "flows": dict.fromkeys(flow_names(scenario.traffic), of_flow),
         "events": {event.id: command for event in scenario.events if event.id is not None},
         "raft": raft,
         "time": variables.TIME.example,
@@ -240,17 +254,17 @@ class _Checker:
         if check.flow is None:
             return
         scenario = self._reading.scenario
-        flows = dict(zip(flow_names(scenario.traffic), infer(scenario).flows, strict=True))
-        flow, where = flows.get(check.flow), (*path, "flow")
-        if flow is None:
-            self._report(
-                "E127", f"there is no flow '{check.flow}'", where, _flow_hint(check.flow, flows)
-            )
-        elif not check.is_about(check.flow, flow):
+        flows, where = flows_to(scenario, None), (*path, "flow")
+        if check.flow not in flows:
+            hint = _flow_hint(check.flow, flows)
+            self._report("E127", f"there is no flow '{check.flow}'", where, hint)
+            return
+        to = flows[check.flow].service
+        if check.flow not in flows_to(scenario, check.service):
             message = f"the flow '{check.flow}' doesn't go to '{check.service}'"
-            self._report("E127", message, where, f"write service: {flow.service}, or leave it out")
-        elif check.min is not None and check.service is None and flow.service is None:
-            hint = f"the flow '{check.flow}' goes to a selector: add service"
+            self._report("E127", message, where, f"it goes to '{to}'; service can be left out")
+        elif check.min is not None and check.service is None and to not in self._names.services:
+            hint = "add service: the flow goes to a selector or an alias"
             self._report("E102", "'min' needs a service", (*path, "min"), hint)
 
     def _moments(self, when: Moment | Window | None, path: Path) -> None:
@@ -291,11 +305,12 @@ class _Checker:
             self._report(error.type, context["message"], place, context["hint"])
 
     def _unknown(self, variable: Variable) -> tuple[int, str, str] | None:
-        """Return the step of a variable's path that can never exist, with a message and a hint."""
+        """Return the step of a variable's path that can never exist, with a message and a hint.
+        Names that may exist but aren't listed are added to the sample."""
         here: Any = self._sample
         parts, root = variable.parts, variable.parts[0]
         for step, part in enumerate(parts):
-            if not isinstance(here, Mapping):
+            if not isinstance(here, dict):
                 return step, f"'{parts[step - 1]}' has no '{part}'", ""
             if step == 3 and parts[2] in _ANY_KEY:
                 here[part] = _ANY_KEY[parts[2]]

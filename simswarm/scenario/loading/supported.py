@@ -13,11 +13,10 @@ from typing import Literal
 
 from simswarm.docker.client import Followable, UsageError, parse
 from simswarm.problems import Problem
-from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.reading import Reading
+from simswarm.scenario.loading.references import flows_to
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.expect import Availability
-from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.model.versions import OLDEST, version
 from simswarm.yamltext import Path
@@ -61,8 +60,9 @@ def _needs_traffic(
     scenario: Scenario, path: Path, check: Availability, key: str
 ) -> Iterator[tuple[str, Path, str, str]]:
     """Report a limit that would hold only because no entry of `traffic` can exceed it."""
-    named = zip(flow_names(scenario.traffic), infer(scenario).flows, strict=True)
-    flows = [flow for name, flow in named if check.is_about(name, flow)]
+    flows = [
+        one for name, one in flows_to(scenario, check.service).items() if check.flow in (None, name)
+    ]
     if check.flow is not None and not flows:
         return  # reported by references.py
     needed, setting = "requests", ""

@@ -31,7 +31,6 @@ from simswarm.scenario.grammar.moments import (
 from simswarm.scenario.grammar.quantities import Count, CountOrShare, Share, Text
 from simswarm.scenario.grammar.targets import Targets
 from simswarm.scenario.model.origin import Located
-from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import Value
 
@@ -119,11 +118,6 @@ class Availability(ShorthandModel):
         """True if it has a limit that only requests can measure."""
         limits = self.failed_requests, self.broken_connections, self.latency
         return any(limit is not None for limit in limits)
-
-    def is_about(self, name: str, flow: Flow) -> bool:
-        """True if requests of the flow with this name can count for it."""
-        reaches = self.service is None or flow.may_count_for(self.service)
-        return reaches and self.flow in (None, name)
 
 
 class DataKept(ShorthandModel):

@@ -98,10 +98,6 @@ class Flow(FrozenModel):
         """The service that `to` names; None for a selector."""
         return self.to.name if isinstance(self.to, Named) else None
 
-    def may_count_for(self, service: str) -> bool:
-        """True if requests can go to this service: by `to`, by its selector, or by `through`."""
-        return self.service in (None, service) or self.through == service
-
     def selects(self, spec: ServiceSpec) -> bool:
         """True if the requests go to this service."""
         match self.to:

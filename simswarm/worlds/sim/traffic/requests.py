@@ -20,6 +20,13 @@ NO_ROUTE = "no route to host"
 UNKNOWN_HOST = "unknown host"
 SERVER_ERROR = "server error"
 NO_ENTRY = "no node is up where the request could enter"
+NO_MATCH = "no service matches the selector"
+NO_NETWORK = "client and service have no network in common"
+ERRORS = (
+    *(REFUSED, RESET, TIMED_OUT, NO_ROUTE, UNKNOWN_HOST, SERVER_ERROR),
+    *(NO_ENTRY, NO_MATCH, NO_NETWORK),
+)
+"""The errors with which a request can fail; conditions may name only these."""
 
 
 class Request(NamedTuple):

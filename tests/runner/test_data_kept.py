@@ -1,0 +1,106 @@
+"""`data_kept`: tasks that start with and without the data of their predecessors."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+from simswarm.runner.expectations.checker import ExpectationResult
+
+SCENARIO = """
+simswarm: 1
+cluster: {managers: 1, workers: 2, existing: {volumes: {%(existing)s}}}
+stack:
+  services:
+    db:
+      image: postgres:16
+      volumes: [%(volumes)s]
+      deploy: {mode: %(mode)s, placement: {constraints: [%(where)s]}}
+  volumes: {pg: , shared: {driver_opts: {type: nfs, o: addr=10.0.0.1, device: /db}}}
+events: [%(events)s]
+expect: [data_kept: {service: db, during: %(during)s}]
+"""
+DEFAULTS = {
+    "volumes": "pg:/data",
+    "mode": "replicated",
+    "where": "node.role == worker",
+    "during": "0s..end",
+    "existing": "",
+}
+MOVE = "{at: 10s, drain: running(db)}"
+RESTART = "{at: 10s, docker: service update --force db}"
+PINNED = "node.hostname == w1"
+
+
+def judged(events: str, more: str = "", **changes: str) -> ExpectationResult:
+    text = SCENARIO % (DEFAULTS | changes | {"events": events})
+    (found,) = simswarm.run(text + more).expectations
+    return found
+
+
+@pytest.mark.parametrize(
+    ("volumes", "verdict", "words"),
+    [
+        ("pg:/data", "fail", "without the volume pg that its predecessor wrote to on w"),
+        ("shared:/data", "pass", "1 new task had the earlier data"),
+        ("/srv/db:/data", "fail", "without the folder /srv/db"),
+        ("shared:/data, /srv/conf:/conf, pg:/seed:ro", "pass", "1 new task"),
+        ("", "fail", "db had no volume"),
+    ],
+)
+def test_only_shared_storage_follows_a_task_to_another_node(volumes, verdict, words):
+    found = judged(MOVE, volumes=volumes)
+    assert (found.verdict, words in found.message) == (verdict, True)
+
+
+@pytest.mark.parametrize(
+    ("volumes", "verdict"), [("pg:/data", "pass"), ("/srv/db:/data", "pass"), ("/data", "fail")]
+)
+def test_on_the_same_node_only_an_unnamed_volume_is_lost(volumes, verdict):
+    assert judged(RESTART, volumes=volumes, where=PINNED).verdict == verdict
+
+
+def test_an_update_to_another_volume_loses_the_data():
+    update = "{at: 10s, docker: 'service update --mount-add src=new,dst=/data db'}"
+    assert judged(update, where=PINNED).verdict == "fail"
+
+
+@pytest.mark.parametrize(("during", "losses"), [("0s..10s", 0), ("20s..end", 1), ("0s..end", 2)])
+def test_a_return_to_an_old_copy_is_a_loss_in_its_own_window(during, losses):
+    events = MOVE + ", {at: 20s, activate: all}, {at: 22s, drain: running(db)}"
+    found = judged(events, during=during)
+    assert (found.verdict, found.measured) == ("fail" if losses else "pass", losses)
+
+
+@pytest.mark.parametrize("mode", ["replicated", "global"])
+@pytest.mark.parametrize(
+    ("crash", "verdict"),
+    [
+        ("crash: w1, for: 5s", "pass"),
+        ("crash: w1", "pass"),
+        ("crash: {target: w1, lose: disk}, for: 5s", "fail"),
+        ("crash: {target: w1, lose: disk}", "fail"),
+    ],
+)
+def test_a_pinned_task_loses_its_data_only_with_the_disk(mode, crash, verdict):
+    found = judged(f"{{at: 10s, {crash}}}", mode=mode, where=PINNED)
+    assert found.verdict == verdict
+    assert ("the disk of w1" in found.message) is (verdict == "fail")
+
+
+def test_a_run_that_ends_before_the_successor_starts_is_undecided():
+    crash = "{at: 10s, crash: running(db)}"
+    found = judged(crash, "until: 12s")
+    assert found.message == "the run ended before a new task of db.1 started"
+    assert (found.verdict, judged(crash).verdict) == ("undecided", "fail")
+
+
+def test_a_service_without_a_volume_passes_only_if_it_has_no_state():
+    found = judged("", volumes="")
+    assert (found.verdict, "db has no volume" in found.message) == ("undecided", True)
+    assert judged(MOVE, "applications: {db: {state: none}}").verdict == "pass"
+
+
+@pytest.mark.parametrize(("node", "verdict"), [("w1", "pass"), ("w2", "fail")])
+def test_a_first_task_needs_the_data_from_before_the_scenario(node, verdict):
+    assert judged("", existing=f"pg: {node}", where=PINNED).verdict == verdict
