@@ -35,8 +35,8 @@ ENDINGS = {
     "network.partition": "network.heal",
     "network.link": "network.heal",
 }
-_MARKED = frozenset((*ENDINGS, *ENDINGS.values(), "event", "call"))
-"""The kinds of records that `faults` and `event_marks` read."""
+_MARKED = frozenset((*ENDINGS, *ENDINGS.values(), "event", "call", "swarm.converged"))
+"""The kinds of records that `mark_events` reads."""
 ROLES = {"follower": COLOURS[5], "candidate": COLOURS[4], "leader": COLOURS[0]}
 VERSIONS = (COLOURS[0], COLOURS[2], COLOURS[3], COLOURS[4])
 HATCHES = ("", "///", "...")
@@ -150,32 +150,33 @@ def roles(records: Iterable[Record], end: float) -> Drawing:
 
 
 def failed_requests(records: Iterable[Record], end: float) -> Drawing:
-    """Plot the failed requests of each second by reason, with faults shaded."""
+    """Plot a line for each flow with failed requests: their number by the second in which they
+    were sent, with faults shaded."""
     figure, axes = new_figure("Failed requests")
     mark_events(figure, records, end)
-    counts = Counter(
-        (f"{one['service']}: {one['error']}", int(one["t"]))
-        for one in records
-        if one["kind"] == "request.failed"
-    )
-    reasons = sorted({reason: None for reason, _ in counts})
-    below: Counter[int] = Counter()
-    for number, reason in enumerate(reasons):
-        seconds = sorted(second for known, second in counts if known == reason)
-        heights = [counts[reason, second] for second in seconds]
-        bottoms = [below[second] for second in seconds]
-        colour, _ = line_style(number)
-        axes.bar(seconds, heights, 1, bottoms, align="edge", color=colour, label=reason)
-        below.update(dict(zip(seconds, heights, strict=True)))
-    axes.set_ylabel("failed requests per second")
+    flows: dict[str, Counter[int]] = {}
+    for one in records:
+        if one["kind"] == "request.failed":
+            sent = round(one["t"] - one["duration"], 6)
+            flows.setdefault(one.get("flow") or one["service"], Counter())[int(sent)] += 1
+    for number, (flow, counts) in enumerate(sorted(flows.items())):
+        seconds = sorted({0, end, *counts, *(second + 1 for second in counts)})
+        heights = [counts[int(second)] for second in seconds]
+        colour, dash = line_style(number)
+        label = flow.replace("$", r"\$") + f": {counts.total():,}"
+        axes.step(seconds, heights, where="post", color=colour, linestyle=dash, label=label)
+        axes.fill_between(seconds, heights, step="post", color=colour, alpha=0.15, linewidth=0)
+    axes.set_ylabel("failed, of those sent in each second")
     axes.set_ylim(bottom=0)
-    if reasons:
+    axes.locator_params("y", integer=True)
+    if flows:
         axes.legend(frameon=False, fontsize=9, loc="upper left", bbox_to_anchor=(1, 1))
     rows: list[dict[str, Cell]] = [
-        {"reason": reason, "second": second, "failed": count}
-        for (reason, second), count in sorted(counts.items())
+        {"flow": flow, "second": second, "failed": count}
+        for flow, counts in sorted(flows.items())
+        for second, count in sorted(counts.items())
     ]
-    return Drawing(figure, ("reason", "second", "failed"), rows)
+    return Drawing(figure, ("flow", "second", "failed"), rows)
 
 
 def faults(records: Sequence[Record], end: float) -> list[Span]:
@@ -225,7 +226,9 @@ def mark_events(figure: Figure, records: Iterable[Record], end: float) -> None:
             axes.axvspan(span.start, span.end, color=FAULT, alpha=0.08, linewidth=0, zorder=0)
         instants, whole_height = [t for t, _ in marks], axes.get_xaxis_transform()
         axes.vlines(instants, 0, 1, "0.3", "dotted", linewidth=0.9, transform=whole_height)
-    figure.axes[-1].set_xlabel("seconds since the swarm was up")
+    has_waited = any(record["kind"] == "swarm.converged" for record in marked)
+    origin = "had converged" if has_waited else "was up"
+    figure.axes[-1].set_xlabel(f"seconds since the swarm {origin}")
     if not marks:
         return
     # Events that are too close for a label each share one: 3–5.

@@ -10,33 +10,43 @@ def failure(t, error):
     return {"t": t, "node": "w1", "kind": "request.failed", "service": "web", "error": error}
 
 
-def test_failures_are_counted_by_second_and_reason():
-    records = [failure(1.2, "timed out"), failure(1.9, "timed out"), failure(1.3, "refused")]
+def test_each_flow_has_a_line_of_its_failures_by_the_second_in_which_they_were_sent():
+    records = [
+        failure(1.2, "refused") | {"flow": "phones", "duration": 0.001},
+        failure(1.3, "refused") | {"flow": "customers", "duration": 0.001},
+        failure(6.9, "timed out") | {"flow": "phones", "duration": 5.0},
+    ]
     drawing = failed_requests(records, 10.0)
     assert [tuple(row.values()) for row in drawing.rows] == [
-        ("web: refused", 1, 1),
-        ("web: timed out", 1, 2),
+        ("customers", 1, 1),
+        ("phones", 1, 2),
     ]
+    lines = drawing.figure.axes[0].lines
+    assert [line.get_label() for line in lines] == ["customers: 1", "phones: 2"]
+    assert lines[1].get_xydata().tolist() == [[0, 0], [1, 2], [2, 0], [10, 0]]
     assert failed_requests([], 10.0).rows == []
 
 
 def test_a_failed_request_is_explained_by_the_tables_of_its_node():
     web = {"service": "web", "task": "t1", "name": "web.3.t1", "address": "10.0.0.9"}
+    way = {"node": "w2", "request": 7, "address": "10.0.0.9", "target": "w3", "name": "web"}
+    way |= {"balancer": "10.0.0.2", "age": 0, "duration": 1.0, "error": "timed out"}
+    way |= {"caller": None, "answerer": None}
     records = [
         {"t": 5.0, "node": "w2", "kind": "overlay.record", "action": "add", **web},
         {"t": 30.0, "node": "w3", "kind": "process.crash"},
-        failure(31.0, "timed out")
-        | {"node": "w2", "request": 7, "via": "vip", "address": "10.0.0.9", "target": "w3"}
-        | {"name": "web", "balancer": "10.0.0.2", "cause": None, "age": 0},
+        {"t": 32.0, "kind": "request.call", "depth": 0, "sent": 31.0, "cause": "w3 is down", **way},
+        {"t": 32.0, "kind": "request.failed", "service": "web", "attempts": 1, "via": "vip", **way}
+        | {"cause": "web is down"},
         {"t": 36.0, "node": "w2", "kind": "overlay.record", "action": "remove", **web},
     ]
     assert explain_request(records, 8) is None
     assert explain_request(records, 7) == [
-        "request 7 to web failed at 31.0 s: timed out",
-        "it entered at w2, by the service's name",
-        "DNS of w2: web -> 10.0.0.2",
-        "load balancer of w2: 10.0.0.2 -> 10.0.0.9 (web.3, known since 5.0 s)",
-        "overlay peers of w2: 10.0.0.9 -> w3",
-        "w3 has been down since 30.0 s",
-        "w2 stopped sending requests there at 36.0 s",
+        "request 7 to web, sent at 31.0 s, failed after 1.0 s: timed out, because web is down",
+        "it entered at w2, by the service's name: timed out after 1.0 s",
+        "  DNS of w2: web -> 10.0.0.2",
+        "  load balancer of w2: 10.0.0.2 -> 10.0.0.9 (web.3, known since 5.0 s)",
+        "  overlay peers of w2: 10.0.0.9 -> w3",
+        "  w3 is down (since 30.0 s)",
+        "  w2 took that address out of its tables at 36.0 s",
     ]

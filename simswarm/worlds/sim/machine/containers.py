@@ -144,6 +144,11 @@ class Container:
         return self.program is not None and self.program.health_depends_on_others
 
     @property
+    def is_monitored(self) -> bool:
+        """True while its health can change: it runs, and has not been found unhealthy."""
+        return self.running and self.unhealthy_at is None
+
+    @property
     def is_finishing(self) -> bool:
         """True if it accepts no more connections because it has received SIGTERM."""
         return self.sigterm_at is not None and self.behaviour.sigterm == "finish"
@@ -164,7 +169,9 @@ class Container:
             return EXEC_ERROR.format(f'"{words[0]}": executable file not found in $PATH')
         return ""
 
-    def start(self, now: Instant, new_program: Callable[[Container], Program] | None) -> None:
+    def start(
+        self, now: Instant, new_program: Callable[[Container], Program] | None = None
+    ) -> None:
         """Mark it as running, and give it its program if the run has programs."""
         assert not self.ran, "a container runs once"
         self.started = now
