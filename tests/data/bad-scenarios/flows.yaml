@@ -3,7 +3,7 @@
 # expect: E102 21:37 add service: the flow goes to a selector or an alias
 # expect: E303 22:37 add to the flow 'customers': connections: kept
 # expect: E141 23:19 did you mean 'customers'?
-# expect: E141 24:37 did you mean 'timed out'?
+# expect: E141 24:36 did you mean 'timed out'?
 # expect: E141 25:19 write tasks['SERVICE.SLOT'], or tasks['SERVICE.NODE'] for a global service
 # expect: E141 26:20 events are named by their id
 simswarm: 1
