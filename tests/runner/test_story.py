@@ -377,7 +377,7 @@ traffic: [{to: web, rate: 2/s, entry: m1}]
 events: [{at: 20s, for: 10s, link: {from: m1, to: w1, loss: 100%, only: overlay}}]
 until: 45s
 """)
-    last = done.trace.records("request.failed")[-1]
-    next_sent = last.t / SECOND - last.get("duration") + 0.5
+    failed = done.trace.records("request.failed")
+    next_sent = max(one.t / SECOND - one.get("duration") for one in failed) + 0.5
     line = [one for one in Story().tell(done.records) if "succeed again" in one.text][-1]
     assert line.t / SECOND == pytest.approx(next_sent)

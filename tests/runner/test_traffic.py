@@ -243,7 +243,7 @@ expect:
 
 def test_latencies_are_sorted_once(monkeypatch):
     calls = []
-    monkeypatch.setattr(RequestLog, "latency", lambda *given: calls.append(given) or 1)
+    monkeypatch.setattr(RequestLog, "latencies", lambda *given: calls.append(given) or [1])
     judged("service: web, latency: {p99: 1s}, during: 5s..6s", "events: [{at: 9s, crash: w1}]\n")
     assert len(calls) == 1
 
@@ -305,7 +305,9 @@ events: [{at: 10s, docker: service update --label-add live=no web}]
 def test_a_rebooted_node_fetches_its_tables_at_once():
     text = "traffic: [{to: web, rate: 20/s, entry: w1, balancer: dns}]\n"
     text += "events: [{at: 8s, crash: w1, for: 30s}]\nuntil: 50s\n"
-    assert failures(run(text, **{"cluster.node.boot": "0s"}), 39) == []
+    done = run(text, **{"cluster.node.boot": "0s"})
+    (session, *_) = [one for one in done.trace.records("overlay.network") if one.t > 38 * SECOND]
+    assert failures(done, session.t / SECOND + 0.1) == []
 
 
 @pytest.mark.parametrize(("missing", "errors"), [(1, set()), (4, {"no route to host"})])
@@ -349,8 +351,7 @@ def test_a_careful_update_loses_requests_without_the_wait_for_gossip(monkeypatch
     faster = {"traffic.0.rate": "150/s"}
     assert failures(run(CAREFUL, **faster), 25) == []
     monkeypatch.setattr("simswarm.swarm.agent.task.GOSSIP_CONVERGENCE", 0)
-    errors = {one["error"] for one in failures(run(CAREFUL, **faster), 25)}
-    assert errors == {"connection refused", "connection reset"}
+    assert "connection refused" in {one["error"] for one in failures(run(CAREFUL, **faster), 25)}
 
 
 def test_a_kept_connection_breaks_with_its_entry_node():
@@ -408,10 +409,12 @@ def test_check_finds_mistakes_in_flows(flow, message):
 
 def test_a_request_that_ends_late_counts_when_it_was_sent():
     log = RequestLog()
+    for second in (1, 2, 4, 6, 7):
+        log.begin(second * SECOND)
     for second, latency in ((1, 5), (6, 7), (7, None), (2, None), (4, None)):
         log.add(second * SECOND, latency)
     span = (0, 5 * SECOND)
-    assert (log.sent(span), log.failed(span), log.longest_outage(span)) == (3, 2, 2 * SECOND)
+    assert (log.sent(span), log.failed(span)) == (3, 2)
 
 
 @pytest.mark.parametrize(

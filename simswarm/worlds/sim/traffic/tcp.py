@@ -80,7 +80,8 @@ class Path:
         route, entry = self.route, self._entry.name
         if obstacle := self._node_obstacle():
             return obstacle
-        if route.node != entry and not find_peer(entry, self.tables, route.network, route.address):
+        is_remote = route.node != entry and self.tables.is_on(route.network)
+        if is_remote and not find_peer(entry, self.tables, route.network, route.address):
             return f"{entry} no longer knows the node of {route.address}"
         return _link_obstacle(self._there)
 
