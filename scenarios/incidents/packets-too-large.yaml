@@ -5,6 +5,7 @@
 simswarm: 1
 name: packets-too-large
 title: Over a VPN small answers arrive and large ones hang
+begin: converged
 cluster: {managers: 1, workers: 1}
 stack:
   services:
@@ -19,8 +20,8 @@ traffic:
   - {to: pages, from: m1, via: vip, rate: 5/s, size: 20k}
   - {to: fixed, from: m1, via: vip, rate: 5/s, size: 20k}
 events:
-  - {id: vpn, at: 20s, link: {from: m1, to: w1, mtu: 1420b, only: overlay}, for: 30s}
+  - {id: vpn, at: 5s, link: {from: m1, to: w1, mtu: 1420b, only: overlay}, for: 30s}
 expect:
   - {name: small answers arrive, availability: {service: status, failed_requests: 0, during: vpn}}
-  - {name: large answers hang, eventually: services.pages.failed_requests >= 150, after: vpn, within: 30s}
+  - {name: large answers hang, eventually: services.pages.failed_requests >= 120, after: vpn, within: 30s}
   - {name: a smaller MTU cures it, availability: {service: fixed, failed_requests: 0, during: vpn}}

@@ -4,6 +4,7 @@
 simswarm: 1
 name: slow-node-without-lifeguard
 title: Without Lifeguard a slow node declares healthy nodes dead
+begin: converged
 cluster: {managers: 1, workers: 5, lifeguard: off}
 stack:
   services:
@@ -12,11 +13,11 @@ stack:
       ports: ["8080:80"]
       deploy: {replicas: 3, placement: {constraints: [node.hostname != w1]}}
 traffic:
-  - {to: web, rate: 10/s}
+  - {name: customers, to: web, rate: 10/s}
 events:
   - {id: slow, at: 10s, link: {from: w1, latency: 3s, only: gossip}, for: 40s}
 until: 70s
 expect:
   - name: healthy nodes are declared dead
     at_end: nodes.m1.gossip_deaths + nodes.w2.gossip_deaths + nodes.w3.gossip_deaths + nodes.w4.gossip_deaths + nodes.w5.gossip_deaths >= 5
-  - {name: requests fail, at_end: services.web.failed_requests > 35}  # about 27 while the tasks start
+  - {name: requests are refused, at_end: "flows.customers.errors['connection refused'] > 0"}

@@ -9,7 +9,7 @@ Not here: downtime, which expectations measure (`state/requests.py`).
 
 from __future__ import annotations
 
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from dataclasses import dataclass, field
 
 from simswarm.swarm.base.effects import Field
@@ -28,11 +28,16 @@ class _Outage:
     first: Instant
     last: Instant
     """The times at which the first and the last failed request were sent."""
-    told: Instant = 0
-    """The latest time to which one of its failures was dated."""
     failed: int = 0
+    served: deque[tuple[Instant, Instant]] = field(default_factory=deque)
+    """The times at which successful requests ended and were sent, in order of their ends. The first
+    was sent after `last`."""
     edges: set[tuple[str, str]] = field(default_factory=set)
     """The callers and callees whose failure has been recorded."""
+
+    def forget_earlier_successes(self) -> None:
+        while self.served and self.served[0][1] <= self.last:
+            self.served.popleft()
 
 
 def failure_fields(outcome: Outcome) -> dict[str, Field]:
@@ -49,12 +54,10 @@ def failure_fields(outcome: Outcome) -> dict[str, Field]:
 class Outages:
     """The outages of one flow."""
 
-    def __init__(self, world: World, flow: str, interval: Duration) -> None:
-        """`interval`: the time between two requests."""
-        self._world, self._flow, self._interval = world, flow, interval
+    def __init__(self, world: World, flow: str) -> None:
+        self._world, self._flow = world, flow
         self._under_way: OrderedDict[int, Instant] = OrderedDict()
         """By number: the times at which the open requests were sent, in order."""
-        self._last_success: Instant = -1
         self._outage: _Outage | None = None
 
     def begin(self, number: int, sent: Instant) -> None:
@@ -66,8 +69,9 @@ class Outages:
         sent = self._under_way.pop(number)
         if outcome.error:
             self._on_failure(sent, service, outcome)
-        else:
-            self._last_success = max(self._last_success, sent)
+        elif self._outage is not None:
+            self._outage.served.append((self._world.t, sent))
+            self._outage.forget_earlier_successes()
             self._end_outage(RECOVERED)
 
     def finish(self) -> None:
@@ -78,18 +82,18 @@ class Outages:
         outage = self._outage = self._outage or _Outage(service, sent, sent)
         outage.service, outage.failed = service, outage.failed + 1
         outage.first, outage.last = min(outage.first, sent), max(outage.last, sent)
+        outage.forget_earlier_successes()
         origin = outcome.origin_of_error
         if (origin.caller, origin.callee) not in outage.edges:
             outage.edges.add((origin.caller, origin.callee))
             fields = {"message": outcome.error, **failure_fields(outcome)}
             since = max(sent, origin.stuck_since - self._world.origin)
-            outage.told = max(outage.told, since)
             self._observe(service, "failing", since, fields)
 
     def _end_outage(self, quiet: Duration) -> None:
         """End the outage if requests have succeeded for `quiet` since its last failure."""
         outage = self._outage
-        if outage is None or self._last_success <= outage.last:
+        if outage is None or not outage.served:
             return
         known_until = next(iter(self._under_way.values()), self._world.t)
         if known_until - outage.last >= quiet:
@@ -98,7 +102,7 @@ class Outages:
                 "failed": outage.failed,
                 "duration": (outage.last - outage.first) / SECOND,
             }
-            since = max(outage.last + self._interval, outage.told)
+            since, _ = outage.served[0]
             self._observe(outage.service, "ok", since, fields)
 
     def _observe(self, service: str, state: str, since: Instant, fields: dict[str, Field]) -> None:

@@ -131,7 +131,7 @@ class TrafficRunner:
         self._directory = ServiceDirectory(view, inferred)
         self._servers = Servers(world, self._directory, entropy.fork("servers"))
         self.flows = [
-            FlowState(flow, name, Outages(world, name, flow.rate.interval))
+            FlowState(flow, name, Outages(world, name))
             for flow, name in zip(inferred.flows, names, strict=True)
         ]
         self._has_begun = False

@@ -380,4 +380,4 @@ until: 45s
     failed = done.trace.records("request.failed")
     next_sent = max(one.t / SECOND - one.get("duration") for one in failed) + 0.5
     line = [one for one in Story().tell(done.records) if "succeed again" in one.text][-1]
-    assert line.t / SECOND == pytest.approx(next_sent)
+    assert next_sent < line.t / SECOND < next_sent + 0.02

@@ -305,9 +305,8 @@ events: [{at: 10s, docker: service update --label-add live=no web}]
 def test_a_rebooted_node_fetches_its_tables_at_once():
     text = "traffic: [{to: web, rate: 20/s, entry: w1, balancer: dns}]\n"
     text += "events: [{at: 8s, crash: w1, for: 30s}]\nuntil: 50s\n"
-    done = run(text, **{"cluster.node.boot": "0s"})
-    (session, *_) = [one for one in done.trace.records("overlay.network") if one.t > 38 * SECOND]
-    assert failures(done, session.t / SECOND + 0.1) == []
+    # Gossip joins a second after the start; a sync of tables would take 30 s.
+    assert failures(run(text, **{"cluster.node.boot": "0s"}), 39.1) == []
 
 
 @pytest.mark.parametrize(("missing", "errors"), [(1, set()), (4, {"no route to host"})])
