@@ -52,7 +52,13 @@ from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
-from simswarm.runner.waiting import POLL_INTERVAL, is_ready, time_limit, unready_reason
+from simswarm.runner.waiting import (
+    POLL_INTERVAL,
+    is_ready,
+    time_limit,
+    unready_reason,
+    wait_for_gossip,
+)
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.lint import unused_image_notes
@@ -196,6 +202,8 @@ class ScenarioRunner:
         bootstrap.create(scenario.cluster.existing, existing_subnets(scenario))
         if scenario.cluster.formed:
             self._desynchronise_timers()
+            if scenario.traffic or self.simulation.inferred.has_dependencies:
+                wait_for_gossip(world, self.simulation.view, on_wait)
         world.use_profile(network_profile(scenario.cluster))
         world.use_topology(scenario.cluster.physical_network)
         for name, image in scenario.images.items():

@@ -1,11 +1,11 @@
-"""Limits the time for which `begin: converged` and `patch` wait, and says what is missing then."""
+"""Waits for a swarm to be ready: limits the time for that, and says what is missing then."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from simswarm.runner.results.shortages import shortages
-from simswarm.runner.state.readiness import unready_services
+from simswarm.runner.state.readiness import is_gossip_complete, unready_services
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec
@@ -17,6 +17,21 @@ POLL_INTERVAL: Duration = 100 * MILLISECOND
 PATIENCE: Duration = 5 * 60 * SECOND
 """The time allowed beyond that which images and services are known to need. It covers elections,
 gossip, and tasks that fail until another service is up."""
+GOSSIP_PATIENCE: Duration = 90 * SECOND
+"""Every node has exchanged its state and its tables once in this time."""
+
+
+def wait_for_gossip(world: World, view: ClusterView, on_wait: Callable[[], None] | None) -> None:
+    """Run a new swarm until its nodes know each other.
+
+    Simulated nodes all join within milliseconds, so some miss each other's first gossip. Requests
+    would fail until the first sync, which is long past when a real swarm gets its first stack.
+    """
+    limit = world.now + GOSSIP_PATIENCE
+    while world.now < limit and not is_gossip_complete(view):
+        if on_wait is not None:
+            on_wait()
+        world.run(world.now + SECOND)
 
 
 def time_limit(world: World, services: Iterable[ServiceSpec]) -> Duration:

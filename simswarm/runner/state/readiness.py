@@ -61,3 +61,11 @@ def stale_tables(view: ClusterView) -> str:
         if view.gossip_tables(node) is not None and (wrong := first_difference(view, node)):
             return f"the tables of {node} are not up to date ({wrong})"
     return ""
+
+
+def is_gossip_complete(view: ClusterView) -> bool:
+    """True if every node knows all others as members of the ingress network, and its tables are up
+    to date."""
+    nodes = list(filter(None, map(view.gossip_tables, view.nodes)))
+    members = (tables.gossip.db.peers.get(tables.discovery.ingress, ()) for tables in nodes)
+    return all(len(known) >= len(nodes) for known in members) and not stale_tables(view)
