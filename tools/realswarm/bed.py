@@ -157,20 +157,20 @@ class Host:
 
 
 class TestBed:
-    """All six engines and their swarm."""
+    """All engines and their swarm."""
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
-        self.hosts = {f"node-{number}": Host(folder, number) for number in range(1, HOSTS + 1)}
+    def __init__(self, folder: Path, hosts: int = HOSTS, managers: int = MANAGERS) -> None:
+        self._folder, self._managers = folder, managers
+        self.hosts = {f"node-{number}": Host(folder, number) for number in range(1, hosts + 1)}
         self.worker_token = ""
 
-    def up(self) -> None:
-        """Start all engines and load the images."""
+    def up(self, images: Path | None = None) -> None:
+        """Start all engines and load an archive of images; default: `IMAGES`."""
         run(f"ip link add {BRIDGE} type bridge", check=False)
         run(f"ip addr replace {GATEWAY}/24 dev {BRIDGE} && ip link set {BRIDGE} up")
         passes = f"FORWARD -i {BRIDGE} -o {BRIDGE} -j ACCEPT"
         run(f"iptables -C {passes} || iptables -I {passes}")
-        images = self._images()
+        images = images or self._images()
         for host in self.hosts.values():
             host.wire()
             host.boot()
@@ -205,7 +205,7 @@ class TestBed:
         return archive
 
     def form(self) -> None:
-        """Create a new empty swarm: three managers, node-1 first, and three workers."""
+        """Create a new empty swarm: the managers, node-1 first, and then the workers."""
         hosts = list(self.hosts.values())
         with ThreadPoolExecutor(HOSTS) as pool:
             list(pool.map(self._leave, hosts))
@@ -216,8 +216,8 @@ class TestBed:
         ]
         self.worker_token = tokens[1]
         for number, host in enumerate(hosts[1:], 1):
-            self.join(host, tokens[number >= MANAGERS])
-        while not _is_whole(first.ask("/nodes")):
+            self.join(host, tokens[number >= self._managers])
+        while not _is_whole(first.ask("/nodes"), len(hosts), self._managers):
             time.sleep(0.2)
 
     def join(self, host: Host, token: str) -> None:
@@ -234,10 +234,10 @@ class TestBed:
         host.docker("swarm leave --force")
 
 
-def _is_whole(nodes: Sequence[dict[str, Any]]) -> bool:
+def _is_whole(nodes: Sequence[dict[str, Any]], hosts: int, reachable: int) -> bool:
     managers = [node["ManagerStatus"] for node in nodes if "ManagerStatus" in node]
     return (
-        len(nodes) == HOSTS
+        len(nodes) == hosts
         and all(node["Status"]["State"] == "ready" for node in nodes)
-        and [manager.get("Reachability") for manager in managers] == ["reachable"] * MANAGERS
+        and [manager.get("Reachability") for manager in managers] == ["reachable"] * reachable
     )

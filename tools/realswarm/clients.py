@@ -26,7 +26,6 @@ NETWORK, SERVICE = "appnet", "web"
 PERIOD, TIMEOUT = 0.15, 1.0
 """Seconds between two requests, and for a look-up with its request."""
 RESOLVER = ("127.0.0.11", 53)
-_QUERY = struct.pack("!6H", 1, 0x100, 1, 0, 0, 0) + b"\x05tasks\x03web\0" + struct.pack("!2H", 1, 1)
 _ADDRESS = re.compile(rb"\0\x01\0\x01.{4}\0\x04(.{4})", re.DOTALL)
 """The end of an A record: type, class, lifetime, length and address."""
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -65,10 +64,8 @@ class Client:
             await asyncio.sleep(began + tick * PERIOD - self._watcher.now())
 
     async def _request(self) -> None:
-        t, addresses = self._watcher.now(), list[str]()
-        with suppress(OSError):  # Docker passes an unknown name on to servers that don't exist.
-            answer = await _ask(self._container, socket.SOCK_DGRAM, RESOLVER, _QUERY, TIMEOUT)
-            addresses = sorted(map(socket.inet_ntoa, _ADDRESS.findall(answer[len(_QUERY) :])))
+        t = self._watcher.now()
+        addresses = await look_up(self._container, f"tasks.{SERVICE}", TIMEOUT)
         self._on_answer(t, addresses)
         result = await self._get(addresses, t + TIMEOUT - self._watcher.now())
         if not result:
@@ -96,13 +93,28 @@ class Client:
         return "" if answer else "closed early"
 
 
+def enter(namespace: Path) -> None:
+    """Move this thread into a network namespace; the sockets that it then opens stay there."""
+    with namespace.open("rb") as opened:
+        if _libc.setns(opened.fileno(), 0):
+            raise OSError(ctypes.get_errno(), f"can't enter {namespace}")
+
+
+async def look_up(namespace: Path, name: str, timeout: float) -> list[str]:
+    """Ask Docker's resolver in a container for a name's addresses; none if it doesn't answer."""
+    labels = b"".join(bytes([len(label)]) + label for label in name.encode().split(b"."))
+    query = struct.pack("!6H", 1, 0x100, 1, 0, 0, 0) + labels + struct.pack("!B2H", 0, 1, 1)
+    with suppress(OSError):  # Docker passes an unknown name on to servers that don't exist.
+        answer = await _ask(namespace, socket.SOCK_DGRAM, RESOLVER, query, timeout)
+        return sorted(map(socket.inet_ntoa, _ADDRESS.findall(answer[len(query) :])))
+    return []
+
+
 async def _ask(
     namespace: Path, kind: int, server: tuple[str, int], request: bytes, timeout: float
 ) -> bytes:
     """Send a request from a network namespace; return the beginning of the answer."""
-    with namespace.open("rb") as opened:
-        if _libc.setns(opened.fileno(), 0):
-            raise OSError(ctypes.get_errno(), f"can't enter {namespace}")
+    enter(namespace)
     loop = asyncio.get_running_loop()
     with socket.socket(socket.AF_INET, kind | socket.SOCK_NONBLOCK) as own:
         async with asyncio.timeout(timeout):

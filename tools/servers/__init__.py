@@ -1,0 +1,1 @@
+"""Compares simulated requests with recorded requests to nginx in a real swarm."""
