@@ -15,11 +15,14 @@ from typing import Any
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.manager.scheduler.explain import Decision
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.node.node import Node
+
+AFTERMATH: Duration = 30 * SECOND
+"""The time after a request in which gossip usually corrects a table that misled it."""
 
 
 @dataclass(frozen=True)
@@ -54,14 +57,14 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     Raises:
         ScenarioError: there is no such task then.
     """
-    runner = _replay_until(scenario, at)
+    runner = ScenarioRunner.replayed(scenario, at)
     changes = _state_changes(runner.world.trace, name, at)
     last = changes[-1]
     placed = next((one for one in changes if one.get("to") == "assigned"), None)
     decided = at if placed is None else placed.t - 1
     decision = None
     if placed is not None or last.get("to") == "pending":
-        at_decision = runner if placed is None else _replay_until(scenario, decided)
+        at_decision = runner if placed is None else ScenarioRunner.replayed(scenario, decided)
         decision = _decide(at_decision, str(last.get("task")))
     entered = next(one for one in changes if one.get("to") == last.get("to"))
     records = [one for one in runner.world.trace if one.get("task") == last.get("task")]
@@ -85,20 +88,16 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
 
 
 def trace_request(scenario: Scenario, number: int, end: Instant) -> list[dict[str, Any]]:
-    """Repeat a run until a request has ended; return the trace with a record of the request."""
+    """Repeat a run until a request has ended and the tables have changed; return the trace with
+    records of the request and its calls."""
     runner = ScenarioRunner(scenario, digest=False)
     traffic = runner.simulation.traffic
     traffic.traced = number
     runner.form()
     while traffic.traced and runner.end < end:
         runner.advance(runner.end + SECOND)
+    runner.advance(min(end, runner.end + AFTERMATH))
     return [json.loads(record.line()) for record in runner.world.trace]
-
-
-def _replay_until(scenario: Scenario, at: Instant) -> ScenarioRunner:
-    runner = ScenarioRunner(scenario, until=at)
-    runner.run()
-    return runner
 
 
 def _state_changes(trace: Sequence[TraceRecord], name: str, at: Instant) -> list[TraceRecord]:
