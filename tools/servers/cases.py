@@ -14,6 +14,7 @@ import msgspec
 from tools.origin import ROOT
 
 RECORDINGS = ROOT / "tests" / "data" / "servers"
+PORT = 8080
 
 Outcome = Literal["ok", "no address", "refused", "closed", "timeout", "bad gateway"]
 """`closed`: the connection ended before the answer, by FIN or RST."""
@@ -48,6 +49,8 @@ class Unknown(msgspec.Struct, frozen=True):
 class Replace(msgspec.Struct, frozen=True):
     """The `dnsrr` backend of such a proxy is replaced, later the proxy. Flows: `proxy`, `name`."""
 
+    stale = 60
+    """The time between the two replacements."""
     rate = 2
     timeout = 5
 

@@ -27,6 +27,7 @@ from tools.realswarm.bed import TestBed, run
 from tools.realswarm.situations import CREATE, UPDATE
 from tools.servers.cases import (
     CASES,
+    PORT,
     RECORDINGS,
     Case,
     Cut,
@@ -58,7 +59,7 @@ SERVERS = {
     "drop": WEB,
     "ignore": f"{IMAGE} sh -c 'nginx -e stderr -c /web.conf; exit'",  # PID 1 has no handler
 }
-PORT = 8080
+
 
 
 def build_image(folder: Path, nginx: Path) -> Path:
@@ -180,7 +181,7 @@ class Recorder:
         def steps() -> dict[str, float]:
             times = {}
             time.sleep(3)
-            for service, wait in (("web", 20), ("proxy", 6)):
+            for service, wait in (("web", case.stale), ("proxy", 8)):
                 old = self._container(service)
                 times[f"update {service}"] = time.time()
                 self._manager.must_run(f"{UPDATE} --force {service}")
