@@ -17,6 +17,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from simswarm.docker.client import Done, operations
+from simswarm.runner.boots import Boots
 from simswarm.runner.bootstrap import joining_config
 from simswarm.runner.client import ClientRequest, Clients, current_token, docker_request
 from simswarm.runner.node_faults import MachineFault, MachineFaults
@@ -30,10 +31,11 @@ from simswarm.runner.topology_faults import Links, links_between, links_out_of, 
 from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent
 from simswarm.scenario.grammar.targets import Group, Target, write_target
 from simswarm.scenario.model import Event, ImageBehaviour, Scenario, actions
+from simswarm.scenario.model.images import plain_name
 from simswarm.swarm.base.effects import Shutdown
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.model.specs import Availability
 from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.worlds.sim.distributions import MILLION
@@ -83,6 +85,7 @@ class EventExecutor:
         self._cluster = scenario.cluster
         self._variables = scenario.variables
         self._machine_faults = MachineFaults(world, scenario.cluster.machines)
+        self.boots = Boots(world, scenario.cluster, self._start_node)
         self.resolved: dict[int, dict[str, tuple[str, ...]]] = {}
         """The nodes of random targets: event number → field → nodes; for the locked scenario."""
         self.warnings: list[str] = []
@@ -224,7 +227,7 @@ class EventExecutor:
             nodes, remarks = (), ["the previous patch is still under way: this one does nothing"]
         self._record(event, nodes, "", remarks, idle=not nodes)
         if nodes:
-            self.patches.start(event, nodes, partial(self._boot, event))
+            self.patches.start(event, nodes, partial(self._reboot, event))
         return Undo()
 
     def _join(self, event: Event, action: actions.Join) -> Undo:
@@ -233,6 +236,7 @@ class EventExecutor:
         if name not in view.nodes:
             self._world.add_machine(joining_config(self._cluster, name))
         elif name in view.truth.down and name in view.truth.lost_disks:
+            self.boots.forget(name)
             self._world.reinstall(joining_config(self._cluster, name))
         managers = [
             member for member in view.members if view.truth.serves(member) and member != name
@@ -273,7 +277,7 @@ class EventExecutor:
         truth, world = self._view.truth, self._world
         by_verb: dict[str, tuple[Callable[[str], bool], str, Callable[[str], object]]] = {
             "crash": (
-                lambda name: name not in truth.down,
+                lambda name: name not in truth.down or name in truth.booting,
                 "down already",
                 partial(self._crash, action),
             ),
@@ -315,6 +319,10 @@ class EventExecutor:
         return ()
 
     def _crash(self, action: actions.Crash, name: str) -> None:
+        if self.boots.is_booting(name):
+            self.boots.interrupt(name, action)
+            return
+        self.boots.set_off(name, is_off=action.stops_machine)
         if action.graceful:
             self._world.host(name).give(Shutdown())
         elif action.at_effect is None:
@@ -335,6 +343,12 @@ class EventExecutor:
                         self._world.cancel_pending_crash(name)
                     self._boot(event, name)
 
+    def _reboot(self, event: Event, name: str) -> Duration:
+        """Boot a machine that a patch has switched off; return the time that this takes."""
+        self.boots.set_off(name, is_off=True)
+        self._boot(event, name)
+        return self._cluster.boot_time(name)
+
     def _boot(self, event: Event, name: str) -> None:
         if self._is_wiped(name):
             self._warn(event, CANT_COME_BACK.format(name))
@@ -342,7 +356,12 @@ class EventExecutor:
             self._switch_on(name)
 
     def _switch_on(self, name: str) -> None:
-        """Boot a machine. With an empty disk it joins by itself, with the present token: tokens may
+        if rack := self._world.topology.places.get(name):
+            self._world.set_power(rack, is_on=True)
+        self.boots.switch_on(name)
+
+    def _start_node(self, name: str) -> None:
+        """Start a node. With an empty disk it joins by itself, with the present token: tokens may
         have changed since the swarm was formed."""
         cluster = self._cluster
         initial_nodes = (*cluster.manager_names, *cluster.worker_names)
@@ -350,8 +369,6 @@ class EventExecutor:
             role = "manager" if name in cluster.manager_names else "worker"
             token = current_token(self._view, role)
             self._world.configure_rejoin(name, cluster.manager_names, token)
-        if rack := self._world.topology.places.get(name):
-            self._world.set_power(rack, is_on=True)
         self._world.restart(name)
 
     def _is_wiped(self, name: str) -> bool:
@@ -476,7 +493,8 @@ class EventExecutor:
     def active_faults(self) -> list[str]:
         """Describe the faults that are still active."""
         truth = self._view.truth
-        active = [f"{name} is still down at the end" for name in truth.down]
+        states = {name: "booting" if name in truth.booting else "down" for name in truth.down}
+        active = [f"{name} is still {state} at the end" for name, state in states.items()]
         active += [f"{name} is still off at the end" for name in self._world.switched_off]
         active += [f"{name} is still paused at the end" for name in truth.paused]
         for event in self._faults.values():
@@ -487,7 +505,7 @@ class EventExecutor:
     # ── images and containers ────────────────────────────────────────────────────────────────
 
     def _change_images(self, event: Event, action: actions.ChangeImages) -> Undo:
-        self._record(event, (), f"image {' '.join(action.images)}")
+        self._record(event, (), f"image {' '.join(action.images)}", self._spared_containers(action))
         change = max(self._image_changes, default=0) + 1
         self._image_changes[change] = action
         self._set_images(action)
@@ -502,17 +520,39 @@ class EventExecutor:
                     behaviour = behaviour.changed(action.images[name])
             self._world.set_image(name, simulated_image(behaviour))
 
-    def _exit_container(self, event: Event, action: actions.ExitContainer) -> Undo:
+    def _spared_containers(self, action: actions.ChangeImages) -> list[str]:
+        """Return a remark if `healthy: never` is set for an image that containers run already."""
+        broken = {
+            plain_name(name)
+            for name, change in action.images.items()
+            if change.healthy == "never"
+        }
+        for container in self._view.truth.containers.values():
+            if plain_name(container.image) in broken:
+                target = f"{container.service}.{container.slot or container.node}"
+                return [
+                    "'healthy: never' reaches only containers that start later; for one that runs, "
+                    f"use container: {{target: {target}, unhealthy: true}}"
+                ]
+        return []
+
+    def _container_fault(self, event: Event, action: actions.ContainerFault) -> Undo:
         wanted = action.target
         place = wanted.slot if wanted.node is None else wanted.node
-        text = f"container {wanted.service}.{place} exits with {action.exit}"
+        verb = "turns unhealthy" if action.unhealthy else "exits"
+        text = f"container {wanted.service}.{place} {verb}"
+        if not action.unhealthy:
+            text += f" with {action.exit_code}"
         for (node, task), container in self._view.truth.containers.items():
             remarks = container.slot if wanted.node is None else node
             if container.service == wanted.service and place in (remarks, task):
                 self._record(event, (node,), text)
-                self._world.exit_container(node, task, action.exit)
+                if action.unhealthy:
+                    self._world.make_unhealthy(node, task)
+                else:
+                    self._world.exit_container(node, task, action.exit_code)
                 return Undo()
-        remark = f"no container {wanted.service}.{place} runs now: nothing exits"
+        remark = f"no container {wanted.service}.{place} runs now: nothing {verb}"
         self._record(event, (), text, [remark], idle=True)
         return Undo()
 
@@ -521,10 +561,10 @@ HANDLERS: dict[type, Callable[[EventExecutor, Event, Any], Undo]] = {
     actions.Call: EventExecutor._call,
     actions.ChangeImages: EventExecutor._change_images,
     actions.ClockFault: EventExecutor._machine_fault,
+    actions.ContainerFault: EventExecutor._container_fault,
     actions.Crash: EventExecutor._process_fault,
     actions.DiskFault: EventExecutor._machine_fault,
     actions.Docker: EventExecutor._docker,
-    actions.ExitContainer: EventExecutor._exit_container,
     actions.Heal: EventExecutor._heal,
     actions.Join: EventExecutor._join,
     actions.Leave: EventExecutor._leave,

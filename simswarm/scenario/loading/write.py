@@ -10,6 +10,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from simswarm.scenario.loading.assume import missing_settings
 from simswarm.scenario.model import Event, Scenario
 from simswarm.yamltext import Padded, Real, plain_scalar
 
@@ -19,13 +20,21 @@ _QUOTED = frozenset("{}[],:#&*!|>'\"%@`")
 
 
 def lock(scenario: Scenario) -> str:
-    """Return a locked scenario: its text with every default, and stacks inlined."""
-    return as_file(scenario.model_dump(exclude_none=True))
+    """Return a locked scenario: its text with stacks inlined, and every default but guesses."""
+    data = scenario.model_dump(exclude_none=True)
+    if not scenario.assumed and not scenario.origin.assumes:
+        del data["x-assumed"]
+    for name, image in scenario.images.items():
+        for field in image.guessed_times:
+            del data["images"][name][field]
+    return as_file(data)
 
 
 def written(scenario: Scenario, remark: str = "") -> str:
     """Return the file's text, with a comment at the top."""
     data = scenario.model_dump(exclude_none=True, exclude_defaults=True)
+    if "cluster" not in data and not scenario.assumed and missing_settings(scenario):
+        data["cluster"] = {}  # else they would be made up
     if scenario.events:
         data["events"] = [_shortened(event) for event in scenario.events]
     return "".join(f"# {line}\n" for line in remark.splitlines()) + as_file(data)

@@ -67,7 +67,7 @@ class Event(Located):
     id: EventId | None = None
     """Names the event: in `after`, `during`, `heal`, in marks and grid paths."""
     at: Span | None = None
-    """Fires this time after the swarm is up."""
+    """Fires this time after the swarm is up, or with `begin: converged` has converged."""
     after: After | None = None
     """Fires after another event: `ID [+ DURATION]`."""
     every: Every | None = None
@@ -107,7 +107,7 @@ class Event(Located):
     disk: actions.DiskFault | None = None
     clock: actions.ClockFault | None = None
     image: actions.ChangeImages | None = None
-    container: actions.ExitContainer | None = None
+    container: actions.ContainerFault | None = None
     note: actions.Note | None = None
 
     @model_validator(mode="before")
