@@ -80,7 +80,7 @@ CASES: dict[str, Case] = {
     "once-unknown-dnsrr": Unknown("dnsrr"),
     "once-unknown-vip": Unknown("vip"),
     "once-replaced": Replace(),
-    **{f"download-loss-{loss}": Download(loss) for loss in (0, 1, 5, 20)},
+    **{f"download-loss-{loss}": Download(loss) for loss in (0, 1, 5, 10, 20)},
 }
 
 
