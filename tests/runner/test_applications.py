@@ -66,12 +66,12 @@ def test_a_handshake_takes_a_round_trip(connections, round_trips):
     assert latency["p50"] == pytest.approx(round_trips * 0.1 + 0.01, abs=0.005)
 
 
-@pytest.mark.parametrize(("connections", "slowest"), [("new", 1.0), ("kept", 1.4)])
-def test_a_short_cut_delays_requests_and_fails_none(connections, slowest):
+@pytest.mark.parametrize(("connections", "p99"), [("new", 1.0), ("kept", 0.8)])
+def test_a_short_cut_delays_requests_and_fails_none(connections, p99):
     cut = [{"at": "2s", "partition": {"groups": [["w1"]], "only": "overlay"}, "for": "900ms"}]
     flow = flow_of(run({"web": WEB}, {"connections": connections}, events=cut))
     assert (flow["failed"], flow["broken_connections"]) == (0, 0)
-    assert flow["latency"]["p99"] == pytest.approx(slowest, abs=0.05)
+    assert flow["latency"]["p99"] == pytest.approx(p99, abs=0.05)
 
 
 def test_losses_slow_a_large_answer_down():
@@ -81,7 +81,7 @@ def test_losses_slow_a_large_answer_down():
         return flow_of(run({"web": WEB}, flow, events=lossy))["latency"]["p50"]
 
     assert median("0%") < 0.05
-    assert 1 < median("1%") < 8
+    assert 0.2 < median("1%") < 1 < median("5%") < 8
     assert median("20%") is None
 
 

@@ -45,11 +45,11 @@ from simswarm.worlds.sim.traffic.routing import (
     is_forgotten,
 )
 from simswarm.worlds.sim.traffic.tcp import (
-    DATA_TIMEOUT,
     FIRST_WINDOW,
     HEADER_BYTES,
     SYN_TIMEOUT,
     Path,
+    data_timeouts,
     entry_obstacle,
     tables_of,
     timeouts,
@@ -333,7 +333,7 @@ class Exchange:
         if connection is None:
             return
         self._connection, self._route = connection, connection.path.route
-        for timeout in timeouts(DATA_TIMEOUT + connection.round_trip):
+        for timeout in data_timeouts(connection.round_trip):
             if cause := self._reset_cause(connection):
                 self._break(cause)
                 self._connection, self._route = None, Route()
@@ -457,7 +457,7 @@ class Exchange:
 
     def _retransmit(self, obstacle: Callable[[], str], connection: Connection) -> Script:
         """Send a packet until it passes."""
-        for timeout in timeouts(DATA_TIMEOUT + connection.round_trip):
+        for timeout in data_timeouts(connection.round_trip):
             if self._passes(obstacle()):
                 return
             yield timeout

@@ -42,6 +42,15 @@ def timeouts(first: Duration) -> Iterator[Duration]:
         timeout = min(2 * timeout, LONGEST_TIMEOUT)
 
 
+def data_timeouts(round_trip: Duration) -> Iterator[Duration]:
+    """Yield the times between the attempts to send data: 0.2, 0.2, 0.4, 0.8 … s on a fast link.
+
+    The first is the tail loss probe (RFC 8985), after which the retransmission timer restarts.
+    """
+    yield DATA_TIMEOUT + round_trip
+    yield from timeouts(DATA_TIMEOUT + round_trip)
+
+
 def tables_of(host: Host) -> NodeNetworks | None:
     """Return a node's tables; None if it is down or in no swarm."""
     return host.node.lifecycle.networks if isinstance(host.node, Node) else None
@@ -144,7 +153,9 @@ class Path:
         if self._back.bandwidth:
             limits.append(self._back.bandwidth)
         if loss := self._back.loss / MILLION:
-            share_of_timeouts = min(1.0, 3 * sqrt(3 * loss / 8))
+            # Linux repairs most losses without a timeout (SACK, RACK), which Padhye's share doesn't
+            # allow for. The exponent is fitted to the downloads in `results/servers.md`.
+            share_of_timeouts = min(1.0, 3 * sqrt(3 * loss / 8)) ** 3
             waiting = (DATA_TIMEOUT + round_trip) * loss * (1 + 32 * loss * loss)
             per_segment = round_trip * sqrt(2 * loss / 3) + share_of_timeouts * waiting
             limits.append(int(segment * SECOND / per_segment))
