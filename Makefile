@@ -72,6 +72,7 @@ figures: $(VENV)/.test
 	$(BIN)/python -m tools.figures
 	$(BIN)/python -m tools.fidelity
 	$(BIN)/python -m tools.timers
+	$(BIN)/python -m tools.servers
 	for paper in swim lifeguard demers raft refloated networkdb; do $(BIN)/python -m tools.papers $$paper --out results/papers || exit; done
 
 # notebooks/NAME.ipynb, with outputs, from notebooks/NAME.py

@@ -46,7 +46,7 @@ nginx ran as a Swarm service on an overlay network, on two engines in network na
 machine ({software}). The clients were on the manager, the server on the worker.
 Each case was recorded {runs} times and simulated with {seeds} seeds.
 
-Times are medians, with their range. They agree within {seconds} s or {share:.0%}, downloads within a factor
+Times are medians, with their range. They agree within {seconds} s or {percent:.0f} %, downloads within a factor
 of {factor}. Words agree if the same ones occur on both sides. `closed` means that the connection ended
 before the answer.
 
@@ -124,7 +124,7 @@ def main() -> None:
         runs=" or ".join(map(str, sorted({len(one.runs) for one in recordings}))),
         seeds=chosen.seeds,
         seconds=CLOSE_SECONDS,
-        share=CLOSE_SHARE,
+        percent=100 * CLOSE_SHARE,
         factor=DOWNLOAD_FACTOR,
     )
     page = "\n".join([head, *(section(name, judge(name, chosen.seeds)) for name in CASES)])

@@ -3,7 +3,7 @@
     python -m tools.servers.record [NAME …] [--runs 3] [--nginx /] [--out tests/data/servers]
 
 Needs what `tools.realswarm` needs, Linux 6.5, `tc`, and Debian's nginx with its echo module (`nginx-light`),
-installed or unpacked below `--nginx`. A run of all cases takes about five minutes.
+installed or unpacked below `--nginx`. A run of all cases takes about eight minutes.
 """
 
 from __future__ import annotations
@@ -59,7 +59,6 @@ SERVERS = {
     "drop": WEB,
     "ignore": f"{IMAGE} sh -c 'nginx -e stderr -c /web.conf; exit'",  # PID 1 has no handler
 }
-
 
 
 def build_image(folder: Path, nginx: Path) -> Path:
@@ -142,7 +141,9 @@ class Recorder:
         return await _during(cut(), [new, kept], case.rate, count)
 
     async def _stop(self, case: Stop) -> Run:
-        options = f"--stop-grace-period {case.grace}s --publish mode=host,published={PORT},target=80"
+        options = (
+            f"--stop-grace-period {case.grace}s --publish mode=host,published={PORT},target=80"
+        )
         self._create("web", f"{options} {SERVERS[case.sigterm]}")
         await _until_answered(Client("", self._inside, "web", 1))
         container, path = self._container("web"), f"/?takes={case.takes}"

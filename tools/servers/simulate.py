@@ -87,7 +87,9 @@ def simulate(case: Case, seed: int) -> Run:
             return Run(exit_code=exit_code)
         case Replace():
             updates = {"update web": BEGIN, "update proxy": BEGIN + case.stale}
-            return Run(requests, updates | {f"new {s}": times[s, "start"] for s in ("web", "proxy")})
+            return Run(
+                requests, updates | {f"new {s}": times[s, "start"] for s in ("web", "proxy")}
+            )
         case Download():
             return Run(tuple(one for one in requests if one.sent >= BEGIN)[: case.count])
 
@@ -110,7 +112,9 @@ def _steps(case: Case, services: Json) -> Json:
     match case:
         case Cut():
             return {
-                "traffic": [_by_name(kind, case) | {"connections": kind} for kind in ("new", "kept")],
+                "traffic": [
+                    _by_name(kind, case) | {"connections": kind} for kind in ("new", "kept")
+                ],
                 "events": [{"at": at, "partition": [["w1"]], "for": f"{case.seconds}s"}],
                 "until": f"{BEGIN + case.seconds + 8 + case.timeout}s",
             }
@@ -158,7 +162,12 @@ def _service(role: str) -> Json:
 
 
 def _flow(name: str, case: Cut | Stop | Replace | Download, to: str) -> Json:
-    return {"name": name, "to": to, "rate": f"{case.rate * 60:.0f}/m", "timeout": f"{case.timeout}s"}
+    return {
+        "name": name,
+        "to": to,
+        "rate": f"{case.rate * 60:.0f}/m",
+        "timeout": f"{case.timeout}s",
+    }
 
 
 def _by_name(name: str, case: Cut | Stop | Replace | Download) -> Json:
