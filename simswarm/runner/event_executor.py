@@ -523,7 +523,9 @@ class EventExecutor:
     def _spared_containers(self, action: actions.ChangeImages) -> list[str]:
         """Return a remark if `healthy: never` is set for an image that containers run already."""
         broken = {
-            plain_name(name) for name, change in action.images.items() if change.healthy == "never"
+            plain_name(name)
+            for name, change in action.images.items()
+            if change.healthy == "never"
         }
         for container in self._view.truth.containers.values():
             if plain_name(container.image) in broken:

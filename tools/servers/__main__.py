@@ -46,9 +46,9 @@ nginx ran as a Swarm service on an overlay network, on two engines in network na
 machine ({software}). The clients were on the manager, the server on the worker.
 Each case was recorded {runs} times and simulated with {seeds} seeds.
 
-Times are medians, with their range. They agree within {seconds} s or {percent:.0f} %, downloads within a factor
-of {factor}. Words agree if the same ones occur on both sides. `closed` means that the connection ended
-before the answer.
+Times are medians, with their range. They agree within {seconds} s or {percent:.0f} %, downloads
+within a factor of {factor}. Words agree if the same ones occur on both sides. `closed` means that
+the connection ended before the answer.
 
 **Not recorded:** the kernel had neither IPVS nor netem. So no request went to a virtual IP or
 through the routing mesh, and the links had no added latency. The share of losses that cost a

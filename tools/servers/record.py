@@ -2,8 +2,8 @@
 
     python -m tools.servers.record [NAME …] [--runs 3] [--nginx /] [--out tests/data/servers]
 
-Needs what `tools.realswarm` needs, Linux 6.5, `tc`, and Debian's nginx with its echo module (`nginx-light`),
-installed or unpacked below `--nginx`. A run of all cases takes about eight minutes.
+Needs what `tools.realswarm` needs, Linux 6.5, `tc`, and Debian's nginx with its echo module
+(`nginx-light`), installed or unpacked below `--nginx`. A run of all cases takes about nine minutes.
 """
 
 from __future__ import annotations
