@@ -1,4 +1,4 @@
-"""What is inferred from a stack: calls, proxies, and state."""
+"""Calls, proxies and state are inferred from a stack."""
 
 from __future__ import annotations
 

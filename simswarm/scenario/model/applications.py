@@ -42,7 +42,7 @@ class Quorum(FrozenModel):
 
 
 class Application(FrozenModel):
-    """What the tasks of one service do with a request."""
+    """The behaviour of one service's tasks when they get a request."""
 
     calls: ManyOrNone[Call] | None = None
     """Called in turn for each request; default: inferred from the stack."""
