@@ -69,10 +69,10 @@ def test_an_unhealthy_container_is_stopped_and_replaced(service):
   - {at_end: "services.web.healthy == 1"}
   - {availability: {service: web, max_downtime: 500ms, during: 9s..11s}}
 """
-    done = simswarm.run(scenario(service, events=UNHEALTHY, more=expect))
+    done = simswarm.run(scenario(service, "{stop: 3s}", UNHEALTHY, expect))
     assert [one["verdict"] for one in done.result["expectations"]] == ["pass", "pass", "fail"]
     assert ends(done) == [("complete", 0)]
-    assert any("web.1 turns unhealthy on m1" in line for line in done.story)
+    assert any("web.1 turns unhealthy on m1" in line for line in done.story())
 
 
 @pytest.mark.parametrize(
