@@ -113,6 +113,8 @@ class ServiceTelling:
         self._needs: dict[str, TraceRecord] = {}
         """Task → the last record of a service that it needed in vain."""
         self._up = False
+        self.is_brief = False
+        """True while tasks are expected to move: only what an operator asks for is counted."""
 
     def swarm_is_up(self) -> None:
         """Treat the present state as known: the story begins after it."""
@@ -301,7 +303,7 @@ class ServiceTelling:
             return
         wanted, running = service.wanted, service.running
         complete = running == wanted
-        if complete and not service.settled and wanted and not service.updating:
+        if complete and not service.settled and wanted and not (service.updating or self.is_brief):
             self._close(service)
             service.runs += 1
             if service.runs <= REPEATS:
@@ -328,7 +330,7 @@ class ServiceTelling:
         if at is None or service.is_job or service.updating or wanted == before:
             return
         service.told_wanted = wanted
-        if before is None:
+        if before is None or (self.is_brief and at - service.spec_at > BURST):
             return
         states = service.tasks.values()
         ended = any(state in ENDED and desired != "remove" for state, desired in states)
@@ -368,6 +370,15 @@ class ServiceTelling:
             what = f"{name} {'is rejected' if state == 'rejected' else 'fails'} on {node}: {why}"
         tail = "; more of these are not told" if service.failures == REPEATS else ""
         self._say(record.t, f"{what}{tail}")
+
+
+def converged_words(record: TraceRecord) -> str:
+    """Say what runs at the start of a scenario with `begin: converged`."""
+    running = [one.split("=") for one in record.get("tasks")]
+    parts = [f"{name} runs {_tasks(int(count))}" for name, count in running]
+    parts += [f"{name} is done" for name in record.get("jobs")]
+    what = ", ".join(parts) or "no service runs"
+    return f"swarm has converged, leader {record.get('leader')}: {what}"
 
 
 def name_of(record: TraceRecord) -> str:

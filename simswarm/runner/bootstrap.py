@@ -15,7 +15,9 @@ Not here: joining itself (`node/swarm_lifecycle.py`, `node/enrolment.py`), the d
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from ipaddress import IPv4Network
 
 from simswarm.runner.state.committed import CommittedState
 from simswarm.scenario.model import Cluster, Machine, Scenario
@@ -25,10 +27,10 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.model.config import NodeConfig, RaftSettings
-from simswarm.swarm.model.networks import NetworkSpec
-from simswarm.swarm.model.objects import NodeDescription, NodeState
+from simswarm.swarm.model.networks import AddressPlan, NetworkSpec, Subnet
+from simswarm.swarm.model.objects import NodeState
 from simswarm.swarm.model.secrets_configs import KINDS, SecretOrConfigSpec
-from simswarm.swarm.model.specs import ClusterSpec, NodeRole, Resources
+from simswarm.swarm.model.specs import ClusterSpec, NodeRole
 from simswarm.swarm.wire.control import (
     CallFailed,
     ClusterResult,
@@ -49,9 +51,6 @@ from simswarm.worlds.sim.machine.clock import ClockModel
 from simswarm.worlds.sim.network.profiles import perfect
 from simswarm.worlds.sim.world import World
 
-DEFAULT_CPUS = 4
-DEFAULT_MEMORY = 8 * 2**30
-"""The defaults of a machine: an ordinary virtual machine."""
 TIMEOUT: Duration = 10 * 60 * SECOND
 """A formation that takes longer has failed."""
 POLL_INTERVAL: Duration = 50 * MILLISECOND
@@ -74,26 +73,17 @@ def node_configs(cluster: Cluster) -> list[NodeConfig]:
 
 def joining_config(cluster: Cluster, name: str) -> NodeConfig:
     """Return the settings of a machine that is added later."""
-    machine = next((known for known in cluster.machines if known.name == name), None)
-    config = _config(cluster, machine or replace(cluster.machines[-1], name=name))
-    return replace(config, role=NodeRole.WORKER)
+    return _config(cluster, cluster.machine(name, NodeRole.WORKER, 0))
 
 
 def _config(cluster: Cluster, machine: Machine) -> NodeConfig:
-    cpus = DEFAULT_CPUS * 10**9 if machine.nano_cpus is None else machine.nano_cpus
-    memory = DEFAULT_MEMORY if machine.memory_bytes is None else machine.memory_bytes
     raft = cluster.raft
     return NodeConfig(
         name=machine.name,
         address=machine.name,
         role=machine.role,
         managers=(),
-        description=NodeDescription(
-            hostname=machine.name,
-            resources=Resources(cpus, memory, machine.generic),
-            engine_version=cluster.engine,
-            plugins=cluster.plugins,
-        ),
+        description=machine.description,
         raft=RaftSettings(
             tick=raft.tick,
             election_ticks=raft.election_tick,
@@ -128,6 +118,7 @@ def build_world(
     level = scenario.x_trace
     world = World(seed, profile=perfect(), level=level, record_steps=record_steps, hashes=digest)
     world.images.runs_commands = scenario.cluster.commands
+    world.folders = scenario.cluster.folders
     for machine in scenario.cluster.machines:
         world.add(
             _config(scenario.cluster, machine),
@@ -136,6 +127,29 @@ def build_world(
             zone=machine.zone or "",
         )
     return world
+
+
+def existing_subnets(scenario: Scenario) -> Iterator[str]:
+    """Yield subnets for the networks of `cluster.existing` that no stack asks for; none if the
+    stacks ask for no subnet of the pool."""
+    pool, asked = IPv4Network(scenario.cluster.address_pool), []
+    for stack in scenario.all_stacks:
+        for _, network in stack.config.networks:
+            for subnet in network.ipam.subnets:
+                with suppress(ValueError):  # IPv6, or refused by the swarm
+                    asked.append(IPv4Network(subnet, strict=False))
+    if any(map(pool.overlaps, asked)):
+        # from the end of the pool: the swarm's own choices begin at its start
+        size = 2 ** (32 - scenario.cluster.prefix)
+        for first in range(int(pool[-1]) + 1 - size, int(pool[0]), -size):
+            free = IPv4Network((first, scenario.cluster.prefix))
+            if not any(map(free.overlaps, asked)):
+                yield str(free)
+
+
+def _network(name: str, subnet: str) -> NetworkSpec:
+    plan = AddressPlan(subnets=(Subnet(subnet),)) if subnet else None
+    return NetworkSpec(name, addresses=plan, attachable=True)
 
 
 class SwarmBootstrap:
@@ -177,14 +191,16 @@ class SwarmBootstrap:
             self._start_labelling()
             self._wait(self._all_labelled, "labels are not set")
 
-    def create(self, existing: Existing) -> None:
+    def create(self, existing: Existing, subnets: Iterator[str]) -> None:
         """Create the networks, secrets, configs and volumes that stacks expect to exist.
+
+        The networks get `subnets`; if there are too few, the swarm chooses.
 
         Raises:
             FormationFailed: the swarm refuses it, such as an invalid name.
         """
         requests: list[tuple[str, Value]] = [
-            (f"network create {name}", CreateNetwork(NetworkSpec(name, attachable=True)))
+            (f"network create {name}", CreateNetwork(_network(name, next(subnets, ""))))
             for name in dict.fromkeys(existing.networks)
             if name not in [network.name for network in (INGRESS, *PREDEFINED)]
         ]

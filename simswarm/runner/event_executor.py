@@ -17,10 +17,12 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from simswarm.docker.client import Done, operations
+from simswarm.runner.boots import Boots
 from simswarm.runner.bootstrap import joining_config
 from simswarm.runner.client import ClientRequest, Clients, current_token, docker_request
 from simswarm.runner.node_faults import MachineFault, MachineFaults
 from simswarm.runner.operator import OperatorAction, operator_request, set_availability
+from simswarm.runner.patching import Patches
 from simswarm.runner.recorded_calls import RecordedCalls
 from simswarm.runner.sim_settings import link_fault, simulated_image
 from simswarm.runner.state.targets import Resolver, absent, is_random
@@ -28,12 +30,12 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.runner.topology_faults import Links, links_between, links_out_of, named_switches
 from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent
 from simswarm.scenario.grammar.targets import Group, Target, write_target
-from simswarm.scenario.loading.lint import plain_image_name
 from simswarm.scenario.model import Event, ImageBehaviour, Scenario, actions
+from simswarm.scenario.model.images import plain_name
 from simswarm.swarm.base.effects import Shutdown
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.model.specs import Availability
 from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.worlds.sim.distributions import MILLION
@@ -68,6 +70,7 @@ class EventExecutor:
         self._view = view
         self._clients = clients
         self.calls = RecordedCalls(world)
+        self.patches = Patches(world, view, clients)
         self._entropy = entropy
         self._random_faults = scenario.drawn_events
         self._images: dict[str, ImageBehaviour] = dict(scenario.images)
@@ -82,6 +85,7 @@ class EventExecutor:
         self._cluster = scenario.cluster
         self._variables = scenario.variables
         self._machine_faults = MachineFaults(world, scenario.cluster.machines)
+        self.boots = Boots(world, scenario.cluster, self._start_node)
         self.resolved: dict[int, dict[str, tuple[str, ...]]] = {}
         """The nodes of random targets: event number → field → nodes; for the locked scenario."""
         self.warnings: list[str] = []
@@ -217,12 +221,22 @@ class EventExecutor:
         if done.error:
             self.failures.setdefault(number, without_secrets(done.error).strip())
 
+    def _patch(self, event: Event, action: actions.Patch) -> Undo:
+        nodes, remarks = self._resolve_targets(event, action.target)
+        if event in self.patches.under_way:
+            nodes, remarks = (), ["the previous patch is still under way: this one does nothing"]
+        self._record(event, nodes, "", remarks, idle=not nodes)
+        if nodes:
+            self.patches.start(event, nodes, partial(self._reboot, event))
+        return Undo()
+
     def _join(self, event: Event, action: actions.Join) -> Undo:
         """Let a machine join: a new one, one that has left, or one with a new disk."""
         name, view = action.node, self._view
         if name not in view.nodes:
             self._world.add_machine(joining_config(self._cluster, name))
         elif name in view.truth.down and name in view.truth.lost_disks:
+            self.boots.forget(name)
             self._world.reinstall(joining_config(self._cluster, name))
         managers = [
             member for member in view.members if view.truth.serves(member) and member != name
@@ -263,7 +277,7 @@ class EventExecutor:
         truth, world = self._view.truth, self._world
         by_verb: dict[str, tuple[Callable[[str], bool], str, Callable[[str], object]]] = {
             "crash": (
-                lambda name: name not in truth.down,
+                lambda name: name not in truth.down or name in truth.booting,
                 "down already",
                 partial(self._crash, action),
             ),
@@ -305,6 +319,10 @@ class EventExecutor:
         return ()
 
     def _crash(self, action: actions.Crash, name: str) -> None:
+        if self.boots.is_booting(name):
+            self.boots.interrupt(name, action)
+            return
+        self.boots.set_off(name, is_off=action.stops_machine)
         if action.graceful:
             self._world.host(name).give(Shutdown())
         elif action.at_effect is None:
@@ -325,6 +343,12 @@ class EventExecutor:
                         self._world.cancel_pending_crash(name)
                     self._boot(event, name)
 
+    def _reboot(self, event: Event, name: str) -> Duration:
+        """Boot a machine that a patch has switched off; return the time that this takes."""
+        self.boots.set_off(name, is_off=True)
+        self._boot(event, name)
+        return self._cluster.boot_time(name)
+
     def _boot(self, event: Event, name: str) -> None:
         if self._is_wiped(name):
             self._warn(event, CANT_COME_BACK.format(name))
@@ -332,7 +356,12 @@ class EventExecutor:
             self._switch_on(name)
 
     def _switch_on(self, name: str) -> None:
-        """Boot a machine. With an empty disk it joins by itself, with the present token: tokens may
+        if rack := self._world.topology.places.get(name):
+            self._world.set_power(rack, is_on=True)
+        self.boots.switch_on(name)
+
+    def _start_node(self, name: str) -> None:
+        """Start a node. With an empty disk it joins by itself, with the present token: tokens may
         have changed since the swarm was formed."""
         cluster = self._cluster
         initial_nodes = (*cluster.manager_names, *cluster.worker_names)
@@ -340,8 +369,6 @@ class EventExecutor:
             role = "manager" if name in cluster.manager_names else "worker"
             token = current_token(self._view, role)
             self._world.configure_rejoin(name, cluster.manager_names, token)
-        if rack := self._world.topology.places.get(name):
-            self._world.set_power(rack, is_on=True)
         self._world.restart(name)
 
     def _is_wiped(self, name: str) -> bool:
@@ -466,7 +493,8 @@ class EventExecutor:
     def active_faults(self) -> list[str]:
         """Describe the faults that are still active."""
         truth = self._view.truth
-        active = [f"{name} is still down at the end" for name in truth.down]
+        states = {name: "booting" if name in truth.booting else "down" for name in truth.down}
+        active = [f"{name} is still {state} at the end" for name, state in states.items()]
         active += [f"{name} is still off at the end" for name in self._world.switched_off]
         active += [f"{name} is still paused at the end" for name in truth.paused]
         for event in self._faults.values():
@@ -495,12 +523,12 @@ class EventExecutor:
     def _spared_containers(self, action: actions.ChangeImages) -> list[str]:
         """Return a remark if `healthy: never` is set for an image that containers run already."""
         broken = {
-            plain_image_name(name)
+            plain_name(name)
             for name, change in action.images.items()
             if change.healthy == "never"
         }
         for container in self._view.truth.containers.values():
-            if plain_image_name(container.image) in broken:
+            if plain_name(container.image) in broken:
                 target = f"{container.service}.{container.slot or container.node}"
                 return [
                     "'healthy: never' reaches only containers that start later; for one that runs, "
@@ -543,6 +571,7 @@ HANDLERS: dict[type, Callable[[EventExecutor, Event, Any], Undo]] = {
     actions.LinkFault: EventExecutor._link,
     actions.Note: EventExecutor._note,
     actions.Partition: EventExecutor._partition,
+    actions.Patch: EventExecutor._patch,
     actions.Pause: EventExecutor._process_fault,
     actions.Restart: EventExecutor._process_fault,
     actions.Resume: EventExecutor._process_fault,

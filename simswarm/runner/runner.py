@@ -2,11 +2,12 @@
 
     formation ──> t = 0: the stacks are deployed, the timeline begins ──> … ──> the end ──> verdict
 
-With `begin: converged`, t = 0 is moved to the time at which the stacks are ready. If they never are,
-it stays where it was, no event fires, and the run fails.
+With `begin: converged`, t = 0 is moved to the time at which the stacks are ready. If they never
+are, it stays where it was, no event fires, and the run fails.
 
 A run ends at `until` if that is given. Otherwise it covers all events and expectations, and then
-continues until the swarm has converged, for 60 s at most.
+continues until the swarm has converged, for 60 s at most. After either end it waits for the requests
+that were sent in the window of an expectation; no event fires in that time.
 
 Invariants:
     I1. The same scenario, seed and engine number give the same digest, with any observers.
@@ -28,10 +29,11 @@ from simswarm.docker.client import Done
 from simswarm.docker.client.deploy import deploy
 from simswarm.report.left_data import left_data
 from simswarm.report.story import span
-from simswarm.runner.bootstrap import SwarmBootstrap, build_world
+from simswarm.runner.bootstrap import SwarmBootstrap, build_world, existing_subnets
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
+from simswarm.runner.results.guesses import Usage, relevant_guesses, run_guesses, usage_of
 from simswarm.runner.results.result import (
     ENGINE,
     Json,
@@ -51,6 +53,8 @@ from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
 from simswarm.runner.waiting import POLL_INTERVAL, is_ready, time_limit, unready_reason
+from simswarm.scenario.guesses import Guess
+from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.lint import unused_image_notes
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
@@ -66,6 +70,8 @@ GRACE: Duration = 60 * SECOND
 """The longest time that a run without a given end goes on after its last event."""
 SLICE: Duration = SECOND
 SHORT_SLICE: Duration = SLICE // 50
+REQUEST_SLICE: Duration = SLICE // 10
+"""The steps in which a run waits for requests after its end."""
 VIEW_PERIOD: Duration = 10 * SECOND
 VIEWS_KEPT = 64
 LARGE_SWARM_NODES, LARGE_SWARM_TASKS = 100, 1_000
@@ -99,6 +105,13 @@ def require_swarm(scenario: Scenario, planted: str | None = None) -> None:
         raise ScenarioError(
             f"{name} has a planted bug (x-mutant), which this can't plant; {commands} can"
         )
+
+
+def _needs_gossip(scenario: Scenario) -> bool:
+    """Return True if anything in a scenario depends on names and addresses in the nodes' tables."""
+    if scenario.traffic or asks_about_gossip(scenario):
+        return True
+    return bool(scenario.applications) and infer(scenario).has_dependencies
 
 
 class ScenarioRunner:
@@ -136,7 +149,7 @@ class ScenarioRunner:
         require_swarm(scenario, planted)
         self.seed = scenario.seed if seed is None else seed
         scenario = expand(scenario, self.seed)
-        if (scenario.traffic or asks_about_gossip(scenario)) and not scenario.cluster.gossip:
+        if not scenario.cluster.gossip and _needs_gossip(scenario):
             cluster = scenario.cluster.model_copy(update={"gossip": True})
             scenario = scenario.model_copy(update={"cluster": cluster})
         self.scenario = scenario
@@ -180,7 +193,7 @@ class ScenarioRunner:
         on_wait = partial(progress, 0, 0) if progress is not None and self._is_large else None
         bootstrap = SwarmBootstrap(world, scenario.cluster, self.simulation.view.committed, on_wait)
         bootstrap.run()
-        bootstrap.create(scenario.cluster.existing)
+        bootstrap.create(scenario.cluster.existing, existing_subnets(scenario))
         if scenario.cluster.formed:
             self._desynchronise_timers()
         world.use_profile(network_profile(scenario.cluster))
@@ -289,7 +302,7 @@ class ScenarioRunner:
         runner = cls(scenario, until=to, planted=planted)
         runner.form()
         if runner.end <= to:
-            runner.play()
+            runner.play_to_end()
         else:
             origin = runner.world.origin
             runner = cls(scenario, planted=planted)
@@ -300,7 +313,22 @@ class ScenarioRunner:
         return runner
 
     def play(self, progress: Progress | None = None) -> None:
-        """Run to the end."""
+        """Run to the end, and on until the requests of all windows have ended."""
+        self.play_to_end(progress)
+        end, expectations = self.end, self.simulation.expectations
+        if not expectations.awaits_requests(end):
+            return
+        self.simulation.view.now = end
+        self.simulation.timeline.stop()
+        expectations.end(end)
+        slowest = max(flow.timeout * (flow.retries + 1) for flow in self.scenario.traffic)
+        while expectations.awaits_requests(end) and self.end < end + slowest + GRACE:
+            if progress is not None:
+                progress(self.end, self.end + REQUEST_SLICE)
+            self.advance(self.end + REQUEST_SLICE)
+
+    def play_to_end(self, progress: Progress | None = None) -> None:
+        """Run to the end, without waiting for requests."""
         while not self._is_over(known := self.known_end):
             length = SHORT_SLICE if progress is not None and self._is_large else SLICE
             next_slice = (self.end // length + 1) * length
@@ -350,7 +378,8 @@ class ScenarioRunner:
         if self.until is not None:
             return self.until
         parts = self.simulation.timeline, self.simulation.expectations
-        return max(part.required_until() for part in parts)
+        booted = self.simulation.actions.boots.last_end
+        return max(booted, *(part.required_until() for part in parts))
 
     def _is_over(self, known_end: Instant) -> bool:
         """True if the run should end now. Without `until` it ends only after a whole slice, so that
@@ -365,8 +394,7 @@ class ScenarioRunner:
             return True
         # the last event needs time to take effect
         lasted = self.end - known_end >= self.simulation.convergence.monitor
-        awaits_requests = self.simulation.expectations.awaits_requests(self.end)
-        return lasted and self._is_converged() and not awaits_requests
+        return lasted and self._is_converged() and not self.simulation.expectations.is_unsettled()
 
     def interrupt(self, why: str = "the run was interrupted") -> None:
         """End the run now; expectations without a verdict become undecided."""
@@ -377,6 +405,7 @@ class ScenarioRunner:
     def finish(self) -> Run:
         """Decide the remaining expectations, and return the finished run."""
         self.simulation.view.now = self.end
+        self.simulation.traffic.finish()
         if self.begin_failure:
             abandoned = self.simulation.expectations.abandon("the scenario never began")
             self.expectations = [self._failure("begin", self.begin_failure), *abandoned]
@@ -385,6 +414,8 @@ class ScenarioRunner:
         refused = "; ".join(self._refused_stacks())
         if refused and all(result.verdict != "fail" for result in self.expectations):
             self.expectations.append(self._failure("deployed", refused))
+        if stopped := self.simulation.actions.patches.failures:
+            self.expectations.append(self._failure("patch", "; ".join(stopped)))
         self._save_summary()
         return Run(
             self.scenario,
@@ -397,7 +428,16 @@ class ScenarioRunner:
             self.world.checkpoints,
             self.views,
             self.simulation.actions.resolved,
+            guesses=relevant_guesses(self.guesses(), self.scenario, self.usage()),
         )
+
+    def usage(self) -> Usage:
+        """Return the parts of the scenario that the run has used so far."""
+        return usage_of(self.scenario, self.simulation)
+
+    def guesses(self) -> list[Guess]:
+        """Return the guesses that the run has used so far."""
+        return run_guesses(self.scenario, self.simulation.inferred, self.usage())
 
     def _failure(self, kind: str, message: str) -> ExpectationResult:
         """Return the failure of something that a scenario expects without saying so."""
@@ -417,7 +457,7 @@ class ScenarioRunner:
             "digest": world.digest,
             "trace_digest": trace_digest(world.trace) if self._hashes_trace else "",
             "warnings": self._warnings() + list(dict.fromkeys(one.message for one in left)),
-            "model": model_json(self.scenario),
+            "model": model_json(self.scenario, self.guesses()),
             "verdict": overall(self.expectations, invariants),
             "simulated_seconds": self.end / 1e9,
             "events": world.steps,
@@ -452,8 +492,9 @@ class ScenarioRunner:
 
     def _warnings(self) -> list[str]:
         found = [*self.scenario.warnings, *self.simulation.actions.warnings]
+        found += self.simulation.actions.patches.warnings
         found += unused_image_notes(self.scenario).values()
-        for event in self.simulation.timeline.unfired():
+        for event in [] if self.begin_failure else self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             found.append(f"line {event.line}: {name} never fired")
         found += self.simulation.actions.active_faults()

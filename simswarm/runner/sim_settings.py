@@ -41,7 +41,9 @@ def simulated_image(image: FileImage) -> ImageBehaviour:
     program = (image.entrypoint or (), image.command or ())
     listen = None if isinstance(image.listen, str) else image.listen or LISTEN
     sigterm = image.sigterm or ImageBehaviour().sigterm
-    return ImageBehaviour(pull, create, start, healthy, stop, exit, listen, sigterm, *program)
+    return ImageBehaviour(
+        pull, create, start, healthy, stop, exit, listen, sigterm, *program, image.job
+    )
 
 
 def network_profile(cluster: Cluster) -> Profile:

@@ -32,8 +32,10 @@ from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_conf
 from simswarm.runner.live.support import live_differences
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
+from simswarm.scenario.guesses import Guess
 from simswarm.scenario.loading.lint import NO_EFFECT
 from simswarm.scenario.model import Cluster, Scenario
+from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.effects import Write
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import FailedPrecondition
@@ -90,7 +92,8 @@ class LiveRunner(ScenarioRunner):
             from simswarm.runner.live.traffic import LiveTraffic  # needs the extra `live`
 
             view, entropy = self.simulation.view, Entropy(self.seed)
-            self.simulation.traffic = LiveTraffic(world, view, scenario.traffic, entropy)
+            inferred, names = self.simulation.inferred, flow_names(scenario.traffic)
+            self.simulation.traffic = LiveTraffic(world, view, inferred, names, entropy)
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
         world.on_applied = self.simulation.monitor.stream.applied
@@ -240,6 +243,10 @@ class LiveRunner(ScenarioRunner):
                         self._leader = ""
         except Exception as error:  # as in `check/monitor.py`: the run goes on and says so
             stop(raft.invariants, error)
+
+    def guesses(self) -> list[Guess]:
+        """Return none: a scenario's images, applications and network have no effect live."""
+        return []
 
     def _result(self) -> Json:
         result = super()._result()

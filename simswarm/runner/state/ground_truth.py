@@ -14,7 +14,7 @@ Not here: what is committed (`committed.py`).
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -61,6 +61,8 @@ class GroundTruth:
     _healthy_on: dict[tuple[str, str], int] = field(default_factory=dict)
     down: dict[str, None] = field(default_factory=dict)
     """Nodes whose process has crashed."""
+    booting: dict[str, Instant] = field(default_factory=dict)
+    """Nodes among them whose machine boots, and since when."""
     halted: dict[str, str] = field(default_factory=dict)
     """Nodes among them that stopped by themselves, and why."""
     left: dict[str, None] = field(default_factory=dict)
@@ -71,6 +73,10 @@ class GroundTruth:
     """Nodes whose disk was lost."""
     damaged_disks: dict[str, None] = field(default_factory=dict)
     """Nodes whose disk was lost or damaged."""
+    disk_lost_at: dict[str, Instant] = field(default_factory=dict)
+    """Node → the time at which it last lost its disk, and all volumes on it."""
+    existing_volumes: dict[str, list[str]] = field(default_factory=dict)
+    """Volume → the nodes that had data of it before the scenario began."""
     paused: dict[str, None] = field(default_factory=dict)
     roles: dict[str, tuple[str, int]] = field(default_factory=dict)
     """Manager → (role, term), as it last reported them."""
@@ -83,10 +89,20 @@ class GroundTruth:
     """("secret" or "config", name) → nodes whose agents hold it."""
     last_commands: dict[str, dict[str, str]] = field(default_factory=dict)
     """Node → the newest command that a client sent there, its output and its error."""
+    event_commands: dict[str, dict[str, str]] = field(default_factory=dict)
+    """The same by the id of the event that sent it."""
+    request_errors: dict[str, Counter[str]] = field(default_factory=dict)
+    """Flow → error → the number of requests that failed with it."""
+    last_request_errors: dict[str, str] = field(default_factory=dict)
+    """Flow → the error of the request that failed last."""
     gossip_members: dict[str, dict[str, bool]] = field(default_factory=dict)
     """Node → other node → True if it is in the first one's gossip group."""
     gossip_deaths: Counter[str] = field(default_factory=Counter)
     """Node → the number of times that some node took it for dead."""
+    image_actions: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """An action of engines (`start`, `stop`, …, and `check` of health) → the images it was for."""
+    started_last: dict[str, Instant] = field(default_factory=dict)
+    """Image → the time at which its newest container was started."""
 
     def is_up(self, node: str) -> bool:
         """True if a node's process runs and is not paused."""
@@ -126,6 +142,7 @@ class GroundTruth:
     def move_origin(self, delay: Duration) -> None:
         """Count the times so far from a later t = 0."""
         self.leader_changes = [one._replace(at=one.at - delay) for one in self.leader_changes]
+        self.started_last = {image: at - delay for image, at in self.started_last.items()}
 
     def leader_since(self, instant: Instant) -> LeaderChange | None:
         """Return the first election won at or after this time."""
@@ -166,7 +183,12 @@ class GroundTruth:
                 self.secret_holders.setdefault(_secret_or_config(record), {})[record.node] = None
             case "secret.removed" | "config.removed":
                 self.secret_holders.get(_secret_or_config(record), {}).pop(record.node, None)
+            case "process.power" if record.get("on"):
+                self.booting[record.node] = record.t
+            case "process.power":
+                self.booting.pop(record.node, None)
             case "process.restart":
+                self.booting.pop(record.node, None)
                 self.down.pop(record.node, None)
                 self.halted.pop(record.node, None)
                 self._forget_secrets(record.node)
@@ -177,12 +199,25 @@ class GroundTruth:
             case "process.resume":
                 self.paused.pop(record.node, None)
             case "call":
-                fields = {"command": "method", "output": "result", "error": "error"}
-                command = {name: record.get(field) or "" for name, field in fields.items()}
-                self.last_commands[record.get("target") or record.node] = command
+                self._on_call(record)
+            case "request.failed":
+                self._on_failed_request(record.get("flow", ""), record.get("error", ""))
+            case "volume.existing":
+                self.existing_volumes.setdefault(record.get("volume", ""), []).append(record.node)
             case _:
                 return
         self.revision += 1
+
+    def _on_call(self, record: TraceRecord) -> None:
+        fields = {"command": "method", "output": "result", "error": "error"}
+        command = {name: record.get(field) or "" for name, field in fields.items()}
+        self.last_commands[record.get("target") or record.node] = command
+        if event := record.get("event"):
+            self.event_commands[event] = command
+
+    def _on_failed_request(self, flow: str, error: str) -> None:
+        self.request_errors.setdefault(flow, Counter())[error] += 1
+        self.last_request_errors[flow] = error
 
     def _forget_gossip(self, node: str) -> None:
         self.gossip_members.pop(node, None)
@@ -198,9 +233,13 @@ class GroundTruth:
 
     def _on_container(self, record: TraceRecord) -> None:
         key = (record.node, record.get("task", ""))
+        self.image_actions[record.get("action", "")].add(record.get("image", ""))
         match record.get("action"):
             case "start":
                 container = Container(record)
+                self.started_last[container.image] = record.t
+                if not container.healthy:
+                    self.image_actions["check"].add(container.image)
                 self.containers[key] = container
                 self._adjust_healthy(container, 1)
             case "die":
@@ -262,6 +301,7 @@ class GroundTruth:
             self.halted[record.node] = str(record.get("reason"))
         if record.get("lose") == "disk":
             self.damaged_disks[record.node] = self.lost_disks[record.node] = None
+            self.disk_lost_at[record.node] = record.t
         self.paused.pop(record.node, None)
         if record.node in self.roles:
             self.roles[record.node] = ("", self.roles[record.node][1])

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from simswarm.check.monitor import Monitor
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.requests import Requests
+from simswarm.scenario.model.applications import Application
+from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.node.node import Node
@@ -33,6 +37,10 @@ class ClusterView:
         self.local_networks: dict[str, LocalNetworks] = {}
         """The networks that commands have created on single nodes, by node."""
         self.now: Instant = 0
+        self.applications: Mapping[str, Application] = {}
+        """By service, completed by inference."""
+        self.flows: Mapping[str, Flow] = {}
+        """The flows of `traffic` by name, completed by inference."""
         self.requests = Requests()
         """The requests of `traffic`."""
         self.host_fault = ""
@@ -65,6 +73,11 @@ class ClusterView:
     def is_server(self, image: str) -> bool:
         """True if the containers of a simulated image ever accept connections."""
         return self._world.images.of(image).listen is not None
+
+    def ends_by_itself(self, image: str) -> bool:
+        """True if the containers of a simulated image exit with code 0 after some time."""
+        exit = self._world.images.of(image).exit
+        return exit is not None and exit.code == 0
 
     def can_talk(self, a: str, b: str) -> bool:
         """True if no partition separates two nodes."""
