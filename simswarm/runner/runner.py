@@ -6,8 +6,8 @@ With `begin: converged`, t = 0 is moved to the time at which the stacks are read
 are, it stays where it was, no event fires, and the run fails.
 
 A run ends at `until` if that is given. Otherwise it covers all events and expectations, and then
-continues until the swarm has converged, for 60 s at most. After either end it waits for the requests
-that were sent in the window of an expectation; no event fires in that time.
+continues until the swarm has converged, for 60 s at most. After either end it waits for the
+requests that were sent in the window of an expectation; no event fires in that time.
 
 Invariants:
     I1. The same scenario, seed and engine number give the same digest, with any observers.
@@ -52,7 +52,13 @@ from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
-from simswarm.runner.waiting import POLL_INTERVAL, is_ready, time_limit, unready_reason
+from simswarm.runner.waiting import (
+    POLL_INTERVAL,
+    is_ready,
+    time_limit,
+    unready_reason,
+    wait_for_gossip,
+)
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.lint import unused_image_notes
@@ -196,6 +202,8 @@ class ScenarioRunner:
         bootstrap.create(scenario.cluster.existing, existing_subnets(scenario))
         if scenario.cluster.formed:
             self._desynchronise_timers()
+            if scenario.traffic or self.simulation.inferred.has_dependencies:
+                wait_for_gossip(world, self.simulation.view, on_wait)
         world.use_profile(network_profile(scenario.cluster))
         world.use_topology(scenario.cluster.physical_network)
         for name, image in scenario.images.items():
