@@ -105,7 +105,7 @@ class _Writer:
         self._flows = list(_ways_in(self._services))
         traffic = tuple(map(Flow.model_validate, self._flows))
         self._inferred = infer(scenario.model_copy(update={"traffic": traffic}))
-        self._guesses = {guess.key: guess for guess in self._inferred.guesses}
+        self._guesses = {one.key: one for one in (*self._inferred.guesses, *self._inferred.advice)}
         self._assumed = assumed_settings(scenario)
         used = {name for stack in scenario.stack for name in stack.variables}
         self._values = [one for name, one in scenario.variables.items() if name in used and one]

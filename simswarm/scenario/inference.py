@@ -1,7 +1,7 @@
 """Infers from a scenario's stacks what its services do with each other.
 
     depends_on, host names, flows from a service ──> calls
-    labels of Traefik and Caddy                  ──> through, via, resolve
+    labels of Traefik and Caddy                  ──> through, via
     named volumes                                ──> state
 
 Invariants:
@@ -22,7 +22,7 @@ from simswarm.scenario import proxies
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.host_names import Mention, mentions
 from simswarm.scenario.model import Flow, Scenario
-from simswarm.scenario.model.applications import Application, Call, Quorum, Resolve
+from simswarm.scenario.model.applications import Application, Call, Quorum
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.secrets_configs import fingerprint
@@ -39,13 +39,16 @@ class Inferred(NamedTuple):
     """A scenario's applications and flows, completed by inference."""
 
     applications: Mapping[str, Application]
-    """By service: as written, with `calls`, `resolve` and `state` added where inferred. Each
+    """By service: as written, with `calls` and `state` added where inferred. Each
     member of a `Quorum` has it as its state, with the names of services in place of aliases."""
     flows: tuple[Flow, ...]
     """Those of `traffic` in order, with `through` and `via` set where inferred. `through` is the
     name of a service, even if it was written as an alias."""
     guesses: tuple[Guess, ...]
-    """One for each value that was added."""
+    """One for each value that was added, and for each default that `advice` doubts."""
+    advice: tuple[Guess, ...]
+    """Values that suit a known proxy better than the default. A run doesn't use them, since the
+    proxy's configuration isn't known; `init` writes them out."""
 
     @property
     def has_dependencies(self) -> bool:
@@ -104,6 +107,7 @@ class _Inference:
         self._scenario, self._services = scenario, Services(scenario)
         self._applications = dict(scenario.applications)
         self._guesses: list[Guess] = []
+        self._advice: list[Guess] = []
         self._flows: list[Flow] = []
         self._behind: dict[str, list[KnownService]] = {}
         """By proxy of any flow: the services that it passes requests to."""
@@ -115,10 +119,11 @@ class _Inference:
         if self._scenario.traffic or self._scenario.applications:
             self._add_calls()
             for service in self._services:
-                self._add_resolve(service)
+                self._doubt_resolve(service)
         for service in self._services:
             self._add_state(service)
-        return Inferred(self._applications, tuple(self._flows), tuple(self._guesses))
+        flows, guesses = tuple(self._flows), tuple(self._guesses)
+        return Inferred(self._applications, flows, guesses, tuple(self._advice))
 
     def _application(self, service: KnownService) -> Application:
         return self._applications.get(service.name) or Application()
@@ -173,7 +178,7 @@ class _Inference:
         self._guesses.append(Guess(f"{path}.through", proxy.name, reason))
         return proxy
 
-    def _add_resolve(self, service: KnownService) -> None:
+    def _doubt_resolve(self, service: KnownService) -> None:
         application = self._application(service)
         if application.resolve is not None:
             return
@@ -184,14 +189,17 @@ class _Inference:
             for one in self._services.resolved(call.to, service)
         ]
         routed = [one for one in (*behind, *called) if proxies.routing_label(service, one)]
-        resolve: Resolve
         if routed and proxies.program(service) == "traefik":
             if not all(map(proxies.uses_virtual_ip, routed)):
-                resolve = proxies.refresh_interval(service)
-                reason = "Traefik polls the list of tasks"
-                self._set(service, "resolve", resolve, format_duration(resolve), reason)
+                interval = format_duration(proxies.refresh_interval(service))
+                self._advise_resolve(service, interval, "Traefik polls the list of tasks")
         elif behind and proxies.program(service) == "nginx" and self._outlasts_names(service):
-            self._set(service, "resolve", "once", "once", "nginx resolves names at its start")
+            self._advise_resolve(service, "once", "nginx resolves names at its start")
+
+    def _advise_resolve(self, proxy: KnownService, value: str, reason: str) -> None:
+        key = f"applications.{proxy.name}.resolve"
+        self._advice.append(Guess(key, value, reason))
+        self._guesses.append(Guess(key, "always", f"but {reason}: then write {value}"))
 
     def _outlasts_names(self, proxy: KnownService) -> bool:
         """Return True if a proxy that exits while a name is unknown will run in the end."""

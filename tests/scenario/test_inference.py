@@ -205,7 +205,11 @@ def test_labels_imply_the_proxy(to: str) -> None:
     proxy = TRAEFIK | {"depends_on": ["db"]}
     services = {"proxy": proxy, "web": ROUTED | {"depends_on": ["proxy"]}, "db": DB}
     scenario = scenario_of(services, traffic=flow(to))
-    assert guessed(scenario) == {"traffic.0.through": "proxy", "applications.proxy.resolve": "15s"}
+    assert guessed(scenario) == {
+        "traffic.0.through": "proxy",
+        "applications.proxy.resolve": "always",
+    }
+    assert [one.value for one in infer(scenario).advice] == ["15s"]
     assert infer(scenario).flows[0].through == "proxy"
 
 
@@ -234,8 +238,9 @@ def test_a_proxy_that_is_asked_directly_calls_what_it_routes_to() -> None:
     scenario = scenario_of({"proxy": proxy, "web": ROUTED, "db": DB}, traffic=flow("proxy"))
     assert guessed(scenario) == {
         "applications.proxy.calls": "[web]",
-        "applications.proxy.resolve": "5s",
+        "applications.proxy.resolve": "always",
     }
+    assert [one.value for one in infer(scenario).advice] == ["5s"]
 
 
 def test_a_proxy_with_ports_in_host_mode_is_entered_by_them_also_after_locking() -> None:
@@ -249,12 +254,12 @@ def test_a_proxy_with_ports_in_host_mode_is_entered_by_them_also_after_locking()
     ("policy", "expected"),
     [({}, "once"), ({"max_attempts": 3}, None), ({"condition": "none"}, None)],
 )
-def test_nginx_resolves_once_if_it_is_restarted_until_it_can(
+def test_once_is_advised_for_nginx_if_it_is_restarted_until_it_can(
     policy: dict[str, Any], expected: str | None
 ) -> None:
     proxy = TRAEFIK | {"image": "nginx:1.27", "deploy": {"restart_policy": policy}}
     scenario = scenario_of({"proxy": proxy, "web": DB}, traffic=flow("web", through="proxy"))
-    assert guessed(scenario).get("applications.proxy.resolve") == expected
+    assert next((one.value for one in infer(scenario).advice), None) == expected
 
 
 def test_writing_to_a_named_volume_is_state() -> None:
