@@ -390,11 +390,12 @@ class ScenarioRunner:
             return self.end >= self.until
         if self.end < known_end or self.end % SLICE:
             return False
-        if self.end >= known_end + GRACE:
+        extension = self.simulation.expectations.extension()
+        if self.end >= known_end + GRACE + (extension or 0):
             return True
         # the last event needs time to take effect
         lasted = self.end - known_end >= self.simulation.convergence.monitor
-        return lasted and self._is_converged() and not self.simulation.expectations.is_unsettled()
+        return lasted and self._is_converged() and extension is None
 
     def interrupt(self, why: str = "the run was interrupted") -> None:
         """End the run now; expectations without a verdict become undecided."""

@@ -223,6 +223,15 @@ def test_a_run_goes_on_while_no_container_listens(limit, verdict):
     assert "because no container listens" in found.message
 
 
+def test_a_run_goes_on_while_requests_hang():
+    (found,) = simswarm.run(
+        f"{WEB}traffic: [{{to: web, rate: 1/s, entry: m1, timeout: 20s}}]\n"
+        "events: [{at: 2s, link: {loss: 100%, only: overlay}}]\n"
+        "expect: [availability: {service: web, max_downtime: 65s}]"
+    ).expectations
+    assert found.verdict == "fail"
+
+
 CHAIN = """
 simswarm: 1
 begin: converged

@@ -172,27 +172,18 @@ class Available(AlwaysChecker):
             return super().wakeup_times()
         return (*super().wakeup_times(), since + limit + 1)
 
-    def required_until(self) -> Instant | None:
-        """Return the end of the window. If it ends with the run, wait until the present downtime
-        is over or too long."""
-        since, limit = self._down_since(), self.check.max_downtime
-        if since is None or limit is None or self.verdict is not None:
-            return super().required_until()
-        return max(since + limit + 1, super().required_until() or 0)
-
-    def is_unsettled(self) -> bool:
-        """True if the window ends with the run, and an outage goes on."""
-        return self._down_since() is not None
-
-    def _down_since(self) -> Instant | None:
-        """Return the start of the present outage, if the window ends with the run."""
+    def extension(self) -> Duration | None:
+        """Ask for more time while an outage goes on in a window that ends with the run: enough for
+        it to exceed `max_downtime`."""
         if not self.has_evaluated or not self.view.event_times.ends_with_run(self.window):
             return None
         self._read_requests()
         flows = self._flows
-        starts = [(self._own if flows else self._inferred).since]
-        starts += [one.failures.since for one in flows]
-        return min((start for start in starts if start is not None), default=None)
+        is_down = (self._own if flows else self._inferred).since is not None
+        is_down |= any(one.failures.since is not None or one.log.hangs() for one in flows)
+        if not is_down:
+            return None
+        return 0 if self.verdict is not None else self.check.max_downtime or 0
 
     def requests_under_way(self, end_of_run: Instant) -> int:
         """Count the window's requests that haven't ended; 0 if the run ends before the window."""

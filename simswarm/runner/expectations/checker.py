@@ -105,9 +105,10 @@ class ExpectationChecker:
         """Return the time until which the run must continue for this checker, if known."""
         raise NotImplementedError
 
-    def is_unsettled(self) -> bool:
-        """True if the run should go on for a while, as it does until the swarm has converged."""
-        return False
+    def extension(self) -> Duration | None:
+        """Return None if the run may end. Otherwise it goes on as if the swarm hadn't converged,
+        and may exceed the limit for that by the time returned."""
+        return None
 
     def requests_under_way(self, end_of_run: Instant) -> int:
         """Count the requests whose outcomes are still needed if the run ends at this time."""

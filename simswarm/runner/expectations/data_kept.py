@@ -23,7 +23,7 @@ from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import expect as model
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.expansion import expand_templates
 from simswarm.swarm.model.objects import NodeDescription, Task, TaskState
@@ -157,9 +157,9 @@ class DataKept(AlwaysChecker):
 
     # ── the end ──────────────────────────────────────────────────────────────────────────────
 
-    def is_unsettled(self) -> bool:
-        """True if the window ends with the run, and a successor may still start without data."""
-        return bool(self._awaited())
+    def extension(self) -> Duration | None:
+        """Ask for more time while a successor may still start without its data."""
+        return 0 if self._awaited() else None
 
     def _awaited(self) -> list[str]:
         """Return the slots whose task has died, and whose next task may lack its data."""

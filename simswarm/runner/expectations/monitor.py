@@ -24,7 +24,7 @@ from simswarm.runner.state.events import Deployment
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import AfterEvent, Between, Moment, Throughout, Window
 from simswarm.scenario.model import expect as model
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import Duration, Instant
 
 Announce = Callable[[ExpectationResult], None]
 
@@ -55,9 +55,10 @@ class ExpectationMonitor:
         """Return the time until which the run must continue, as far as known now."""
         return max((checker.required_until() or 0 for checker in self.checkers), default=0)
 
-    def is_unsettled(self) -> bool:
-        """True if an expectation wants the run to go on for a while."""
-        return any(checker.is_unsettled() for checker in self.checkers)
+    def extension(self) -> Duration | None:
+        """Return the longest extension of the run that a checker asks for; None if none does."""
+        asked = (checker.extension() for checker in self.checkers)
+        return max((time for time in asked if time is not None), default=None)
 
     def awaits_requests(self, end_of_run: Instant) -> bool:
         """True if requests that were sent in a window, before this time, are still under way."""

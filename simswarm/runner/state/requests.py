@@ -98,6 +98,8 @@ class RequestLog:
         self._under_way: Counter[Instant] = Counter()
         self._skipped: dict[str, list[Skipped]] = {}
         """By reason."""
+        self._slowest: Duration = 0
+        """The highest latency of a successful request."""
         self.has_last_failed = False
         """True if the request that ended last has failed."""
 
@@ -117,6 +119,8 @@ class RequestLog:
         self.has_last_failed = latency is None
         if latency is None:
             insort(self._failed, sent)
+        else:
+            self._slowest = max(self._slowest, latency)
 
     def add_break(self, now: Instant) -> None:
         """Add a kept connection that was found broken now."""
@@ -146,6 +150,11 @@ class RequestLog:
     def under_way(self, start: Instant, end: Instant) -> int:
         """Count the requests that haven't ended yet."""
         return sum(count for sent, count in self._under_way.items() if start <= sent < end)
+
+    def hangs(self) -> bool:
+        """True if a request has been under way for longer than any successful one took, by the time
+        of the newest request."""
+        return bool(self._under_way) and self._sent[-1] - min(self._under_way) > self._slowest
 
     def skipped(self, start: Instant, end: Instant) -> list[Skipped]:
         """Return the times in which requests weren't sent, cut to a window."""
