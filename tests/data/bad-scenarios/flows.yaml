@@ -1,7 +1,7 @@
 # expect: E127 19:26 did you mean 'customers'?
 # expect: E127 20:40 it goes to 'web'; service can be left out
 # expect: E102 21:37 add service: the flow goes to a selector or an alias
-# expect: E303 22:37 add to the flow 'customers': connections: kept
+# expect: W303 22:37 add to the flow 'customers': connections: kept
 # expect: E141 23:19 did you mean 'customers'?
 # expect: E141 24:36 did you mean 'timed out'?
 # expect: E141 25:19 write tasks['SERVICE.SLOT'], or tasks['SERVICE.NODE'] for a global service
