@@ -9,6 +9,7 @@ cluster:
   workers: 3
   raft: {tick: 200ms, election_tick: 5}
   task_history: 1
+  node: {boot: 0s}  # like the ticks, so that more happens in a minute
   nodes:
     w1: {cpus: 4, labels: {disk: ssd}}
     w2: {cpus: 4, labels: {disk: ssd}}

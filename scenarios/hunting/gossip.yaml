@@ -4,7 +4,7 @@
 simswarm: 1
 name: gossip
 title: Tasks and networks come and go, and every node hears of it
-cluster: {managers: 1, workers: 4, gossip: on, raft: {election_tick: 6}}
+cluster: {managers: 1, workers: 4, gossip: on, node: {boot: 0s}, raft: {election_tick: 6}}
 stack:
   services:
     web: {image: "web:1", ports: ["8000:80"], networks: {front: {aliases: [shop]}}, deploy: {replicas: 3}}

@@ -143,6 +143,8 @@ class Patches:
         self._record(event, name, "off")
         yield event.patch.down
         boot(name)
+        while name in view.truth.booting:  # However long that takes, it isn't stuck.
+            yield POLL_INTERVAL
         yield from self._wait("it is not back", partial(self._why_not_ready, name))
         yield from self._set_availability(event, name, before)
         self._record(event, name, "back", availability=before.name.lower())

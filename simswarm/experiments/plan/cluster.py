@@ -49,7 +49,7 @@ def _on_labels(text: str) -> str:
 
 
 def cluster_size(old: Stack) -> Json:
-    """Return the numbers and sizes of nodes. Only the old stack is known to fit on the real ones."""
+    """Return the numbers and sizes of nodes. Only the old stack is known to fit on real ones."""
     counts = {"worker": NODES_PER_ROLE, "manager": NODES_PER_ROLE}
     worker = nodes_of(Cluster())[-1]
     hostnames: dict[str, set[str]] = {role: set() for role in counts}

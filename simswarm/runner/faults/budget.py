@@ -4,9 +4,9 @@
                                                     m3 ──────╴
     at every instant: faulty managers ≤ a minority
 
-A manager is faulty while it is down, boots or is paused, while a link between it and another manager drops
-messages, and while its disk fails or is damaged; and a little longer, until it has caught up.
-Faults that only slow things down don't count.
+A manager is faulty while it is down, boots or is paused, while a link between it and another
+manager drops messages, and while its disk fails or is damaged; and a little longer, until it has
+caught up. Faults that only slow things down don't count.
 
 Outages are derived from events. A manager that isn't known beforehand (`leader`, `random(2, m)`)
 counts by number; a condition (`when`) may fire at any time; a fault without an end lasts forever.

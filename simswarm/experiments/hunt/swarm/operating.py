@@ -295,7 +295,7 @@ def draw_scenario(seed: int) -> Data:
         "simswarm": 1,
         "name": f"unusual-{seed}",
         "seed": seed,
-        "cluster": draft.cluster,
+        "cluster": draft.cluster | {"node": {"boot": "0s"}},  # sequences count on short faults
         "images": IMAGES,
         "stack": stack([*draft.services, extra]),
     }
