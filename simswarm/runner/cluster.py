@@ -326,7 +326,8 @@ class Cluster:
         self.act(crash={"target": target, **how})
 
     def restart(self, target: str | Sequence[str]) -> None:
-        """Boot nodes that are down."""
+        """Switch on nodes that are down. After a loss of power they answer when they have booted:
+        5 s later, unless `Cluster(node={"boot": …})` says otherwise."""
         self.act(restart=target)
 
     def pause(self, target: str | Sequence[str]) -> None:

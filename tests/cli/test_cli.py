@@ -272,6 +272,7 @@ def test_trace_filters_by_kind_node_and_time(cli):
     _, out, _ = cli("trace", "last", "--kind", "process.*", "--since", "0s")
     assert [json.loads(line)["kind"] for line in out.splitlines()] == [
         "process.crash",
+        "process.power",
         "process.restart",
     ]
     _, out, _ = cli("trace", "last", "--node", "m2", "--until", "5s")

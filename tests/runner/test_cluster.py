@@ -131,7 +131,7 @@ def test_a_request_sent_to_a_leader_that_reboots_goes_to_the_next_one():
     run = simswarm.run("""\
 simswarm: 1
 name: reboot
-cluster: {managers: 3, workers: 0}
+cluster: {managers: 3, workers: 0, node: {boot: 0s}}
 events:
   - {at: 10s, crash: m1, for: 8s}
   - {at: 10100ms, docker: "--host m2 service create --detach --name web nginx"}

@@ -206,7 +206,7 @@ def test_a_locked_manager_gets_its_key_by_hand():
     swarm.crash("m2")
     swarm.advance(2)
     swarm.restart("m2")
-    swarm.advance(2)
+    swarm.advance(7)
     assert "needs to be unlocked" in refused(swarm, "--host m2 node ls")
     with pytest.raises(CommandFailed, match="invalid key string"):
         swarm.docker("--host m2 swarm unlock", "SWMKEY-1-x")

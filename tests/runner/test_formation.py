@@ -73,7 +73,7 @@ def test_a_swarm_can_be_locked_from_its_first_moment():
     assert f"\n\n    {key}\n\n" in said
     machines.crash("m1")
     machines.restart("m1")
-    machines.advance("1s")
+    machines.advance("6s")
     with pytest.raises(CommandFailed, match="Swarm is encrypted and needs to be unlocked"):
         machines.docker("node ls")
 

@@ -6,11 +6,11 @@ import pytest
 
 import simswarm
 
-REBOOT = "{id: reboot, at: 40s, crash: m1, for: 10s}"
+REBOOT = "{id: reboot, at: 40s, crash: m1, for: 5s}"
 
 
 def seconds_to_lead(cluster: str, *events: str) -> float:
-    """Return the time from m1's restart at 50 s to the next election that is won."""
+    """Return the time from the end of m1's boot at 50 s to the next election that is won."""
     done = simswarm.run(
         f"simswarm: 1\ncluster: {cluster}\nevents: [{', '.join(events)}]\nuntil: 80s"
     )

@@ -244,7 +244,7 @@ def missing(text):
 
 
 def test_what_a_stack_needs_from_outside_is_named_once_with_a_hint():
-    assert missing(EXTERNAL) == [
+    assert missing(EXTERNAL + "cluster: {managers: 3}") == [
         (
             "the network 'proxy' is external, and nothing creates it",
             "in the scenario: cluster: {existing: {networks: [proxy]}}",

@@ -218,7 +218,8 @@ def test_a_quorum_that_the_scenario_breaks_itself_is_not_broken_further():
     ("events", "most"),
     [
         ("{at: 1s, crash: m1, for: 5s}, {at: 3s, pause: m2, for: 5s}", 2),
-        ("{at: 1s, crash: m1, for: 5s}, {at: 9s, pause: m2, for: 5s}", 1),
+        ("{at: 1s, crash: m1, for: 5s}, {at: 9s, pause: m2, for: 5s}", 2),
+        ("{at: 1s, crash: m1, for: 5s}, {at: 14s, pause: m2, for: 5s}", 1),
         ("{at: 1s, crash: m1}, {at: 90s, pause: m2, for: 5s}", 2),
         ("{at: 1s, crash: m1}, {at: 9s, restart: m1}, {at: 90s, pause: m2, for: 5s}", 1),
         ("{at: 1s, crash: leader, for: 5s}, {at: 3s, pause: m2, for: 5s}", 2),

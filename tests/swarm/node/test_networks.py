@@ -145,5 +145,5 @@ def test_a_node_that_missed_two_rotations_is_apart_even_with_a_manager(rotating,
     if remedy == "restart":
         rotating.crash("w2")
         rotating.restart("w2")
-    rotating.advance("10s" if remedy == "restart" else "50s")
+    rotating.advance("15s" if remedy == "restart" else "50s")
     assert [len(names(rotating, node, "tasks.web")) for node in ("w1", "w2")] == [3, 3]
