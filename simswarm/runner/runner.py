@@ -6,8 +6,8 @@ With `begin: converged`, t = 0 is moved to the time at which the stacks are read
 are, it stays where it was, no event fires, and the run fails.
 
 A run ends at `until` if that is given. Otherwise it covers all events and expectations, and then
-continues until the swarm has converged, for 60 s at most. After either end it waits for the requests
-that were sent in the window of an expectation; no event fires in that time.
+continues until the swarm has converged, for 60 s at most. After either end it waits for the
+requests that were sent in the window of an expectation; no event fires in that time.
 
 Invariants:
     I1. The same scenario, seed and engine number give the same digest, with any observers.
@@ -33,6 +33,7 @@ from simswarm.runner.bootstrap import SwarmBootstrap, build_world, existing_subn
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
+from simswarm.runner.results.guesses import Usage, relevant_guesses, run_guesses, usage_of
 from simswarm.runner.results.result import (
     ENGINE,
     Json,
@@ -52,8 +53,9 @@ from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
 from simswarm.runner.waiting import POLL_INTERVAL, is_ready, time_limit, unready_reason
+from simswarm.scenario.guesses import Guess
 from simswarm.scenario.inference import infer
-from simswarm.scenario.loading.lint import unused_images
+from simswarm.scenario.loading.lint import unused_image_notes
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import ScenarioError
@@ -426,7 +428,16 @@ class ScenarioRunner:
             self.world.checkpoints,
             self.views,
             self.simulation.actions.resolved,
+            guesses=relevant_guesses(self.guesses(), self.scenario, self.usage()),
         )
+
+    def usage(self) -> Usage:
+        """Return the parts of the scenario that the run has used so far."""
+        return usage_of(self.scenario, self.simulation)
+
+    def guesses(self) -> list[Guess]:
+        """Return the guesses that the run has used so far."""
+        return run_guesses(self.scenario, self.simulation.inferred, self.usage())
 
     def _failure(self, kind: str, message: str) -> ExpectationResult:
         """Return the failure of something that a scenario expects without saying so."""
@@ -446,7 +457,7 @@ class ScenarioRunner:
             "digest": world.digest,
             "trace_digest": trace_digest(world.trace) if self._hashes_trace else "",
             "warnings": self._warnings() + list(dict.fromkeys(one.message for one in left)),
-            "model": model_json(self.scenario),
+            "model": model_json(self.scenario, self.guesses()),
             "verdict": overall(self.expectations, invariants),
             "simulated_seconds": self.end / 1e9,
             "events": world.steps,
@@ -482,10 +493,7 @@ class ScenarioRunner:
     def _warnings(self) -> list[str]:
         found = [*self.scenario.warnings, *self.simulation.actions.warnings]
         found += self.simulation.actions.patches.warnings
-        found += dict.fromkeys(
-            f"no service runs the image '{image}', so its entry has no effect: {hint}"
-            for image, _, hint in unused_images(self.scenario)
-        )
+        found += unused_image_notes(self.scenario).values()
         for event in [] if self.begin_failure else self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             found.append(f"line {event.line}: {name} never fired")

@@ -20,13 +20,13 @@ from simswarm.docker.client.objects import RemoveCommand
 from simswarm.problems import Problem, did_you_mean
 from simswarm.scenario.grammar import targets
 from simswarm.scenario.loading.applications import application_lints
-from simswarm.scenario.loading.assume import (
+from simswarm.scenario.loading.externals import Named, existing_things, needed
+from simswarm.scenario.loading.missing import (
     JOB_TIME,
     job_settings,
     known_constraints,
     lacks_log_driver,
 )
-from simswarm.scenario.loading.externals import Named, existing_things, needed
 from simswarm.scenario.loading.networks import network_lints, unknown_service
 from simswarm.scenario.loading.node_traits import choose_traits, nodes_of, with_traits
 from simswarm.scenario.loading.placement import (
@@ -198,6 +198,14 @@ def _unused_images(reading: Reading) -> Iterator[Problem]:
         for name, path, hint in unused_images(reading.scenario):
             message = f"no service runs the image '{name}'"
             yield reading.document.problem("W222", message, path, hint, key=True)
+
+
+def unused_image_notes(scenario: Scenario) -> dict[str, str]:
+    """Return a sentence for each image that is described but that no service runs, by its name."""
+    return {
+        image: f"no service runs the image '{image}', so its entry has no effect: {hint}"
+        for image, _, hint in unused_images(scenario)
+    }
 
 
 def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:

@@ -10,7 +10,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simswarm.scenario.loading.assume import missing_settings
+from simswarm.scenario.loading.missing import missing_settings
 from simswarm.scenario.model import Event, Scenario
 from simswarm.yamltext import Padded, Real, plain_scalar
 
@@ -20,10 +20,13 @@ _QUOTED = frozenset("{}[],:#&*!|>'\"%@`")
 
 
 def lock(scenario: Scenario) -> str:
-    """Return a locked scenario: its text with every default, and stacks inlined."""
+    """Return a locked scenario: its text with stacks inlined, and every default but guesses."""
     data = scenario.model_dump(exclude_none=True)
     if not scenario.assumed and not scenario.origin.assumes:
         del data["x-assumed"]
+    for name, image in scenario.images.items():
+        for field in image.guessed_times:
+            del data["images"][name][field]
     return as_file(data)
 
 
