@@ -79,7 +79,7 @@ def test_a_leader_that_is_not_replaced_is_told_of_at_the_end():
         ),
         (("w1", "process.pause", {}), "w1 freezes"),
         (("w1", "process.resume", {}), "w1 goes on"),
-        (("w1", "process.restart", {}), "w1 boots"),
+        (("w1", "process.restart", {}), "w1 has booted"),
         (("", "network.partition", {"groups": ("m1,m2", "m3")}), "the network splits: m1 m2 | m3"),
         (("", "network.heal", {"targets": ()}), "the network heals"),
         (

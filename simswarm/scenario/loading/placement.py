@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from simswarm.problems import Problem, did_you_mean
 from simswarm.scenario.grammar.quantities import write_cpus
-from simswarm.scenario.loading.assume import known_constraints
+from simswarm.scenario.loading.missing import known_constraints
 from simswarm.scenario.loading.node_traits import (
     Traits,
     choose_traits,
