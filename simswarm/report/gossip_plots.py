@@ -121,9 +121,10 @@ def stale_entries(records: Iterable[Record], end: float) -> Drawing:
         for node in knowledge.attached[task.network]:
             status = None
             for t in knowledge.changes(task, node):
-                turns[status, t] -= 1
+                shown = max(t, 0.0)  # The plot begins with the sum of all that came before.
+                turns[status, shown] -= 1
                 status = knowledge.status(task, node, t)
-                turns[status, t] += 1
+                turns[status, shown] += 1
     figure, axes = new_figure("Wrong entries in the nodes' tables")
     rows: list[dict[str, Cell]] = []
     wrong: tuple[Status, ...] = ("stale", "missing")

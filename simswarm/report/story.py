@@ -154,8 +154,7 @@ class Story:
             self._services.catch_up(record.t)
             with self._patches.reading(record):
                 teller(record)
-        left = self._data.on_record(record)
-        if left is not None:
+        if (left := self._data.on_record(record)) is not None:
             self._say_rarely(left.t, f"data {left.service}", left.message, "")
 
     def _on_traffic(self, record: TraceRecord) -> None:

@@ -47,11 +47,11 @@ from simswarm.runner.results.result import (
     view_json,
 )
 from simswarm.runner.results.run import Run
-from simswarm.runner.results.shortages import shortage_notes
 from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
+from simswarm.runner.state.shortages import shortage_notes
 from simswarm.runner.waiting import POLL_INTERVAL, is_ready, time_limit, unready_reason
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.inference import infer

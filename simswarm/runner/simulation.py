@@ -106,9 +106,11 @@ class Simulation:
 
     def move_origin(self, delay: Duration) -> None:
         """Move t = 0 to a later time, before `begin`. What has happened gets negative times."""
-        view = self.view
-        for part in (self._world, view.committed, view.truth, *self.monitor.invariants):
-            part.move_origin(delay)
+        self._world.move_origin(delay)
+        self.view.committed.move_origin(delay)
+        self.view.truth.move_origin(delay)
+        for invariant in self.monitor.invariants:
+            invariant.move_origin(delay)
 
     def begin(self) -> None:
         """Start the traffic, the timeline and the expectations, at t = 0."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from simswarm.runner.results.shortages import shortages
 from simswarm.runner.state.readiness import unready_services
+from simswarm.runner.state.shortages import shortages
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec

@@ -12,8 +12,9 @@ from simswarm.runner.explain import explain_task
 from simswarm.runner.fork import forked
 from simswarm.runner.results.bundle import Bundle, first_difference
 from simswarm.runner.runner import ScenarioRunner, play
+from simswarm.runner.serve.session import Session
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.errors import FailedPrecondition, ScenarioError
 from simswarm.swarm.base.time import SECOND
 
 NOWHERE = "deploy: {placement: {constraints: [node.labels.ssd == true]}}"
@@ -158,6 +159,11 @@ def test_a_cluster_can_begin_converged():
         simswarm.Cluster(
             1, 0, stack=stack, begin="converged", images={"web:1": {"pull": "missing"}}
         )
+
+
+def test_serve_refuses_a_swarm_that_never_converges():
+    with pytest.raises(FailedPrecondition, match=r"web\.1 is pending"):
+        Session(load_scenario(text(NOWHERE)), 1)
 
 
 def test_a_swarm_that_is_not_formed_is_refused():

@@ -123,6 +123,12 @@ def test_a_patch_that_is_cut_short_does_not_pass():
     assert done.expectations[0].message == "the run ended before the patch did"
 
 
+def test_a_database_that_is_drained_away_from_its_volume_loses_its_data():
+    service = "volumes: ['data:/data']}}, volumes: {data: {driver: local"
+    done = simswarm.run(text(service=service, expect="{data_kept: {service: web, during: night}}"))
+    assert done.expectations[0].verdict == "fail"
+
+
 def test_two_patches_take_turns_at_a_node():
     done = simswarm.run(text(target="w1", events="{at: 6s, patch: w1}"))
     order = [one.get("step") for one in done.trace.records("patch.step", "w1")]

@@ -19,7 +19,6 @@ from contextlib import contextmanager, suppress
 from heapq import heappop, heappush
 from itertools import count
 
-from simswarm.runner.cluster import NotConverged
 from simswarm.runner.results.recorded_digest import digest_lines
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.state.variables import snapshot
@@ -27,6 +26,7 @@ from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.variables import used_variables, without_variables
 from simswarm.scenario.loading.write import in_words, written
 from simswarm.scenario.model import Event, Scenario, actions
+from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.wire.control import Result
@@ -52,12 +52,12 @@ class Session:
         """Form the scenario's swarm. `speed`: simulated seconds per second, or `MAX`.
 
         Raises:
-            NotConverged: the scenario has `begin: converged`, and doesn't get there.
+            FailedPrecondition: the scenario has `begin: converged`, and doesn't get there.
         """
         self.runner = ScenarioRunner(scenario)
         self.runner.form()
         if self.runner.begin_failure:
-            raise NotConverged(f"begin: {self.runner.begin_failure}")
+            raise FailedPrecondition(f"begin: {self.runner.begin_failure}")
         self.runner.advance(0)
         self.world, self.speed = self.runner.world, speed
         assert isinstance(self.world.trace, TraceStore)
