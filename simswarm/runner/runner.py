@@ -415,7 +415,7 @@ class ScenarioRunner:
 
     def usage(self) -> Usage:
         """Return the parts of the scenario that the run has used so far."""
-        return usage_of(self.scenario, self.simulation)
+        return usage_of(self.scenario, self.simulation.view, self.simulation.traffic)
 
     def guesses(self) -> list[Guess]:
         """Return the guesses that the run has used so far."""

@@ -11,7 +11,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
-from simswarm.runner.simulation import Simulation
+from simswarm.runner.state.view import ClusterView
+from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.assumptions import cluster_guesses
 from simswarm.scenario.grammar.durations import write_distribution
 from simswarm.scenario.guesses import Guess
@@ -57,9 +58,8 @@ class Usage(Value, frozen=True):
         )
 
 
-def usage_of(scenario: Scenario, simulation: Simulation) -> Usage:
+def usage_of(scenario: Scenario, view: ClusterView, traffic: TrafficRunner) -> Usage:
     """Return what a run has used so far."""
-    view = simulation.view
 
     def entries(images: Iterable[str]) -> frozenset[str]:
         return frozenset(image_entries(set(images), scenario))
@@ -76,7 +76,7 @@ def usage_of(scenario: Scenario, simulation: Simulation) -> Usage:
         started=entries(actions["start"]),
         checked=entries(actions["check"]),
         stopped=entries(actions["stop"]),
-        reached=frozenset(name for flow in simulation.traffic.flows for name in flow.reached),
+        reached=frozenset(name for flow in traffic.flows for name in flow.reached),
         launched=entries([*unstarted, *(image for image, at in last_starts if at > 0)]),
     )
 
