@@ -69,6 +69,8 @@ class ImageBehaviour(FrozenModel):
     stop: Spread = Fixed(0)
     """From SIGTERM to the end; longer than the grace period means SIGKILL and exit code 137."""
     exit: Exit | None = None
+    job: Spread | None = None
+    """Without `exit`: the time after which the containers of a job succeed. Others keep running."""
     entrypoint: tuple[AnyText, ...] | None = None
     command: tuple[AnyText, ...] | None = None
     """The image's `ENTRYPOINT` and `CMD`. A container follows them with `cluster.commands`."""
@@ -84,3 +86,8 @@ class ImageBehaviour(FrozenModel):
         if change.exit is not None and change.exit.after == "never":
             given["exit"] = None
         return self.model_copy(update=given)
+
+
+def plain_name(image: str) -> str:
+    """Return an image's name without its digest and the tag `latest`."""
+    return image.partition("@")[0].removesuffix(":latest")

@@ -29,6 +29,8 @@ class Origin:
     )
     """Variables from files that nothing asks for. They are never written, but an event that is
     added later can use them."""
+    assumes: bool = field(default=False, compare=False)
+    """True if the file has no `cluster`, so that what its stacks need is made up."""
     is_changed: bool = field(default=False, compare=False)
     """True if settings or a fork have changed what the file says."""
 

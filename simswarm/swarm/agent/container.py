@@ -206,6 +206,8 @@ def container_config(
         files=files,
         options=spec.options,
         stop_signal=spec.stop_signal,
+        binds=tuple(mount.source for mount in spec.mounts if mount.kind == "bind"),
+        is_job=task.job_iteration is not None,
     )
 
 
