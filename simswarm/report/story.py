@@ -356,7 +356,7 @@ class Story:
     def _on_restart(self, record: TraceRecord) -> None:
         # a manager counts as back when it reports its role
         if record.node not in self._managers:
-            self._say(record.t, f"{record.node} boots")
+            self._say(record.t, f"{record.node} has booted")
 
     def _on_node_state(self, record: TraceRecord) -> None:
         subject, state, was = record.get("subject"), record.get("to"), record.get("from")
@@ -578,9 +578,7 @@ def _late_words(record: TraceRecord) -> str:
 
 
 SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
-    "process.power": lambda record: (
-        f"{record.node} is switched on" if record.get("on") else f"{record.node} loses power again"
-    ),
+    "process.power": lambda one: f"{one.node} is switched {'on' if one.get('on') else 'off'}",
     "process.pause": lambda record: f"{record.node} freezes",
     "process.resume": lambda record: f"{record.node} goes on",
     "process.slow": _slow_words,

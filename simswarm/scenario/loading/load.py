@@ -30,7 +30,7 @@ from simswarm.problems import (
 )
 from simswarm.scenario.grammar.moments import event_id
 from simswarm.scenario.inference import infer
-from simswarm.scenario.loading.assume import missing_settings, without_assumed
+from simswarm.scenario.loading.assume import with_assumed, without_assumed
 from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import reference_problems
@@ -38,12 +38,10 @@ from simswarm.scenario.loading.stack_files import Source, read_stack, uses_of_va
 from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import unsupported
 from simswarm.scenario.loading.variables import read_variables, used_variables, without_variables
-from simswarm.scenario.loading.write import flow
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.environment import is_secret
 from simswarm.scenario.model.origin import Origin
-from simswarm.scenario.model.scenario import Assumption
 from simswarm.scenario.secrets_configs import Files
 from simswarm.scenario.text.files import NamedFiles, Unreadable, read_text
 from simswarm.scenario.text.settings import BadPath, FlagValue, assign, steps
@@ -299,31 +297,10 @@ class _Loader:
             return None, self._problems
         self._problems += self._grid_problems(reading)
         scenario = self._finished(reading.scenario, settings, assumes=assumes)
-        if assumes and not is_locked and not self._as_written:
-            scenario = self._with_assumptions(scenario)
+        is_valid = not any(problem.is_error for problem in self._problems)
+        if assumes and is_valid and not is_locked and not self._as_written:
+            scenario = with_assumed(scenario, is_live=self._keep_secrets and not self._for_plan)
         return reading._replace(scenario=scenario), self._problems
-
-    def _with_assumptions(self, scenario: Scenario) -> Scenario:
-        """Add what the stacks need from the cluster, and list it."""
-        missing = missing_settings(scenario)
-        if self._keep_secrets and not self._for_plan:  # real jobs end by themselves
-            missing = [one for one in missing if not one.key.startswith("images")]
-        if not missing or any(problem.is_error for problem in self._problems):
-            return scenario
-        data = scenario.model_dump(
-            include={"simswarm", "name", "cluster", "images"}, exclude_unset=True
-        )
-        for key, value, _ in missing:
-            data, _ = assign(data, key, value)
-        try:
-            changed = Scenario.model_validate(data)
-        except ValidationError:  # a name that the swarm refuses: the deploy will say so
-            return scenario
-        assumed = tuple(
-            Assumption(key=one.key, value=flow(one.value), reason=one.reason) for one in missing
-        )
-        update = {"cluster": changed.cluster, "images": changed.images, "assumed": assumed}
-        return scenario.model_copy(update=update)
 
     def _finished(self, scenario: Scenario, settings: Settings, *, assumes: bool) -> Scenario:
         """Note which files were read, and leave out their variables that nothing uses."""

@@ -10,7 +10,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simswarm.scenario.loading.assume import missing_settings
+from simswarm.scenario.loading.missing import missing_settings
 from simswarm.scenario.model import Event, Scenario
 from simswarm.yamltext import Padded, Real, plain_scalar
 
