@@ -159,6 +159,7 @@ def _image_inputs(name: str, scenario: Scenario) -> Iterator[tuple[str, Input]]:
         "listen": image.listen,
         "healthy": image.healthy,
         "stop": image.stop,
+        "job": image.job,
         "exit.after": image.exit and image.exit.after,
     }
     guessed = [*image.guessed_times, *(["stop"] if image.stop == Fixed(0) else [])]
@@ -166,7 +167,7 @@ def _image_inputs(name: str, scenario: Scenario) -> Iterator[tuple[str, Input]]:
     for field, value in times.items():
         if isinstance(value, Fixed | Uniform | Quantiles):
             key = image_key(name, field)
-            yield field, Time(key, value, field in guessed or key.startswith(tuple(assumed)))
+            yield field, Time(key, value, field in guessed or key in assumed)
     if image.listen is None:
         yield "listen", Time(image_key(name, "listen"), LISTEN, True, VALUES_FOR_LISTEN)
     if image.sigterm is None:
@@ -186,6 +187,8 @@ def _of_applications(scenario: Scenario, usage: Usage) -> Iterator[Input | Skipp
 
 def _of_guess(guess: Guess, scenario: Scenario, usage: Usage) -> Input | Skipped:
     key, value = guess.key, guess.value
+    if key.startswith("cluster.") and not key.startswith("cluster.node."):
+        return Skipped(key, "the stack can't run without it")
     match guess.field:
         case "takes" | "boot":
             return Time(key, distribution(value), True)

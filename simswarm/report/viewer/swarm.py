@@ -92,11 +92,12 @@ def _failures(run: Recording) -> list[Line]:
         for outcome in run.result.get("expectations", ())
         if outcome["at"] is not None
     }
+    messages = {one["name"]: one["message"] for one in run.result.get("expectations", ())}
     lines = []
     for record in run.records:
         if record.kind == "expect" and record.get("verdict") == "fail":
             name = record.get("name")
-            text = f"expectation '{name}' fails: {record.get('message')}"
+            text = f"expectation '{name}' fails: {record.get('message') or messages.get(name, '')}"
             lines.append(Line(min(record.t, times.get(name, record.t)), text, "", True))
     return lines
 

@@ -245,8 +245,8 @@ class LiveRunner(ScenarioRunner):
             stop(raft.invariants, error)
 
     def guesses(self) -> list[Guess]:
-        """Return none: a scenario's images, applications and network have no effect live."""
-        return []
+        """Return only what was made up for the cluster: simulated times have no effect live."""
+        return [Guess(one.key, one.value, one.reason) for one in self.scenario.assumed]
 
     def _result(self) -> Json:
         result = super()._result()

@@ -28,7 +28,7 @@ from simswarm.worlds.sim.machine.images import ImageBehaviour as SimulatedImage
 NETWORK = "cluster.network"
 UNKNOWN_CALLS = "dependencies are unknown: none is declared, and none could be inferred"
 IMAGE_GUESSES = ("listen", "sigterm", "pull", "start")
-_OF_RUNNING = ("listen", "healthy", "stop", "sigterm", "exit.after")
+_OF_RUNNING = ("listen", "healthy", "stop", "sigterm", "job", "exit.after")
 """The settings of an image that only a running container uses."""
 
 
@@ -156,13 +156,15 @@ def relevant_guesses(guesses: Iterable[Guess], scenario: Scenario, usage: Usage)
         image_key(image, field)
         for image in usage.pulled
         for field in (idle_settings(image, scenario, usage) if is_about_tasks else IMAGE_GUESSES)
+        if field in IMAGE_GUESSES
     }
     if not (scenario.expect or scenario.traffic):
         idle.add(NETWORK)
     return [
         guess
         for guess in guesses
-        if guess.key not in idle and (guess.field != "state" or asks_about_data(scenario))
+        if guess.key not in idle
+        and (asks_about_data(scenario) or not re.fullmatch(r"applications\..*\.state", guess.key))
     ]
 
 

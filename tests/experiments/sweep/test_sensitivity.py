@@ -11,7 +11,13 @@ from simswarm.cli.app import run
 from simswarm.experiments import executor
 from simswarm.experiments.sweep.inputs import Skipped, inputs
 from simswarm.experiments.sweep.job import cell_scenario
-from simswarm.experiments.sweep.sensitivity import Effect, Sensitivity, format_time, survey_run
+from simswarm.experiments.sweep.sensitivity import (
+    Effect,
+    Sensitivity,
+    format_time,
+    judge_run,
+    survey_run,
+)
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.swarm.base.errors import ScenarioError
@@ -101,6 +107,20 @@ def test_every_guess_of_a_run_is_varied_or_skipped_with_a_reason() -> None:
     assert found["applications.idle.takes"].reason == "no request reached the service"
     for path, values in tried.items():
         cell_scenario(lock(scenario), found[path].cell(values[0]))  # raises if it isn't accepted
+
+
+def test_the_assumed_duration_of_a_job_is_varied_and_an_assumed_label_is_not() -> None:
+    deploy = "{mode: replicated-job, placement: {constraints: [node.labels.memory == big]}}"
+    stack = f"stack: {{services: {{once: {{image: 'once:1', deploy: {deploy}}}}}}}"
+    scenario = load_scenario(f"simswarm: 1\nuntil: 12s\n{stack}\nexpect: [converged: {{}}]")
+    run = survey_run(lock(scenario), 1)
+    found = {one.path: one for one in inputs(scenario, run.usage, run.guesses)}
+    job = found['images["once:1"].job']
+    assert job.guessed
+    assert run.verdicts["converged"][0]
+    assert not judge_run(lock(scenario), job.cell(job.others[-1]), 1)["converged"][0]
+    [label] = [one for path, one in found.items() if ".labels" in path]
+    assert label.reason == "the stack can't run without it"
 
 
 @pytest.mark.slow
