@@ -112,13 +112,14 @@ def test_every_guess_of_a_run_is_varied_or_skipped_with_a_reason() -> None:
 def test_the_assumed_duration_of_a_job_is_varied_and_an_assumed_label_is_not() -> None:
     deploy = "{mode: replicated-job, placement: {constraints: [node.labels.memory == big]}}"
     stack = f"stack: {{services: {{once: {{image: 'once:1', deploy: {deploy}}}}}}}"
-    scenario = load_scenario(f"simswarm: 1\nuntil: 12s\n{stack}\nexpect: [converged: {{}}]")
+    expect = "expect: [{name: done, eventually: services.once.completed == 1, within: 12s}]"
+    scenario = load_scenario(f"simswarm: 1\nuntil: 13s\n{stack}\n{expect}")
     run = survey_run(lock(scenario), 1)
     found = {one.path: one for one in inputs(scenario, run.usage, run.guesses)}
     job = found['images["once:1"].job']
     assert job.guessed
-    assert run.verdicts["converged"][0]
-    assert not judge_run(lock(scenario), job.cell(job.others[-1]), 1)["converged"][0]
+    assert run.verdicts["done"][0]
+    assert not judge_run(lock(scenario), job.cell(job.others[-1]), 1)["done"][0]
     [label] = [one for path, one in found.items() if ".labels" in path]
     assert label.reason == "the stack can't run without it"
 
