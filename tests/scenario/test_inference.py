@@ -1,4 +1,4 @@
-"""What is inferred from a stack: calls, proxies, and state."""
+"""Calls, proxies and state are inferred from a stack."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def guessed(scenario: Scenario) -> dict[str, str]:
                 "DB_HOST_1=db",
                 "X=db:5432",
                 "X=postgres://db",
-                "X=postgres://app:p,w@db:5432/shop?ssl=false",
+                "X=postgres://app:p,w&@db:5432/shop?ssl=false",
                 "X=jdbc:postgresql://db/shop",
                 "X=mongodb://other:27017,db:27017/shop",
                 "X=app:pw@tcp(db:3306)/shop",
@@ -88,6 +88,7 @@ def test_a_host_name_is_a_call(keys: dict[str, Any]) -> None:
                 "POSTGRES_USER=db",
                 "POSTGRES_DB=db",
                 "MODE=db",
+                "DD_SERVICE=db",
                 "SERVICE_NAME=db",
                 "DB_PASSWORD=db:5432",
                 "BASE=db:16",
