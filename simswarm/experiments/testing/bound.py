@@ -1,6 +1,6 @@
 """Calculates how long a swarm may take to converge after the last change and the last fault.
 
-    bound = a leader is elected + its nodes register again + lost tasks are replaced
+    bound = machines boot + a leader is elected + its nodes register again + lost tasks are replaced
           + each update completes (services in parallel): slot after slot, then monitoring
 
 Every part is the longest time that the scenario's own settings allow. Elections have no limit, so a
@@ -14,6 +14,7 @@ Not here: whether a swarm has converged (`runner/expectations/converged.py`).
 from __future__ import annotations
 
 from simswarm.experiments.plan.stack_plan import deployed_later
+from simswarm.runner.sim_settings import simulated_image
 from simswarm.scenario.grammar.durations import Distribution
 from simswarm.scenario.model import ImageBehaviour, Scenario, actions
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
@@ -27,7 +28,7 @@ from simswarm.swarm.model.specs import (
 )
 from simswarm.worlds.sim.distributions import U32, sampler
 from simswarm.worlds.sim.machine.health import CHECK_INTERVAL, START_INTERVAL
-from simswarm.worlds.sim.machine.images import LISTEN
+from simswarm.worlds.sim.machine.images import LISTEN, Images
 
 ROUNDS = 2
 """Consecutive elections without a leader, or with one that is deposed at once."""
@@ -54,7 +55,21 @@ def settling_bound(scenario: Scenario) -> Duration:
         max((_restart_delay(service) for service in services), default=0) + start_time + BATCHES
     )
     updated = max((_update(scenario, service, start_time) for service in services), default=0)
-    return election + session + grace + replaced + updated
+    return scenario.cluster.longest_boot + election + session + grace + replaced + updated
+
+
+def longest_life(scenario: Scenario) -> Duration:
+    """Return the longest time after which a container that isn't a job's exits by itself; 0 if
+    none does."""
+    images = Images()
+    for name, image in scenario.images.items():
+        images.set(name, simulated_image(image))
+    exits = (
+        images.of(service.task.container.image).exit
+        for service in scenario.services
+        if not isinstance(service.mode, ReplicatedJob | GlobalJob)
+    )
+    return max((sampler(exit.after).at(U32 - 1) for exit in exits if exit is not None), default=0)
 
 
 def _restart_delay(service: ServiceSpec) -> Duration:
@@ -78,6 +93,7 @@ def _update(scenario: Scenario, service: ServiceSpec, start_time: Duration) -> D
         concurrent = mode.max_concurrent if isinstance(mode, ReplicatedJob) else slots
         rounds = -(-slots // max(1, min(concurrent, slots)))
         exits = [_longest(image.exit.after) for image in _images(scenario) if image.exit]
+        exits += [_longest(image.job) for image in _images(scenario) if image.job]
         return rounds * (start_time + max(exits, default=0) + BATCHES)
     config = service.update or UpdateConfig(parallelism=1)
     at_once = config.parallelism or max(1, slots)

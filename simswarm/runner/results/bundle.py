@@ -278,9 +278,16 @@ def compare(a: Bundle, b: Bundle) -> Json:
 
 def first_difference(a: Bundle, b: Bundle) -> Json | None:
     """Return the first record in which two traces differ, from each of them; None if they are
-    equal."""
+    equal. Times before t = 0 are compared from the first record on, since t = 0 itself depends on
+    how long the swarm takes to form or to converge."""
+    lead = None
     for number, (left, right) in enumerate(zip_longest(a.records(), b.records()), 1):
-        if left != right:
+        is_equal = left == right
+        if left is not None and right is not None and max(left["t"], right["t"]) < 0:
+            lead = left["t"] - right["t"] if lead is None else lead
+            is_in_step = round(left["t"] - right["t"] - lead, 9) == 0
+            is_equal = is_in_step and left == {**right, "t": left["t"]}
+        if not is_equal:
             times = [record["t"] for record in (left, right) if record is not None]
             return {"record": number, "t": min(times), "a": left, "b": right}
     return None

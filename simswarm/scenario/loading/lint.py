@@ -1,4 +1,4 @@
-"""Finds what is right by the rules but probably a mistake: warnings W201 to W216, W220 and W222.
+"""Finds what is right by the rules but probably a mistake: warnings W201 to W222.
 
 Unknown names of nodes, services and zones (W204) are no errors, because a scenario may want to show
 docker's answer to such a name.
@@ -8,43 +8,50 @@ Not here: errors (`references.py`), what can't be run yet (`supported.py`).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from math import ceil
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from pydantic import BaseModel
 
-from simswarm.docker.client.commands.network import CreateNetworkCommand
 from simswarm.docker.client.commands.node import NodeUpdateCommand
 from simswarm.docker.client.commands.secrets import STDIN, CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand, ScaleCommand, UpdateCommand
-from simswarm.docker.client.commands.stack import DeployCommand
 from simswarm.docker.client.objects import RemoveCommand
-from simswarm.docker.compose.stacks import declared_secrets_and_configs, scoped, used_networks
 from simswarm.problems import Problem, did_you_mean
 from simswarm.scenario.grammar import targets
-from simswarm.scenario.loading.networks import network_lints
+from simswarm.scenario.loading.applications import application_lints
+from simswarm.scenario.loading.assume import (
+    JOB_TIME,
+    job_settings,
+    known_constraints,
+    lacks_log_driver,
+)
+from simswarm.scenario.loading.externals import Named, existing_things, needed
+from simswarm.scenario.loading.networks import network_lints, unknown_service
+from simswarm.scenario.loading.node_traits import choose_traits, nodes_of, with_traits
+from simswarm.scenario.loading.placement import (
+    placement_lints,
+    setting_hint,
+    unsatisfied_constraints,
+)
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.loading.stack_files import ReadStack
+from simswarm.scenario.loading.write import flow
 from simswarm.scenario.model import Event, Scenario, actions
+from simswarm.scenario.model.images import plain_name
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.model.traffic import OUTSIDE
-from simswarm.swarm.base.errors import InvalidSpec, SimswarmError
+from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import label, replace
-from simswarm.swarm.base.words import plural
-from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.manager.controlapi.validation import validate_service_spec
-from simswarm.swarm.model.constraints import Constraint, Subject, node_matches
-from simswarm.swarm.model.constraints import parse as parse_constraints
-from simswarm.swarm.model.objects import Node, NodeDescription
-from simswarm.swarm.model.secrets_configs import KINDS
+from simswarm.swarm.model.constraints import node_matches
+from simswarm.swarm.model.objects import Node
 from simswarm.swarm.model.specs import (
     Availability,
     FailureAction,
     NodeRole,
-    NodeSpec,
     Replicated,
     ServiceSpec,
 )
@@ -53,8 +60,6 @@ from simswarm.yamltext import Document, Path
 
 NO_EFFECT = "networks and ports have no effect without `traffic`: nothing travels on them"
 ON_SWITCHES = ("crash", "restart", "partition", "link", "heal")
-Named = tuple[str, str]
-"""A kind of thing, and a name."""
 
 
 def lint(reading: Reading) -> Iterator[Problem]:
@@ -64,14 +69,16 @@ def lint(reading: Reading) -> Iterator[Problem]:
     yield from _unknown_names(reading)
     yield from _unused_images(reading)
     yield from network_lints(reading, names_of(scenario).nodes)
-    nodes = _nodes(scenario)
+    yield from application_lints(reading)
+    yield from placement_lints(reading)
+    yield from _endless_jobs(reading)
+    nodes = nodes_of(scenario.cluster)
     for stack in reading.stacks:
         yield from service_lints(stack)
         for key, secret in stack.config.secrets:
             path = (*stack.base, "secrets", key, "driver")
             yield from _secret_driver(scenario, secret.driver, stack.document, path)
         for spec in stack.services:
-            yield from _placement(scenario, stack, spec, nodes)
             path = stack.path(spec.name, "logging", "driver")
             yield from _log_driver(scenario, spec, stack.document, path)
             health, engine = spec.task.container.health, scenario.cluster.engine
@@ -130,8 +137,9 @@ def _unknown_names(reading: Reading) -> Iterator[Problem]:
     known["node or service"] = (*names.services, *names.nodes)
     used: list[tuple[Path, Iterable[Named]]] = [
         (("cluster", "nodes"), [("node", name) for name in scenario.cluster.nodes]),
-        *((("traffic", index, "to"), [("service", one.service)] if one.service else [])
-          for index, one in enumerate(scenario.traffic)),
+        *((("traffic", index, "to"), [("service", name)])
+          for index, one in enumerate(scenario.traffic)
+          if (name := unknown_service(scenario, one))),
         *((("traffic", index, "from"), [("node or service", one.source)])
           for index, one in enumerate(scenario.traffic) if one.source != OUTSIDE),
         *((("traffic", index, "entry"), _names_in(one.entry or ()))
@@ -192,6 +200,14 @@ def _unused_images(reading: Reading) -> Iterator[Problem]:
             yield reading.document.problem("W222", message, path, hint, key=True)
 
 
+def unused_image_notes(scenario: Scenario) -> dict[str, str]:
+    """Return a sentence for each image that is described but that no service runs, by its name."""
+    return {
+        image: f"no service runs the image '{image}', so its entry has no effect: {hint}"
+        for image, _, hint in unused_images(scenario)
+    }
+
+
 def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
     """Yield each entry of `images`, or of an `image` event, that no service runs, at the start or
     later: its name, its place and a hint."""
@@ -210,21 +226,16 @@ def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
                 used.append(spec.task.container.image)
             case actions.Docker(parsed=(_, UpdateCommand(change=change))):
                 used.append(str(change.settings.get("task.container.image", "")))
-    known = {_plain_name(image) for image in used}
+    known = {plain_name(image) for image in used}
     entries: list[tuple[str, Path]] = [(name, ("images", name)) for name in scenario.images]
     for index, action in enumerate(actions_in_file):
         if isinstance(action, actions.ChangeImages):
             entries += [(name, ("events", index, "image", name)) for name in action.images]
     for name, path in entries:
         # an entry with a digest applies only to services that name this digest
-        if not (name in used if "@" in name else _plain_name(name) in known):
+        if not (name in used if "@" in name else plain_name(name) in known):
             hint = did_you_mean(name, used) or "write the image as the service does, with its tag"
             yield name, path, hint
-
-
-def _plain_name(image: str) -> str:
-    """Return an image's name without its digest and the tag `latest`."""
-    return image.partition("@")[0].removesuffix(":latest")
 
 
 def _listed(value: str | tuple[str, ...]) -> tuple[str, ...]:
@@ -269,96 +280,17 @@ def service_lints(stack: ReadStack) -> Iterator[Problem]:
             yield stack.document.problem("W211", f"'{image}' {what}", path, hint)
 
 
-def _nodes(scenario: Scenario) -> list[Node]:
-    """Return the nodes of the start, as the scheduler would see them."""
-    return [
-        Node(
-            id="",
-            spec=NodeSpec(machine.name, machine.labels),
-            description=NodeDescription(hostname=machine.name),
-            role=machine.role,
-        )
-        for machine in scenario.cluster.machines
-    ]
-
-
-def _placement(
-    scenario: Scenario, stack: ReadStack, spec: ServiceSpec, nodes: list[Node]
-) -> Iterator[Problem]:
-    placement = spec.task.placement
-    constraints = _known_constraints(scenario, spec)
-    if constraints is None:
-        return
-    path = stack.path(spec.name, "deploy", "placement")
-    fitting = [node for node in nodes if node_matches(constraints, node)]
-    if not fitting:
-        yield from _unsatisfied(stack, spec, constraints, nodes)
-    elif isinstance(spec.mode, Replicated) and placement.max_replicas:
-        room = placement.max_replicas * len(fitting)
-        if room < spec.mode.replicas:
-            message = (
-                f"{plural(len(fitting), 'node')} may run {plural(room, 'task')} of '{spec.name}', "
-                f"fewer than its {spec.mode.replicas} replicas"
-            )
-            per_node = ceil(spec.mode.replicas / len(fitting))
-            needed = ceil(spec.mode.replicas / placement.max_replicas)
-            hint = f"raise max_replicas_per_node to {per_node}, or let {needed} nodes run it"
-            yield stack.document.problem("W206", message, (*path, "max_replicas_per_node"), hint)
-
-
-def _known_constraints(scenario: Scenario, spec: ServiceSpec) -> tuple[Constraint, ...] | None:
-    """Return a service's constraints; None if only the run can tell which nodes satisfy them."""
-    try:
-        constraints = parse_constraints(spec.task.placement.constraints)
-    except InvalidSpec:
-        return None  # an error already
-    changing: list[str] = []
-    for event in scenario.events:
-        match event.action:
-            case actions.Label(add=added):
-                changing += added
-            case actions.Docker(parsed=(_, NodeUpdateCommand(change=change))):
-                changing += [key for key, _ in change.labels.add]
-    if any(
-        constraint.subject in (Subject.ID, Subject.IP) or constraint.label in changing
-        for constraint in constraints
-    ):
-        return None
-    return constraints
-
-
-def _unsatisfied(
-    stack: ReadStack, spec: ServiceSpec, constraints: tuple[Constraint, ...], nodes: list[Node]
-) -> Iterator[Problem]:
-    path = stack.path(spec.name, "deploy", "placement", "constraints")
-    alone = [
-        index
-        for index, constraint in enumerate(constraints)
-        if not any(node_matches([constraint], node) for node in nodes)
-    ]
-    if not alone:
-        message = f"no node satisfies all constraints of '{spec.name}'"
-        yield stack.document.problem("W205", message, path)
-    for index in alone:
-        text = spec.task.placement.constraints[index]
-        hint = _constraint_hint(text, constraints[index], nodes)
-        message = f"no node satisfies the constraint '{text}'"
-        yield stack.document.problem("W205", message, (*path, index), hint)
-
-
-def _constraint_hint(text: str, constraint: Constraint, nodes: list[Node]) -> str:
-    if constraint.subject == Subject.NOTHING:
-        key = text.partition("=")[0].rstrip("!").strip()
-        suggestion = did_you_mean(key, ("node.hostname", "node.role"))
-        return suggestion or f"did you mean 'node.labels.{text.strip()}'?"
-    if constraint.subject == Subject.NODE_LABEL:
-        values = [
-            value for node in nodes for key, value in node.spec.labels if key == constraint.label
-        ]
-        if not values:
-            return f"no node has the label: cluster.nodes.w1.labels.{constraint.label}"
-        return did_you_mean(constraint.value, values) or f"nodes have {', '.join(sorted(values))}"
-    return ""
+def _endless_jobs(reading: Reading) -> Iterator[Problem]:
+    if reading.scenario.cluster.commands:
+        return  # their commands may end them
+    for stack in reading.stacks:
+        for spec in stack.services:
+            if any(job_settings(reading.scenario, [spec])):
+                message = f"the job '{spec.name}' never ends: nothing says how long it takes"
+                images = flow({spec.task.container.image: {"job": JOB_TIME}})
+                hint = setting_hint(reading.scenario, f"images: {images}")
+                path = stack.path(spec.name, "deploy", "mode")
+                yield stack.document.problem("W219", message, path, hint)
 
 
 # ── what events do to services ───────────────────────────────────────────────────────────────
@@ -375,7 +307,7 @@ def _event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Ite
                 hint = "a scenario has no standard input: name a file"
             yield reading.document.problem("W215", reason, path, hint)
         case actions.Docker(parsed=(_, CreateCommand(spec=spec))):
-            yield from _new_service(reading, spec, path, nodes)
+            yield from _new_service(reading, spec, path)
         case actions.Docker(parsed=(_, CreateSecretOrConfigCommand(driver=driver))):
             yield from _secret_driver(reading.scenario, driver, reading.document, path)
         case actions.Docker(parsed=(_, UpdateCommand(service=name, change=change))):
@@ -404,9 +336,7 @@ def _event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Ite
         yield reading.document.problem("W210", message, path, hint)
 
 
-def _new_service(
-    reading: Reading, spec: ServiceSpec, path: Path, nodes: list[Node]
-) -> Iterator[Problem]:
+def _new_service(reading: Reading, spec: ServiceSpec, path: Path) -> Iterator[Problem]:
     """Check a `service create` line. A refusal is a warning, because a scenario may show one."""
     problem, container = reading.document.problem, spec.task.container
     secrets, configs = (
@@ -419,11 +349,8 @@ def _new_service(
     except SimswarmError as error:
         yield problem("W215", f"the swarm refuses this service: {error.message}", path)
     yield from _log_driver(reading.scenario, spec, reading.document, path)
-    for index, constraint in enumerate(_known_constraints(reading.scenario, spec) or ()):
-        if not any(node_matches([constraint], node) for node in nodes):
-            text = task.placement.constraints[index]
-            hint = _constraint_hint(text, constraint, nodes)
-            yield problem("W205", f"no node satisfies the constraint '{text}'", path, hint)
+    for text, hint in unsatisfied_constraints(reading.scenario, spec):
+        yield problem("W205", f"no node satisfies the constraint '{text}'", path, hint)
 
 
 def _secret_driver(
@@ -439,7 +366,7 @@ def _log_driver(
 ) -> Iterator[Problem]:
     driver = spec.task.log_driver
     known = [name for kind, name in scenario.cluster.plugins if kind == "Log"]
-    if driver not in ("", "none", *known) and f"{driver}:latest" not in known:
+    if lacks_log_driver(scenario, driver):
         message = f"no node has the log driver '{driver}' of '{spec.name}'"
         hint = f"in the scenario: cluster: {{log_drivers: ['{driver}']}}"
         yield document.problem("W205", message, path, did_you_mean(driver, known) or hint)
@@ -463,7 +390,7 @@ def _may_mean(target: targets.Target, node: Node) -> bool:
 
 
 def _may_run_on(scenario: Scenario, spec: ServiceSpec, nodes: list[Node]) -> bool:
-    constraints = _known_constraints(scenario, spec)
+    constraints = known_constraints(scenario, spec)
     return constraints is None or any(node_matches(constraints, node) for node in nodes)
 
 
@@ -473,70 +400,30 @@ def _may_run_on(scenario: Scenario, spec: ServiceSpec, nodes: list[Node]) -> boo
 def external_lints(stacks: Iterable[ReadStack], scenario: Scenario | None) -> Iterator[Problem]:
     """Return each external thing that nothing in the scenario creates, however many services use
     it."""
-    there = {("network", one.name) for one in (INGRESS, *PREDEFINED)}
-    if scenario is not None:
-        there.update(_created(scenario))
-        for kinds, names in scenario.cluster.existing:
-            there.update((kinds.removesuffix("s"), name) for name in names)
+    there = existing_things(scenario)
     for stack in stacks:
-        for (kind, name), key in _needed(stack):
+        for (kind, name), key in needed(stack.config):
             if (kind, name) not in there:
                 there.add((kind, name))
                 message = f"the {kind} '{name}' is external, and nothing creates it"
                 value = f"[{name}]"
                 if kind == "volume":  # docker doesn't refuse the stack
                     message = f"no node has the external volume '{name}': it will be empty"
-                    value = f"{{{name}: w1}}"
-                hint = f"in the scenario: cluster: {{existing: {{{kind}s: {value}}}}}"
+                    value = f"{{{name}: {_node_of_volume(scenario, stack, name)}}}"
+                hint = setting_hint(scenario, f"cluster: {{existing: {{{kind}s: {value}}}}}")
                 path = (*stack.base, f"{kind}s", key)
                 yield stack.document.problem("W213", message, path, hint, key=True)
 
 
-def _needed(stack: ReadStack) -> Iterator[tuple[Named, str]]:
-    """Yield the external things that services use, with their keys in the file."""
-    for key, network in used_networks(stack.config, None).items():
-        if network.external:
-            yield ("network", network.name), key
-    for kind in KINDS:
-        used = [
-            one.source
-            for service in stack.config.services
-            for one in (service.secrets if kind == "secret" else service.configs)
-        ]
-        for key, item in declared_secrets_and_configs(stack.config, kind).items():
-            if item.external and key in used:
-                yield (kind, item.name), key
-
-    mounted = [one.source for service in stack.config.services for one in service.volumes]
-    for key, volume in stack.config.volumes:
-        if volume.external and key in mounted:
-            yield ("volume", volume.name or key), key
-
-
-def _created(scenario: Scenario) -> Iterator[Named]:
-    for stack in scenario.stack:
-        yield from _declared(stack, None)
-    for event in scenario.events:
-        match event.action:
-            case actions.Deploy(name=prefix, stack=stack):
-                yield from _declared(stack, prefix)
-            case actions.Docker(parsed=(_, CreateNetworkCommand(spec=spec))):
-                yield "network", spec.name
-            case actions.Docker(parsed=(_, CreateSecretOrConfigCommand(kind=kind, name=name))):
-                yield kind, name
-            case actions.Docker(parsed=(_, DeployCommand(stack=name)), stack=Stack() as stack):
-                yield from _declared(stack, name)
-
-
-def _declared(stack: Stack, name: str | None) -> Sequence[Named]:
-    """Return what a stack creates when it is deployed under this name."""
-    networks = used_networks(stack.config, name).items()
-    return [
-        *(("network", one.name or scoped(name, key)) for key, one in networks if not one.external),
-        *(
-            (kind, one.name or scoped(name, key))
-            for kind in KINDS
-            for key, one in declared_secrets_and_configs(stack.config, kind).items()
-            if not one.external
-        ),
-    ]
+def _node_of_volume(scenario: Scenario | None, stack: ReadStack, volume: str) -> str:
+    """Return a node on which the services that mount a volume may run, a worker if possible."""
+    if scenario is None:
+        return "w1"
+    nodes = sorted(nodes_of(scenario.cluster), key=lambda node: node.role is NodeRole.MANAGER)
+    known = [spec for spec in stack.services if known_constraints(scenario, spec)]
+    traits = choose_traits(scenario.cluster, known, spread=1)
+    nodes = [with_traits(node, traits.get(node.name, ())) for node in nodes]
+    for spec in known:
+        if any(mount.source == volume for mount in spec.task.container.mounts):
+            nodes = [node for node in nodes if _may_run_on(scenario, spec, [node])] or nodes
+    return nodes[0].name

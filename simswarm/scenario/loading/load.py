@@ -20,7 +20,7 @@ from typing import Any
 from pydantic import ValidationError
 from pydantic_core import PydanticCustomError
 
-from simswarm.docker.compose.client import client
+from simswarm.docker.compose.client import NEWEST_CLIENT, client
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.problems import (
     Problem,
@@ -30,6 +30,7 @@ from simswarm.problems import (
 )
 from simswarm.scenario.grammar.moments import event_id
 from simswarm.scenario.inference import infer
+from simswarm.scenario.loading.assume import missing_settings, without_assumed
 from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import reference_problems
@@ -37,10 +38,12 @@ from simswarm.scenario.loading.stack_files import Source, read_stack, uses_of_va
 from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import unsupported
 from simswarm.scenario.loading.variables import read_variables, used_variables, without_variables
+from simswarm.scenario.loading.write import flow
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.environment import is_secret
 from simswarm.scenario.model.origin import Origin
+from simswarm.scenario.model.scenario import Assumption
 from simswarm.scenario.secrets_configs import Files
 from simswarm.scenario.text.files import NamedFiles, Unreadable, read_text
 from simswarm.scenario.text.settings import BadPath, FlagValue, assign, steps
@@ -51,6 +54,7 @@ Settings = Mapping[str, Any]
 LOCKED = "scenario.lock.yaml"
 _NODE = re.compile(r"[mw][1-9][0-9]{0,5}")
 _KNOWN_EXTENSIONS = (
+    "x-assumed",
     "x-trace",
     "x-live",
     "x-mutant",
@@ -123,6 +127,31 @@ def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
     return require_valid(*loading.run(set)).scenario
 
 
+def load_stack(files: Sequence[FilePath], set: Settings) -> Scenario:
+    """Return a scenario that only deploys these stack files, merged. If only the newest client
+    accepts them, the scenario names it.
+
+    Raises:
+        ScenarioErrors: a file can't be read, or docker refuses it.
+    """
+    data = {"simswarm": 1, "name": _default_name(str(files[0])), "stack": list(map(str, files))}
+    for cluster in ({}, {"cluster": {"client": NEWEST_CLIENT}}):
+        document = Document("", str(files[0]))
+        document.data = data | cluster
+        reading, problems = _Loader(document, NamedFiles(FilePath())).run(set)
+        if not any(problem.is_error for problem in problems):
+            break
+    return require_valid(reading, problems).scenario
+
+
+def is_stack_file(path: FilePath) -> bool:
+    """Return True if a file can be read, and looks like a stack file rather than a scenario."""
+    try:
+        return _looks_like_stack(read_text(path)[0])
+    except ScenarioErrors:
+        return False
+
+
 def require_valid(
     reading: Reading | None, problems: list[Problem], *, runnable: bool = True
 ) -> Reading:
@@ -153,7 +182,7 @@ def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
             )
     except ScenarioErrors as errors:
         return sorted_problems(errors.problems)
-    reading, problems = _Loader(document, NamedFiles.of(source)).run(set or {})
+    reading, problems = _Loader(document, NamedFiles.of(source), as_written=True).run(set or {})
     if reading is not None:
         problems += unsupported(reading, "W")
         problems += lint(reading)
@@ -232,9 +261,10 @@ class _Loader:
         *,
         keep_secrets: bool = False,
         for_plan: bool = False,
+        as_written: bool = False,
     ) -> None:
         self._document, self._named, self._keep_secrets = document, named, keep_secrets
-        self._for_plan = for_plan
+        self._for_plan, self._as_written = for_plan, as_written
         self._problems: list[Problem] = []
         self._from_files: set[str] = set()
         """The names of the variables that come from files."""
@@ -247,12 +277,16 @@ class _Loader:
             self._report("E004", "a scenario is keys and values", (), "begin with: simswarm: 1")
             return None, self._problems
         if _is_stack(data):
-            hint = "name it in a scenario: stack: FILE"
+            hint = f"write a scenario for it: simswarm init {self._document.file}"
             self._report("E004", "this is a stack file, not a scenario", (), hint)
         elif "simswarm" not in data:
             self._report("E004", "the version of the format is missing", (), "add: simswarm: 1")
         if "x-hunt" in data and "x-digest" in data:
             self._report("E004", "a hunt's file can't have x-digest", ("x-digest",), "remove it")
+        is_locked = "x-assumed" in data
+        assumes = (is_locked or data.get("cluster") is None) and "cluster" not in settings
+        if is_locked and not all(path.startswith("events") for path in settings):
+            data, is_locked = without_assumed(data), False
         data = self._with_settings(data, settings)
         self._note_variable_files(settings)
         if self._problems:
@@ -264,15 +298,41 @@ class _Loader:
         if reading.is_partial:
             return None, self._problems
         self._problems += self._grid_problems(reading)
-        return reading._replace(scenario=self._finished(reading.scenario, settings)), self._problems
+        scenario = self._finished(reading.scenario, settings, assumes=assumes)
+        if assumes and not is_locked and not self._as_written:
+            scenario = self._with_assumptions(scenario)
+        return reading._replace(scenario=scenario), self._problems
 
-    def _finished(self, scenario: Scenario, settings: Settings) -> Scenario:
+    def _with_assumptions(self, scenario: Scenario) -> Scenario:
+        """Add what the stacks need from the cluster, and list it."""
+        missing = missing_settings(scenario)
+        if self._keep_secrets and not self._for_plan:  # real jobs end by themselves
+            missing = [one for one in missing if not one.key.startswith("images")]
+        if not missing or any(problem.is_error for problem in self._problems):
+            return scenario
+        data = scenario.model_dump(
+            include={"simswarm", "name", "cluster", "images"}, exclude_unset=True
+        )
+        for key, value, _ in missing:
+            data, _ = assign(data, key, value)
+        try:
+            changed = Scenario.model_validate(data)
+        except ValidationError:  # a name that the swarm refuses: the deploy will say so
+            return scenario
+        assumed = tuple(
+            Assumption(key=one.key, value=flow(one.value), reason=one.reason) for one in missing
+        )
+        update = {"cluster": changed.cluster, "images": changed.images, "assumed": assumed}
+        return scenario.model_copy(update=update)
+
+    def _finished(self, scenario: Scenario, settings: Settings, *, assumes: bool) -> Scenario:
         """Note which files were read, and leave out their variables that nothing uses."""
         origin = replace(
             scenario.origin,
             named_files=tuple(self._named.names),
             file_warnings=self._named.warnings,
             is_changed=bool(settings),
+            assumes=assumes and scenario.hunt is None,
         )
         scenario = scenario.with_origin(origin)
         if self._for_plan or not self._from_files:  # a plan adds stacks, and writes no bundle

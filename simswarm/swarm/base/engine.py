@@ -121,6 +121,9 @@ class ContainerConfig(Value, frozen=True):
     options: ContainerOptions = NO_OPTIONS
     stop_signal: str = ""
     """If empty, that of the image."""
+    binds: tuple[str, ...] = ()
+    """The sources of its bind mounts."""
+    is_job: bool = False
 
     @property
     def is_checked(self) -> bool:

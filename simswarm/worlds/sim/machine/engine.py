@@ -62,6 +62,7 @@ from simswarm.worlds.sim.machine.containers import (
     EngineSink,
     Program,
 )
+from simswarm.worlds.sim.machine.folders import NO_SOURCE, Folders
 from simswarm.worlds.sim.machine.health import HealthMonitor
 from simswarm.worlds.sim.machine.images import (
     CannotCreate,
@@ -88,9 +89,6 @@ Fate = Literal["die", "stop", "run"]
 engine returns and stops them; or they keep running.
 """
 
-_CANNOT_CREATE_TEXT = (
-    'invalid mount config for type "bind": bind source path does not exist: /missing'
-)
 _UNHEALTHY_TEXT = "unhealthy container"
 _CANNOT_START_TEXT = EXEC_ERROR.format("no such file or directory")
 
@@ -117,7 +115,7 @@ class _Operation:
         self.cancelled = False
         self.over = False
         self.delayed_events: list[EngineOccurrence] = []
-        """Events of the container during its start. They are reported after the outcome."""
+        """Events that are reported after the outcome, such as an exit during the start."""
 
 
 class Engine:
@@ -140,6 +138,7 @@ class Engine:
         self.containers: dict[str, Container] = {}
         self.new_program: Callable[[Container], Program] | None = None
         """Returns the application of a container that starts; None in runs without requests."""
+        self.folders = Folders()
         self._readers = LogReaders(env, self.containers, sink)
         self._plugins = plugins or Plugins()
         self._by_name: dict[str, Container] = {}
@@ -210,7 +209,7 @@ class Engine:
             case RemoveContainer(container):
                 operation.script = self._remove(container)
             case ListContainers():
-                operation.script = self._list()
+                operation.script = self._list(operation)
             case CallVolumePlugin() | CallSecretDriver() as request:
                 entropy = self._entropy.fork("plugins")
                 operation.script = ask(self._plugins, request, self._env.now, entropy)
@@ -283,7 +282,9 @@ class Engine:
             return Failed(f"No such image: {config.image}", missing=True)
         behaviour = self._images.of(config.image)
         if isinstance(behaviour.create, CannotCreate):
-            return Failed(_CANNOT_CREATE_TEXT)
+            return Failed(NO_SOURCE.format("/missing"))
+        if missing := [source for source in config.binds if not self.folders.has(source)]:
+            return Failed(NO_SOURCE.format(missing[0]))
         self._created_count += 1
         id = blake2b(f"{config.name}/{self._created_count}".encode(), digest_size=32).hexdigest()
         config = behaviour.complete(config)
@@ -304,11 +305,16 @@ class Engine:
         self._sink.engine_acted("remove", container.config, None)
         return Done(container=id)
 
-    def _list(self) -> Script:
+    def _list(self, operation: _Operation) -> Script:
         while True:  # Containers that finish their requests postpone `_available_at`.
             yield max(0, (self._available_at or 0) - self._env.now) + LOOKUP_TIME
             if (self._available_at or 0) <= self._env.now:
                 break
+        operation.delayed_events += [  # The first report may have been lost in a crash.
+            ContainerUnhealthy(container.id, container.config.task)
+            for container in self.containers.values()
+            if container.running and container.unhealthy_at is not None
+        ]
         return Done(containers=tuple(self.containers[id].info() for id in sorted(self.containers)))
 
     def _start(self, operation: _Operation, id: str) -> Script:
@@ -440,7 +446,7 @@ class Engine:
 
     def _plan_exit(self, container: Container) -> None:
         """Schedule the exit that the container's image declares."""
-        exit = container.behaviour.exit
+        exit = container.behaviour.exit_of(container.config)
         if exit is not None:
             delay = self._draw(exit.after, f"{container.config.task}/exit")
             self._env.call_in(delay, self._on_exit, (container, exit.code))
@@ -500,6 +506,13 @@ class Engine:
                 self._die(container, exit_code)
                 return True
         return False
+
+    def make_unhealthy(self, task: str) -> None:
+        """Let a task's running container fail its health check now, even if it has none."""
+        for container in self.containers.values():
+            if container.config.task == task and container.is_monitored:
+                self._on_health(container, False)
+                return
 
     # ── the node's crashes and boots ─────────────────────────────────────────────────────────
 
