@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.experiments.compare.judging import compare
-from simswarm.experiments.compare.network_facts import network_facts
+from simswarm.experiments.compare.judging import ENOUGH, compare
+from simswarm.experiments.compare.network_facts import network_facts, wrong_names
 from simswarm.experiments.compare.phases import Phase
 from simswarm.experiments.compare.recorded import read_recording
 from simswarm.experiments.compare.showing import summary
@@ -30,7 +30,14 @@ def simulate(seeds, settings=None):
 
 @pytest.fixture(scope="module")
 def simulated():
-    return simulate(20, {"traffic.0.rate": "10/s"})
+    """Return runs in which, as in the recorded ones, gossip missed no host as the clients joined.
+
+    In a new swarm such a hole outlasts the scenario, and would hide a planted one.
+    """
+    runs = simulate(25, {"traffic.0.rate": "10/s"})
+    whole = [run for run in runs if not wrong_names(run, 4)]
+    assert len(whole) >= ENOUGH
+    return whole
 
 
 def changed(folder, change):
