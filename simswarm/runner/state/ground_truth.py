@@ -14,7 +14,7 @@ Not here: what is committed (`committed.py`).
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -99,6 +99,10 @@ class GroundTruth:
     """Node → other node → True if it is in the first one's gossip group."""
     gossip_deaths: Counter[str] = field(default_factory=Counter)
     """Node → the number of times that some node took it for dead."""
+    image_actions: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """An action of engines (`start`, `stop`, …, and `check` of health) → the images it was for."""
+    started_last: dict[str, Instant] = field(default_factory=dict)
+    """Image → the time at which its newest container was started."""
 
     def is_up(self, node: str) -> bool:
         """True if a node's process runs and is not paused."""
@@ -138,6 +142,7 @@ class GroundTruth:
     def move_origin(self, delay: Duration) -> None:
         """Count the times so far from a later t = 0."""
         self.leader_changes = [one._replace(at=one.at - delay) for one in self.leader_changes]
+        self.started_last = {image: at - delay for image, at in self.started_last.items()}
 
     def leader_since(self, instant: Instant) -> LeaderChange | None:
         """Return the first election won at or after this time."""
@@ -228,9 +233,13 @@ class GroundTruth:
 
     def _on_container(self, record: TraceRecord) -> None:
         key = (record.node, record.get("task", ""))
+        self.image_actions[record.get("action", "")].add(record.get("image", ""))
         match record.get("action"):
             case "start":
                 container = Container(record)
+                self.started_last[container.image] = record.t
+                if not container.healthy:
+                    self.image_actions["check"].add(container.image)
                 self.containers[key] = container
                 self._adjust_healthy(container, 1)
             case "die":
