@@ -135,6 +135,16 @@ def test_the_answer_needs_the_tables_of_the_server():
     assert causes(runner.finish()) == {"w1 doesn't know the way back to m1"}
 
 
+def test_a_server_that_has_answered_a_caller_no_longer_needs_the_tables():
+    runner = ScenarioRunner(scenario({"web": WEB}, {"timeout": "1s"}))
+    runner.form()
+    runner.advance(SECOND)
+    tables = tables_of(runner.world.host("w1"))
+    tables.overlays[tables.discovery.ingress].reachable.clear()
+    runner.advance(3 * SECOND)
+    assert causes(runner.finish()) == set()
+
+
 # ── applications ─────────────────────────────────────────────────────────────────────────────
 
 SHOP = {"web": WEB, "db": on("w2")}

@@ -364,7 +364,8 @@ class Exchange:
             if self._passes(entry_obstacle(self._world.hosts[self.order.node])):
                 tables = self._choose_route()
                 yield from self._find_node(tables)
-                path = Path(self._world, self.order.node, tables, self._route)
+                neighbours = self._servers.neighbours(self._route)
+                path = Path(self._world, self.order.node, tables, self._route, neighbours)
                 if self._passes(path.forward_obstacle() or path.backward_obstacle()):
                     break
             yield timeout

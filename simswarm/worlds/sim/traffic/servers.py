@@ -31,7 +31,7 @@ from simswarm.worlds.sim.traffic.exchange import (
     RequestFailed,
     Script,
 )
-from simswarm.worlds.sim.traffic.requests import REFUSED, SERVER_ERROR, UNKNOWN_HOST, Outcome
+from simswarm.worlds.sim.traffic.requests import REFUSED, SERVER_ERROR, UNKNOWN_HOST, Outcome, Route
 from simswarm.worlds.sim.traffic.routing import Address, Destination, Name, PublishedPort, look_up
 from simswarm.worlds.sim.traffic.tcp import Path, is_blocked, tables_of
 from simswarm.worlds.sim.world import World
@@ -98,6 +98,11 @@ class Servers:
             return tables
         has_survivors = not host.up and any(one.running for one in host.engine.containers.values())
         return self._tables.get(node) if has_survivors else None
+
+    def neighbours(self, route: Route) -> set[str]:
+        """Return the ARP cache of the container at the end of a route; empty if there is none."""
+        server = self._by_address.get((route.node, route.network, route.address))
+        return set() if server is None else server.neighbours
 
     def listener(self, to: Destination, path: Path) -> Server:
         """Return the server at the end of a path.
@@ -195,6 +200,9 @@ class Server:
             if one.addresses
         }
         """By network."""
+        self.neighbours: set[str] = set()
+        """The addresses of callers in its ARP cache. Simplified: they stay, as they do in Linux
+        only while a caller keeps coming."""
         aliases = [alias for one in attachments for alias in one.aliases]
         self.names = frozenset(name.lower() for name in (config.service, *aliases))
         self._networks = tuple(one.network_id for one in attachments if one.name != INGRESS)

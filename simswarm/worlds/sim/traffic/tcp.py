@@ -65,10 +65,13 @@ class Path:
     The methods named `…_obstacle` return why the next packet is lost, or an empty text.
     """
 
-    __slots__ = ("_back", "_entry", "_target", "_there", "route", "tables")
+    __slots__ = ("_back", "_entry", "_neighbours", "_target", "_there", "route", "tables")
 
-    def __init__(self, world: World, entry: str, tables: NodeNetworks, route: Route) -> None:
-        self.route = route
+    def __init__(
+        self, world: World, entry: str, tables: NodeNetworks, route: Route, neighbours: set[str]
+    ) -> None:
+        """`neighbours`: the addresses in the ARP cache of the container at the route's end."""
+        self.route, self._neighbours = route, neighbours
         self.tables = tables
         """Those of the entry node, which gets new ones when it restarts."""
         self._entry, self._target = world.hosts[entry], world.hosts[route.node]
@@ -109,13 +112,21 @@ class Path:
         return entry_obstacle(self._entry)
 
     def _missing_peer(self) -> str:
-        """Look up the caller's address in the tables of the server's node."""
+        """Look up the caller's address in the tables of the server's node.
+
+        Only a container's first answer to a caller needs them. Then its ARP cache has the caller,
+        and VXLAN learns the caller's node from the packets that arrive.
+        """
         entry, target, network = self._entry.name, self._target.name, self.route.network
         if entry == target:
             return ""
         address, tables = self.tables.own_address(network), tables_of(self._target)
         # Without dockerd the kernel keeps the entries that it has.
-        if not address or tables is None or find_peer(target, tables, network, address) == entry:
+        if not address or tables is None:
+            return ""
+        node = find_peer(target, tables, network, address)
+        if node == entry or (not node and address in self._neighbours):
+            self._neighbours.add(address)
             return ""
         return f"{target} doesn't know the way back to {entry}"
 
