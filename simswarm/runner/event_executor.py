@@ -225,6 +225,8 @@ class EventExecutor:
         nodes, remarks = self._resolve_targets(event, action.target)
         if event in self.patches.under_way:
             nodes, remarks = (), ["the previous patch is still under way: this one does nothing"]
+        elif nodes and not any(map(self.patches.can_patch, nodes)):
+            nodes, remarks = (), ["none of these nodes is up and in the swarm: nothing is patched"]
         self._record(event, nodes, "", remarks, idle=not nodes)
         if nodes:
             self.patches.start(event, nodes, partial(self._reboot, event))

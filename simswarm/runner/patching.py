@@ -68,16 +68,24 @@ class Patches:
     _busy: set[str] = field(default_factory=set)
     """The nodes that a patch is working on."""
 
+    def can_patch(self, name: str) -> bool:
+        """True if a node is up and in the swarm."""
+        truth, is_known = self._view.truth, self._view.committed.node_named(name) is not None
+        return is_known and name not in truth.left and name not in truth.down
+
     def start(self, event: Event, nodes: Sequence[str], boot: Boot) -> None:
-        """Begin the patch of an event."""
+        """Begin the patch of an event. At least one of the nodes can be patched now."""
         self.under_way.append(event)
         if event.id is not None and event.id not in self._view.event_times.undone:
             self._view.event_times.start_procedure(event.id)
             self._view.action_results.unfinished[event.id] = "the run ended before the patch did"
         self._continue(self._patch_all(event, nodes, boot))
 
-    def expected_end(self) -> Instant:
-        """Return a time in the future before which the patches under way are unlikely to end."""
+    def required_until(self) -> Instant:
+        """Return an estimate of the end, which lies in the future while a patch is under way.
+        Patches that repeat for ever don't prolong a run."""
+        if all(event.is_endless for event in self.under_way):
+            return 0
         return max(self._expected_end, self._world.t + SECOND)
 
     def _continue(self, patch: Pauses) -> None:
@@ -129,7 +137,7 @@ class Patches:
         assert event.patch is not None
         view, world = self._view, self._world
         facts = view.committed.node_named(name)
-        if facts is None or name in view.truth.left or name in view.truth.down:
+        if facts is None or not self.can_patch(name):
             why = "down" if name in view.truth.down else "not in the swarm"
             self.warnings.append(f"the patch has left out {name}, which was {why} at its turn")
             self._record(event, name, "skipped", message=why)

@@ -385,8 +385,9 @@ class ScenarioRunner:
         """The end as far as it is known now."""
         if self.until is not None:
             return self.until
-        parts = self.simulation.timeline, self.simulation.expectations
-        booted = self.simulation.actions.boots.last_end
+        simulation = self.simulation
+        parts = simulation.timeline, simulation.expectations, simulation.actions.patches
+        booted = simulation.actions.boots.last_end
         return max(booted, *(part.required_until() for part in parts))
 
     def _is_over(self, known_end: Instant) -> bool:

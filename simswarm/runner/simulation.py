@@ -83,6 +83,7 @@ class Simulation:
             entropy.fork("timeline"),
             None if scenario.nemesis is None else scenario.nemesis.between,
         )
+        self.actions.patches.on_end = self.timeline.on_patch_end
         resolver = Resolver(view, entropy.fork("expect"))
         checkers = build_checkers(scenario.expect, view, resolver)
         self.expectations = ExpectationMonitor(view, checkers, self._on_verdict)

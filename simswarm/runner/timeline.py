@@ -69,7 +69,6 @@ class Timeline:
         self._by_id = {one.event.id: one for one in self._plan.values() if one.event.id is not None}
         self._event_times = event_times
         self._executor = executor
-        executor.patches.on_end = self._on_patch_end
         self._entropy = entropy
         self._queue: list[tuple[Instant, int, int]] = []
         """A heap of (time, number of the event, UNDO or FIRE)."""
@@ -143,7 +142,7 @@ class Timeline:
                 self._open_or_close_window(now)
                 continue
             planned = self._plan[number]
-            if not _is_endless(planned.event):
+            if not planned.event.is_endless:
                 self._last = now
             if kind == FIRE:
                 self._fire(planned, now)
@@ -173,25 +172,19 @@ class Timeline:
             assert isinstance(trigger, AfterEvent)
             self._schedule(now + trigger.delay, follower, FIRE)
 
+    def on_patch_end(self, event: Event, now: Instant) -> None:
+        """Count the end of a patch as the last action, and schedule the events that wait for it."""
+        self._required = None
+        if not event.is_endless:
+            self._last = now
+        if event.id is not None and self._event_times.happened(event.id) == now:
+            self._schedule_followers(event.id, now)
+
     def required_until(self) -> Instant:
         """Return the time of the last scheduled event, chains of `after` included.
 
         Endless events and those that wait for a condition don't prolong a run.
         """
-        patches = self._executor.patches
-        if any(not _is_endless(event) for event in patches.under_way):
-            return max(self._scheduled_until(), patches.expected_end())
-        return self._scheduled_until()
-
-    def _on_patch_end(self, event: Event, now: Instant) -> None:
-        """Count the end of a patch as the last action, and schedule the events that wait for it."""
-        self._required = None
-        if not _is_endless(event):
-            self._last = now
-        if event.id is not None and self._event_times.happened(event.id) == now:
-            self._schedule_followers(event.id, now)
-
-    def _scheduled_until(self) -> Instant:
         if self._required is not None:
             return self._required
         queue: dict[int, list[tuple[Instant, int]]] = {}
@@ -201,7 +194,7 @@ class Timeline:
         for planned in self._plan.values():
             trigger, undo = planned.event.trigger, planned.event.undo_after or 0
             pending = [at for at, _ in queue.get(planned.number, ())]
-            if pending and not _is_endless(planned.event):
+            if pending and not planned.event.is_endless:
                 is_over = planned.fired and not isinstance(trigger, Every)
                 ends.append(max(pending) + (0 if is_over else undo))
             elif isinstance(trigger, AfterEvent) and not planned.fired:
@@ -268,11 +261,3 @@ class Timeline:
                 return None
             id, delay = trigger.id, delay + trigger.delay
         return None
-
-
-def _is_endless(event: Event) -> bool:
-    """True if an event repeats for ever."""
-    match event.trigger:
-        case Every(until=None, times=None):
-            return True
-    return False

@@ -129,6 +129,13 @@ def test_a_database_that_is_drained_away_from_its_volume_loses_its_data():
     assert done.expectations[0].verdict == "fail"
 
 
+def test_a_patch_of_dead_nodes_does_nothing():
+    events = "{at: 0s, crash: w1}, {after: night, note: next}"
+    done = simswarm.run(text(target="w1", events=events, expect=STAYS_UP))
+    assert done.verdict == "undecided"
+    assert [line.text for line in done.story_lines()].count("next") == 1
+
+
 def test_two_patches_take_turns_at_a_node():
     done = simswarm.run(text(target="w1", events="{at: 6s, patch: w1}"))
     order = [one.get("step") for one in done.trace.records("patch.step", "w1")]

@@ -144,6 +144,11 @@ class Event(Located):
         return trigger
 
     @property
+    def is_endless(self) -> bool:
+        """True if it repeats for ever."""
+        return self.every is not None and self.every.until is None and self.every.times is None
+
+    @property
     def verb(self) -> str:
         """The key of its action."""
         return next(key for key in ACTIONS if getattr(self, key) is not None)
