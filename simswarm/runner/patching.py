@@ -184,7 +184,7 @@ class Patches:
         since, limit = self._world.t, self._limit()
         while True:
             answers: list[Done] = []
-            request = set_availability((name,), availability)
+            request = set_availability((self._reference(name),), availability)
             request.event, request.on_done = event.id, answers.append
             self._clients.ask(request)
             while not answers:  # Every request ends, by a timeout if need be.
@@ -194,6 +194,12 @@ class Patches:
             if self._world.t - since >= limit:
                 raise _Stuck(f"'docker {request.method}' still fails after {span(limit)} ({error})")
             yield RETRY
+
+    def _reference(self, name: str) -> str:
+        """Return a node's name, or its id if a machine has joined again under the same name."""
+        committed = self._view.committed
+        newest = committed.node_named(name)
+        return newest.node.id if newest and len(committed.nodes_by_name[name]) > 1 else name
 
     def _converge(self, name: str) -> Pauses:
         """Wait until all services have been ready for the monitoring period, then for the routes.

@@ -136,6 +136,12 @@ def test_a_patch_of_dead_nodes_does_nothing():
     assert [line.text for line in done.story_lines()].count("next") == 1
 
 
+def test_a_machine_that_has_joined_again_is_patched():
+    events = "{at: 0s, crash: {target: w2, lose: disk}, for: 1s}"
+    done = simswarm.run(text(target="workers", events=events))
+    assert (done.verdict, list(steps(done, "done"))) == ("pass", ["w1", "w2"])
+
+
 def test_two_patches_take_turns_at_a_node():
     done = simswarm.run(text(target="w1", events="{at: 6s, patch: w1}"))
     order = [one.get("step") for one in done.trace.records("patch.step", "w1")]
