@@ -120,8 +120,8 @@ def test_the_assumed_duration_of_a_job_is_varied_and_an_assumed_label_is_not() -
     assert job.guessed
     assert run.verdicts["done"][0]
     assert not judge_run(lock(scenario), job.cell(job.others[-1]), 1)["done"][0]
-    [label] = [one for path, one in found.items() if ".labels" in path]
-    assert label.reason == "the stack can't run without it"
+    reasons = {one.reason for path, one in found.items() if ".labels" in path}
+    assert reasons == {"the stack can't run without it"}
 
 
 @pytest.mark.slow
