@@ -24,6 +24,7 @@ from itertools import pairwise
 from operator import attrgetter
 
 from simswarm.report.left_data import LeftDataFinder
+from simswarm.report.outage_story import OutageStory
 from simswarm.report.patch_story import PatchTelling
 from simswarm.report.service_story import SecretTelling, ServiceTelling, converged_words
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -120,7 +121,7 @@ class Story:
             "connection.broken": self._on_broken,
             "gossip.member": self._on_gossip,
             "gossip.unreadable": self._on_unreadable,
-            "traffic.state": self._on_traffic,
+            "traffic.state": OutageStory(self._say).on_record,
             "task.state": self._services.on_task,
             "task.removed": self._services.on_removed,
             "engine.health": self._services.on_health,
@@ -156,18 +157,6 @@ class Story:
                 teller(record)
         if (left := self._data.on_record(record)) is not None:
             self._say_rarely(left.t, f"data {left.service}", left.message, "")
-
-    def _on_traffic(self, record: TraceRecord) -> None:
-        since = record.t - round(float(record.get("age") or 0) * SECOND)
-        subject = _flow_words(record)
-        if record.get("state") == "failing":
-            error, cause = record.get("message"), record.get("cause")
-            why = error if cause in (None, error) else f"{cause} ({error})"
-            self._say(since, f"{subject} fail: {why}", "")
-            return
-        failed, duration = record.get("failed"), float(record.get("duration") or 0)
-        spell = f"{failed} failed within {duration:.1f} s" if duration else f"{failed} failed"
-        self._say(since, f"{subject} succeed again: {spell}", "")
 
     def _on_broken(self, record: TraceRecord) -> None:
         service, cause = record.get("service"), record.get("cause")
@@ -549,14 +538,6 @@ def only_words(record: TraceRecord) -> str:
     """Name the messages that a network fault affects, if not all."""
     kinds = record.get("only", ())
     return f" for {' and '.join(kinds)} traffic" if kinds else ""
-
-
-def _flow_words(record: TraceRecord) -> str:
-    """Name the requests of a flow: `customers of web`, `requests to web via vip`."""
-    flow, service = str(record.get("flow")), record.get("service")
-    if " via " in flow:  # the default name
-        return f"requests to {flow.removesuffix(' via ingress')}"
-    return f"{flow} of {service}" if flow.endswith("s") else f"{flow} requests to {service}"
 
 
 def _role_words(record: TraceRecord) -> str:

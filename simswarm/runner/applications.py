@@ -14,7 +14,7 @@ from simswarm.scenario.grammar.targets import write_target
 from simswarm.scenario.inference import Inferred
 from simswarm.scenario.model import applications as model
 from simswarm.swarm.model.networks import DEFAULT_MTU, Attachment
-from simswarm.swarm.model.objects import TaskState
+from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.worlds.sim.traffic.applications import Application, Call
 from simswarm.worlds.sim.traffic.routing import Address
 
@@ -52,9 +52,17 @@ class ServiceDirectory:
 
     def attachments(self, service: str, task: str) -> Sequence[Attachment]:
         """Return the networks of a task, by its id."""
-        facts = self._view.committed.services_by_name.get(service)
-        found = None if facts is None else facts.tasks.get(task)
+        found = self._task(service, task)
         return () if found is None else found.networks
+
+    def is_stopping(self, service: str, task: str) -> bool:
+        """True if the managers have ordered a task to stop, by its id."""
+        found = self._task(service, task)
+        return found is None or found.desired_state > TaskState.RUNNING
+
+    def _task(self, service: str, id: str) -> Task | None:
+        facts = self._view.committed.services_by_name.get(service)
+        return None if facts is None else facts.tasks.get(id)
 
     def selected(self, name: str) -> Sequence[str]:
         """Return the services that a selector matches now; for any other name, only itself."""

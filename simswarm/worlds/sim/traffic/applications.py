@@ -54,6 +54,10 @@ class Directory(Protocol):
         """Return the networks of a task, by its id."""
         ...
 
+    def is_stopping(self, service: str, task: str) -> bool:
+        """True if the managers have ordered a task to stop, by its id."""
+        ...
+
     def selected(self, name: str) -> Sequence[str]:
         """Return the services that a selector matches now; for any other name, only itself."""
         ...

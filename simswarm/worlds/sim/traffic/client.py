@@ -14,7 +14,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Duration
 from simswarm.worlds.sim.traffic.balancer import Balancer
 from simswarm.worlds.sim.traffic.exchange import Exchange, KeptConnections, Order, Origin
-from simswarm.worlds.sim.traffic.requests import BY_PORT, NO_ENTRY, Outcome, Request
+from simswarm.worlds.sim.traffic.requests import BY_PORT, NO_ENTRY, Outcome, Request, Route
 from simswarm.worlds.sim.traffic.routing import Destination, Name, PublishedPort
 from simswarm.worlds.sim.traffic.servers import Servers
 from simswarm.worlds.sim.traffic.tcp import tables_of
@@ -100,7 +100,7 @@ class SimulatedClient:
             error=NO_ENTRY,
             cause=NO_ENTRY if self.balancer is None else "the load balancer has dropped all nodes",
             callee=callee,
-            is_callee_down=self.servers.is_down(callee),
+            is_callee_down=self.servers.is_down(callee, Route()),
             sent=self.servers.world.now,
         )
 

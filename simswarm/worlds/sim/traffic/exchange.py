@@ -120,8 +120,8 @@ class Responders(Protocol):
         """Return the service that a destination stands for."""
         ...
 
-    def is_down(self, service: str) -> bool:
-        """True if no container of a service answers."""
+    def is_down(self, service: str, route: Route) -> bool:
+        """True if a service has no container that could answer a request on this route."""
         ...
 
     def mtu(self, network: str) -> int:
@@ -302,7 +302,7 @@ class Exchange:
 
     def _blame(self, cause: str) -> None:
         self.waits_because(cause)
-        self._was_callee_down = bool(cause) and self._servers.is_down(self._callee())
+        self._was_callee_down = bool(cause) and self._servers.is_down(self._callee(), self._route)
 
     def _callee(self) -> str:
         if self._connection is None:

@@ -144,9 +144,17 @@ class Servers:
             case Address(name, network):
                 return self.directory.service_named(name, (network,))
 
-    def is_down(self, service: str) -> bool:
-        """True if no container of a service answers."""
-        return not any(server.container.answers for server in self._by_service[service])
+    def is_down(self, service: str, route: Route) -> bool:
+        """True if no container of a service answers. For a route that found no task, those that are
+        about to stop don't count, since they have left the tables."""
+        for server in self._by_service[service]:
+            task = server.container.config.task
+            is_hidden = not (route.address or route.node) and self.directory.is_stopping(
+                service, task
+            )
+            if server.container.answers and not is_hidden:
+                return False
+        return True
 
     def accepts(self, node: str, port: PublishedPort) -> bool:
         """True if a node should accept connections on a published port, as far as it can tell."""
@@ -420,6 +428,6 @@ class Server:
             caller=self.service,
             callee=callee,
             is_callee_down=callee in self._servers.directory.selected(name)
-            and self._servers.is_down(callee),
+            and self._servers.is_down(callee, Route()),
             sent=self._servers.world.now,
         )
