@@ -435,7 +435,7 @@ class Cluster(FrozenModel):
             architecture=platform.architecture,
             resources=Resources(cpus, memory, _generic(settings.generic)),
             engine_version=self.engine,
-            engine_labels=labels(settings.engine_labels),
+            engine_labels=labels(dict(settings.engine_labels)),
             plugins=self.plugins,
             machine="" if hostname == name else name,
         )
