@@ -47,12 +47,18 @@ from simswarm.runner.results.result import (
     view_json,
 )
 from simswarm.runner.results.run import Run
-from simswarm.runner.results.shortages import shortage_notes
 from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
-from simswarm.runner.waiting import POLL_INTERVAL, is_ready, time_limit, unready_reason
+from simswarm.runner.state.shortages import shortage_notes
+from simswarm.runner.waiting import (
+    POLL_INTERVAL,
+    is_ready,
+    time_limit,
+    unready_reason,
+    wait_for_gossip,
+)
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.lint import unused_image_notes
@@ -196,6 +202,8 @@ class ScenarioRunner:
         bootstrap.create(scenario.cluster.existing, existing_subnets(scenario))
         if scenario.cluster.formed:
             self._desynchronise_timers()
+            if scenario.traffic or self.simulation.inferred.has_dependencies:
+                wait_for_gossip(world, self.simulation.view, on_wait)
         world.use_profile(network_profile(scenario.cluster))
         world.use_topology(scenario.cluster.physical_network)
         for name, image in scenario.images.items():
@@ -390,11 +398,12 @@ class ScenarioRunner:
             return self.end >= self.until
         if self.end < known_end or self.end % SLICE:
             return False
-        if self.end >= known_end + GRACE:
+        extension = self.simulation.expectations.extension()
+        if self.end >= known_end + GRACE + (extension or 0):
             return True
         # the last event needs time to take effect
         lasted = self.end - known_end >= self.simulation.convergence.monitor
-        return lasted and self._is_converged() and not self.simulation.expectations.is_unsettled()
+        return lasted and self._is_converged() and extension is None
 
     def interrupt(self, why: str = "the run was interrupted") -> None:
         """End the run now; expectations without a verdict become undecided."""
@@ -433,7 +442,7 @@ class ScenarioRunner:
 
     def usage(self) -> Usage:
         """Return the parts of the scenario that the run has used so far."""
-        return usage_of(self.scenario, self.simulation)
+        return usage_of(self.scenario, self.simulation.view, self.simulation.traffic)
 
     def guesses(self) -> list[Guess]:
         """Return the guesses that the run has used so far."""

@@ -42,6 +42,15 @@ def timeouts(first: Duration) -> Iterator[Duration]:
         timeout = min(2 * timeout, LONGEST_TIMEOUT)
 
 
+def data_timeouts(round_trip: Duration) -> Iterator[Duration]:
+    """Yield the times between the attempts to send data: 0.2, 0.2, 0.4, 0.8 … s on a fast link.
+
+    The first is the tail loss probe (RFC 8985), after which the retransmission timer restarts.
+    """
+    yield DATA_TIMEOUT + round_trip
+    yield from timeouts(DATA_TIMEOUT + round_trip)
+
+
 def tables_of(host: Host) -> NodeNetworks | None:
     """Return a node's tables; None if it is down or in no swarm."""
     return host.node.lifecycle.networks if isinstance(host.node, Node) else None
@@ -65,10 +74,13 @@ class Path:
     The methods named `…_obstacle` return why the next packet is lost, or an empty text.
     """
 
-    __slots__ = ("_back", "_entry", "_target", "_there", "route", "tables")
+    __slots__ = ("_back", "_entry", "_neighbours", "_target", "_there", "route", "tables")
 
-    def __init__(self, world: World, entry: str, tables: NodeNetworks, route: Route) -> None:
-        self.route = route
+    def __init__(
+        self, world: World, entry: str, tables: NodeNetworks, route: Route, neighbours: set[str]
+    ) -> None:
+        """`neighbours`: the addresses in the ARP cache of the container at the route's end."""
+        self.route, self._neighbours = route, neighbours
         self.tables = tables
         """Those of the entry node, which gets new ones when it restarts."""
         self._entry, self._target = world.hosts[entry], world.hosts[route.node]
@@ -109,13 +121,21 @@ class Path:
         return entry_obstacle(self._entry)
 
     def _missing_peer(self) -> str:
-        """Look up the caller's address in the tables of the server's node."""
+        """Look up the caller's address in the tables of the server's node.
+
+        Only a container's first answer to a caller needs them. Then its ARP cache has the caller,
+        and VXLAN learns the caller's node from the packets that arrive.
+        """
         entry, target, network = self._entry.name, self._target.name, self.route.network
         if entry == target:
             return ""
         address, tables = self.tables.own_address(network), tables_of(self._target)
         # Without dockerd the kernel keeps the entries that it has.
-        if not address or tables is None or find_peer(target, tables, network, address) == entry:
+        if not address or tables is None:
+            return ""
+        node = find_peer(target, tables, network, address)
+        if node == entry or (not node and address in self._neighbours):
+            self._neighbours.add(address)
             return ""
         return f"{target} doesn't know the way back to {entry}"
 
@@ -144,7 +164,9 @@ class Path:
         if self._back.bandwidth:
             limits.append(self._back.bandwidth)
         if loss := self._back.loss / MILLION:
-            share_of_timeouts = min(1.0, 3 * sqrt(3 * loss / 8))
+            # Linux repairs most losses without a timeout (SACK, RACK), which Padhye's share doesn't
+            # allow for. The exponent is fitted to the downloads in `results/servers.md`.
+            share_of_timeouts = min(1.0, 3 * sqrt(3 * loss / 8)) ** 3
             waiting = (DATA_TIMEOUT + round_trip) * loss * (1 + 32 * loss * loss)
             per_segment = round_trip * sqrt(2 * loss / 3) + share_of_timeouts * waiting
             limits.append(int(segment * SECOND / per_segment))
