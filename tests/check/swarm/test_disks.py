@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import msgspec
-
 import simswarm
-from simswarm.swarm.agent import taskdb
-from simswarm.swarm.base.values import Value
+from simswarm.experiments.hunt.mutants import planted
 
 RULE = "nodes refuse only damaged disks"
 SCENARIO = """
 simswarm: 1
 cluster: {managers: 3, workers: 1}
-until: 12s
+until: 60s
 events:
   - {at: 0s, docker: "service create --name web --mode global web:1"}
 """
@@ -31,13 +28,9 @@ def test_a_node_that_reads_its_disk_is_checked_at_each_restart():
     assert verdict("{at: 8s, crash: w1, for: 1s}") == ("pass", 1, False)
 
 
-def test_a_node_that_cannot_read_what_it_wrote_is_found(monkeypatch):
-    class StatusChanged(Value, frozen=True, tag=2):
-        task_id: int
-
-    decoder = msgspec.msgpack.Decoder(taskdb.TaskAssigned | StatusChanged | taskdb.TaskDropped)
-    monkeypatch.setattr(taskdb, "_decoder", decoder)
-    assert verdict("{at: 8s, crash: w1, for: 1s}") == ("fail", 1, True)
+def test_a_node_that_cannot_read_what_it_wrote_is_found():
+    with planted("O105"):
+        assert verdict("{at: 8s, crash: w1, for: 1s}") == ("fail", 1, True)
 
 
 def test_a_damaged_disk_may_be_refused():

@@ -14,6 +14,7 @@ from typing import Any
 
 from simswarm.experiments.hunt.mutants.orchestration import MOBY, SWARMKIT
 from simswarm.experiments.hunt.mutants.patch import Patch, bug, patched_bug
+from simswarm.swarm.agent.taskdb import StatusChanged, TaskDatabase
 from simswarm.swarm.agent.worker import Worker
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.raft_membership import RaftMembership
@@ -92,6 +93,23 @@ def _ended_task_starts_again(original: Any, worker: Worker, task: Task) -> None:
         worker._drop(task.id)
         task = replace(task, status=TaskStatus(TaskState.ASSIGNED, 0))
     original(worker, task)
+
+
+@bug(
+    "O105",
+    "a node records the status of a task with a field of another type than it reads",
+    caught_by=("nodes refuse only damaged disks",),
+    changes="swarm.agent.taskdb.TaskDatabase.put_status",
+    rule="a node can read its own records after a restart",
+)
+def _status_is_unreadable(
+    original: Any, database: TaskDatabase, task_id: str, status: TaskStatus
+) -> Any:
+    wrong_type: Any = task_id.encode()
+    is_assigned = original(database, task_id, status)
+    if is_assigned:
+        database._pending["status", task_id] = StatusChanged(wrong_type, status)
+    return is_assigned
 
 
 @patched_bug(

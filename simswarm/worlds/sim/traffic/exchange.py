@@ -112,6 +112,10 @@ class Responders(Protocol):
         """Return the tables by which a node forwards packets; None if it has none."""
         ...
 
+    def neighbours(self, route: Route) -> set[str]:
+        """Return the ARP cache of the container at the end of a route."""
+        ...
+
     def listener(self, to: Destination, path: Path) -> Responder:
         """Return the server at the end of a path; raise `RequestFailed` if none accepts."""
         ...

@@ -336,6 +336,7 @@ SHOWN = {
     "O83": swarm("replicas: 2", '{at: 10s, update: {service: web, image: "w:bad"}}'),
     "O71": swarm("replicas: 3", "{at: 10s, scale: {web: 1}}"),
     "O72": swarm("replicas: 1", EXIT, CRASH, managers=3),
+    "O105": swarm("mode: global", "{at: 10s, crash: w1, for: 1s}"),
     "O73": swarm("replicas: 4"),
     "O49": swarm("mode: global", "{at: 10s, drain: w1}", "{at: 20s, activate: w1}", expect=SETTLED),
 }
