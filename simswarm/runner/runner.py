@@ -47,11 +47,11 @@ from simswarm.runner.results.result import (
     view_json,
 )
 from simswarm.runner.results.run import Run
-from simswarm.runner.results.shortages import shortage_notes
 from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
+from simswarm.runner.state.shortages import shortage_notes
 from simswarm.runner.waiting import (
     POLL_INTERVAL,
     is_ready,
@@ -398,11 +398,12 @@ class ScenarioRunner:
             return self.end >= self.until
         if self.end < known_end or self.end % SLICE:
             return False
-        if self.end >= known_end + GRACE:
+        extension = self.simulation.expectations.extension()
+        if self.end >= known_end + GRACE + (extension or 0):
             return True
         # the last event needs time to take effect
         lasted = self.end - known_end >= self.simulation.convergence.monitor
-        return lasted and self._is_converged() and not self.simulation.expectations.is_unsettled()
+        return lasted and self._is_converged() and extension is None
 
     def interrupt(self, why: str = "the run was interrupted") -> None:
         """End the run now; expectations without a verdict become undecided."""
@@ -441,7 +442,7 @@ class ScenarioRunner:
 
     def usage(self) -> Usage:
         """Return the parts of the scenario that the run has used so far."""
-        return usage_of(self.scenario, self.simulation)
+        return usage_of(self.scenario, self.simulation.view, self.simulation.traffic)
 
     def guesses(self) -> list[Guess]:
         """Return the guesses that the run has used so far."""

@@ -23,8 +23,8 @@ from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.runner.state import ground_truth
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.loading.assume import missing_settings
 from simswarm.scenario.loading.load import load_for_plan
+from simswarm.scenario.loading.missing import missing_settings
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.stack import Stack

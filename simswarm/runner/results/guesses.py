@@ -11,7 +11,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
-from simswarm.runner.simulation import Simulation
+from simswarm.runner.state.view import ClusterView
+from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.assumptions import cluster_guesses
 from simswarm.scenario.grammar.durations import write_distribution
 from simswarm.scenario.guesses import Guess
@@ -27,7 +28,7 @@ from simswarm.worlds.sim.machine.images import ImageBehaviour as SimulatedImage
 NETWORK = "cluster.network"
 UNKNOWN_CALLS = "dependencies are unknown: none is declared, and none could be inferred"
 IMAGE_GUESSES = ("listen", "sigterm", "pull", "start")
-_OF_RUNNING = ("listen", "healthy", "stop", "sigterm", "exit.after")
+_OF_RUNNING = ("listen", "healthy", "stop", "sigterm", "job", "exit.after")
 """The settings of an image that only a running container uses."""
 
 
@@ -57,9 +58,8 @@ class Usage(Value, frozen=True):
         )
 
 
-def usage_of(scenario: Scenario, simulation: Simulation) -> Usage:
+def usage_of(scenario: Scenario, view: ClusterView, traffic: TrafficRunner) -> Usage:
     """Return what a run has used so far."""
-    view = simulation.view
 
     def entries(images: Iterable[str]) -> frozenset[str]:
         return frozenset(image_entries(set(images), scenario))
@@ -76,7 +76,7 @@ def usage_of(scenario: Scenario, simulation: Simulation) -> Usage:
         started=entries(actions["start"]),
         checked=entries(actions["check"]),
         stopped=entries(actions["stop"]),
-        reached=frozenset(name for flow in simulation.traffic.flows for name in flow.reached),
+        reached=frozenset(name for flow in traffic.flows for name in flow.reached),
         launched=entries([*unstarted, *(image for image, at in last_starts if at > 0)]),
     )
 
@@ -156,13 +156,15 @@ def relevant_guesses(guesses: Iterable[Guess], scenario: Scenario, usage: Usage)
         image_key(image, field)
         for image in usage.pulled
         for field in (idle_settings(image, scenario, usage) if is_about_tasks else IMAGE_GUESSES)
+        if field in IMAGE_GUESSES
     }
     if not (scenario.expect or scenario.traffic):
         idle.add(NETWORK)
     return [
         guess
         for guess in guesses
-        if guess.key not in idle and (guess.field != "state" or asks_about_data(scenario))
+        if guess.key not in idle
+        and (asks_about_data(scenario) or not re.fullmatch(r"applications\..*\.state", guess.key))
     ]
 
 

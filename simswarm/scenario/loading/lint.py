@@ -20,13 +20,13 @@ from simswarm.docker.client.objects import RemoveCommand
 from simswarm.problems import Problem, did_you_mean
 from simswarm.scenario.grammar import targets
 from simswarm.scenario.loading.applications import application_lints
-from simswarm.scenario.loading.assume import (
+from simswarm.scenario.loading.externals import Named, existing_things, needed
+from simswarm.scenario.loading.missing import (
     JOB_TIME,
     job_settings,
     known_constraints,
     lacks_log_driver,
 )
-from simswarm.scenario.loading.externals import Named, existing_things, needed
 from simswarm.scenario.loading.networks import network_lints, unknown_service
 from simswarm.scenario.loading.node_traits import choose_traits, nodes_of, with_traits
 from simswarm.scenario.loading.placement import (

@@ -20,7 +20,7 @@ from typing import Any
 from pydantic import ValidationError
 from pydantic_core import PydanticCustomError
 
-from simswarm.docker.compose.client import NEWEST_CLIENT, client
+from simswarm.docker.compose.client import client
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.problems import (
     Problem,
@@ -30,7 +30,7 @@ from simswarm.problems import (
 )
 from simswarm.scenario.grammar.moments import event_id
 from simswarm.scenario.inference import infer
-from simswarm.scenario.loading.assume import missing_settings, without_assumed
+from simswarm.scenario.loading.assume import with_assumed, without_assumed
 from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import reference_problems
@@ -38,12 +38,10 @@ from simswarm.scenario.loading.stack_files import Source, read_stack, uses_of_va
 from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import unsupported
 from simswarm.scenario.loading.variables import read_variables, used_variables, without_variables
-from simswarm.scenario.loading.write import flow
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.environment import is_secret
 from simswarm.scenario.model.origin import Origin
-from simswarm.scenario.model.scenario import Assumption
 from simswarm.scenario.secrets_configs import Files
 from simswarm.scenario.text.files import NamedFiles, Unreadable, read_text
 from simswarm.scenario.text.settings import BadPath, FlagValue, assign, steps
@@ -127,31 +125,6 @@ def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
     return require_valid(*loading.run(set)).scenario
 
 
-def load_stack(files: Sequence[FilePath], set: Settings) -> Scenario:
-    """Return a scenario that only deploys these stack files, merged. If only the newest client
-    accepts them, the scenario names it.
-
-    Raises:
-        ScenarioErrors: a file can't be read, or docker refuses it.
-    """
-    data = {"simswarm": 1, "name": _default_name(str(files[0])), "stack": list(map(str, files))}
-    for cluster in ({}, {"cluster": {"client": NEWEST_CLIENT}}):
-        document = Document("", str(files[0]))
-        document.data = data | cluster
-        reading, problems = _Loader(document, NamedFiles(FilePath())).run(set)
-        if not any(problem.is_error for problem in problems):
-            break
-    return require_valid(reading, problems).scenario
-
-
-def is_stack_file(path: FilePath) -> bool:
-    """Return True if a file can be read, and looks like a stack file rather than a scenario."""
-    try:
-        return _looks_like_stack(read_text(path)[0])
-    except ScenarioErrors:
-        return False
-
-
 def require_valid(
     reading: Reading | None, problems: list[Problem], *, runnable: bool = True
 ) -> Reading:
@@ -175,7 +148,7 @@ def check(source: str | FilePath, set: Settings | None = None) -> list[Problem]:
     try:
         text, file = read_text(source)
         # the YAML of a stack file need not be valid in a scenario
-        document = None if _looks_like_stack(text) else Document(text, file)
+        document = None if looks_like_stack(text) else Document(text, file)
         if document is None or _is_stack(document.data):
             return without_repeated_warnings(
                 sorted_problems(_check_stack([(text, file)], NamedFiles.of(source), set or {}))
@@ -218,7 +191,8 @@ def _document(source: str | FilePath) -> Document:
     return Document(text, file)
 
 
-def _looks_like_stack(text: str) -> bool:
+def looks_like_stack(text: str) -> bool:
+    """Return True if a text has the top keys of a stack file, and is no scenario."""
     return _is_stack(dict.fromkeys(re.findall(r"^(\w+):", text, re.MULTILINE)))
 
 
@@ -299,31 +273,10 @@ class _Loader:
             return None, self._problems
         self._problems += self._grid_problems(reading)
         scenario = self._finished(reading.scenario, settings, assumes=assumes)
-        if assumes and not is_locked and not self._as_written:
-            scenario = self._with_assumptions(scenario)
+        is_valid = not any(problem.is_error for problem in self._problems)
+        if assumes and is_valid and not is_locked and not self._as_written:
+            scenario = with_assumed(scenario, is_live=self._keep_secrets and not self._for_plan)
         return reading._replace(scenario=scenario), self._problems
-
-    def _with_assumptions(self, scenario: Scenario) -> Scenario:
-        """Add what the stacks need from the cluster, and list it."""
-        missing = missing_settings(scenario)
-        if self._keep_secrets and not self._for_plan:  # real jobs end by themselves
-            missing = [one for one in missing if not one.key.startswith("images")]
-        if not missing or any(problem.is_error for problem in self._problems):
-            return scenario
-        data = scenario.model_dump(
-            include={"simswarm", "name", "cluster", "images"}, exclude_unset=True
-        )
-        for key, value, _ in missing:
-            data, _ = assign(data, key, value)
-        try:
-            changed = Scenario.model_validate(data)
-        except ValidationError:  # a name that the swarm refuses: the deploy will say so
-            return scenario
-        assumed = tuple(
-            Assumption(key=one.key, value=flow(one.value), reason=one.reason) for one in missing
-        )
-        update = {"cluster": changed.cluster, "images": changed.images, "assumed": assumed}
-        return scenario.model_copy(update=update)
 
     def _finished(self, scenario: Scenario, settings: Settings, *, assumes: bool) -> Scenario:
         """Note which files were read, and leave out their variables that nothing uses."""
@@ -369,7 +322,7 @@ class _Loader:
         return data
 
     def _scenario(self, data: dict[str, Any]) -> Reading | None:
-        prepared, stacks = self._prepare(_default_name(self._document.file), data)
+        prepared, stacks = self._prepare(default_name(self._document.file), data)
         try:
             scenario = Scenario.model_validate(prepared)
         except ValidationError as error:
@@ -508,7 +461,8 @@ def _shown(value: Any) -> str:
     return " ".join(text.split())[:200]
 
 
-def _default_name(file: str) -> str:
+def default_name(file: str) -> str:
+    """Return the name of a scenario that has none of its own."""
     stem = FilePath(file).name.removesuffix(".yaml").removesuffix(".yml").removesuffix(".swarm")
     return re.sub(r"[^A-Za-z0-9._-]+", "-", stem).strip("-._") or "scenario"
 
