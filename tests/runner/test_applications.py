@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import Any
 
 import pytest
@@ -336,7 +337,7 @@ def test_a_storm_of_retries_is_bounded():
     names = ["web", "a", "b", "c", "db"]
     chain = {
         name: {"calls": [following], "retries": 100, "takes": "0s"}
-        for name, following in zip(names, names[1:], strict=False)
+        for name, following in pairwise(names)
     }
     services = {name: on("w1") for name in names} | SHOP
     gone = [{"at": "0s", "remove": "db"}]

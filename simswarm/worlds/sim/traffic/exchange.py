@@ -116,6 +116,10 @@ class Responders(Protocol):
         """Return the ARP cache of the container at the end of a route."""
         ...
 
+    def neighbours(self, route: Route) -> set[str]:
+        """Return the ARP cache of the container at the end of a route; empty if there is none."""
+        ...
+
     def listener(self, to: Destination, path: Path) -> Responder:
         """Return the server at the end of a path; raise `RequestFailed` if none accepts."""
         ...
