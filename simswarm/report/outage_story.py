@@ -44,4 +44,6 @@ def _subject(record: TraceRecord) -> str:
     flow, service = str(record.get("flow")), record.get("service")
     if " via " in flow:  # the default name
         return f"requests to {flow.removesuffix(' via ingress')}"
+    if flow == service:
+        return f"requests to {service}"
     return f"{flow} of {service}" if flow.endswith("s") else f"{flow} requests to {service}"

@@ -84,7 +84,8 @@ class _ServiceState:
             self.wanted += sign * (desired in ("ready", "complete") and state in LIVE)
             self.completed += sign * (state == "complete")
         elif desired in ("ready", "running"):
-            self.wanted += sign * (state in LIVE)
+            # A task that ends during its restart delay is replaced when that is over.
+            self.wanted += sign * (state in LIVE or desired == "ready")
             self.running += sign * (state == desired == "running")
 
 

@@ -1,4 +1,4 @@
-"""README, the tutorial and the index of the docs are true."""
+"""README, the tutorial, the page on deploys and the index of the docs are true."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def pattern_of(quoted: str) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["README.md", "docs/tutorial.md"])
+@pytest.mark.parametrize("name", ["README.md", "docs/tutorial.md", "docs/how-to/deploy.md"])
 def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)

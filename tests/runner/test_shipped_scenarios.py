@@ -19,4 +19,4 @@ def test_lessons_are_numbered_without_gaps_and_ask_one_question():
 
 def test_incidents_cite_where_they_happened():
     for path in shipped_folder().glob("incidents/*.yaml"):
-        assert re.match(r"# (moby|docker|hashicorp)/\w+#\d+", path.read_text()), path.name
+        assert re.match(r"# (moby|docker|hashicorp|traefik)/\w+#\d+", path.read_text()), path.name

@@ -275,6 +275,17 @@ def test_drain_says_how_many_tasks_must_leave():
     ]
 
 
+def test_a_task_that_is_rejected_during_its_restart_delay_is_not_given_up():
+    lines = told(
+        task(1, "running"),
+        (*task(1, "failed", "shutdown", exit_code=1, error="", **{"from": "running"}), 10.0),
+        (*task(1, "new", "ready", task="t2"), 10.0),
+        (*task(1, "rejected", "ready", task="t2", error="no folder", **{"from": "new"}), 10.3),
+    )
+    assert "no folder" in lines[-1]
+    assert not any("not restarted" in line for line in lines)
+
+
 def test_what_ends_for_good_is_told_when_that_is_certain():
     """At first it may still be restarted: the line is put in at the end, in its place."""
     lines = told(
