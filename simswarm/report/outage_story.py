@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable
 
-from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 
 
@@ -20,16 +20,19 @@ class OutageStory:
         self._say = say
         self._told: defaultdict[str, set[str]] = defaultdict(set)
         """By flow: the causes of its present outage."""
+        self._began: dict[str, Instant] = {}
+        """By flow: the beginning of its present outage."""
 
     def on_record(self, record: TraceRecord) -> None:
         """Tell the beginning of an outage, another cause of it, or its end."""
         since = record.t - round(record.get("age") * SECOND)
-        subject, told = _subject(record), self._told[record.get("flow")]
+        flow = record.get("flow")
+        subject, told = _subject(record), self._told[flow]
+        began = self._began.setdefault(flow, since)
         if record.get("state") == "ok":
             told.clear()
-            failed, duration = record.get("failed"), record.get("duration")
-            spell = f"{failed} failed within {duration:.1f} s" if duration else f"{failed} failed"
-            self._say(since, f"{subject} succeed again: {spell}", "")
+            del self._began[flow]
+            self._say(since, f"{subject} succeed again: {_losses(record, since - began)}", "")
             return
         error = record.get("message")
         cause = record.get("cause") or error
@@ -37,6 +40,16 @@ class OutageStory:
             told.add(cause)
             why = error if cause == error else f"{cause} ({error})"
             self._say(since, f"{subject} fail: {why}", "")
+
+
+def _losses(record: TraceRecord, length: Duration) -> str:
+    """Count the failed requests of an outage that lasted for `length`."""
+    failed, duration = record.get("failed"), record.get("duration")
+    if not duration:
+        return f"{failed} failed"
+    if duration > length / SECOND + 1:  # long requests that were open when it began
+        return f"{failed} failed, sent within {duration:.1f} s"
+    return f"{failed} failed within {duration:.1f} s"
 
 
 def _subject(record: TraceRecord) -> str:

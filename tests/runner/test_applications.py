@@ -218,6 +218,7 @@ def test_a_proxy_keeps_an_old_address_as_long_as_it_resolves(resolve, until):
     )
     last = max((one["sent"] for one in failures(done)), default=0)
     assert last == pytest.approx(until, abs=1.5)
+    assert ("proxy still uses the address of an old task of web" in causes(done)) == bool(until)
 
 
 def test_a_proxy_that_resolves_once_exits_while_the_name_is_unknown():

@@ -38,6 +38,7 @@ from simswarm.worlds.sim.traffic.requests import (
     Route,
 )
 from simswarm.worlds.sim.traffic.routing import (
+    Address,
     Destination,
     Name,
     find_peer,
@@ -113,11 +114,11 @@ class Responders(Protocol):
         ...
 
     def neighbours(self, route: Route) -> set[str]:
-        """Return the ARP cache of the container at the end of a route."""
+        """Return the ARP cache of the container at the end of a route; empty if there is none."""
         ...
 
-    def neighbours(self, route: Route) -> set[str]:
-        """Return the ARP cache of the container at the end of a route; empty if there is none."""
+    def is_in_use(self, route: Route) -> bool:
+        """True if a container on any node has the address of a route."""
         ...
 
     def listener(self, to: Destination, path: Path) -> Responder:
@@ -414,14 +415,19 @@ class Exchange:
         entry, route = self.order.node, self._route
         if not route.address:
             return
-        cause = f"{entry} doesn't know the node of {route.address}"
         for _ in range(ARP_ATTEMPTS):
             node = find_peer(entry, tables, route.network, route.address)
             self._route = route._replace(node=node)
-            if self._passes("" if node else cause):
+            if self._passes("" if node else self._why_no_node()):
                 return
             yield ARP_INTERVAL
-        raise RequestFailed(NO_ROUTE, cause)
+        raise RequestFailed(NO_ROUTE, self._cause)
+
+    def _why_no_node(self) -> str:
+        order, to = self.order, self.order.to
+        if isinstance(to, Address) and not (to.is_virtual or self._servers.is_in_use(self._route)):
+            return f"{order.caller} still uses the address of an old task of {to.name}"
+        return f"{order.node} doesn't know the node of {self._route.address}"
 
     def _send_request(self) -> Script:
         assert self._connection is not None, "the handshake is done"

@@ -104,6 +104,10 @@ class Servers:
         server = self._by_address.get((route.node, route.network, route.address))
         return set() if server is None else server.neighbours
 
+    def is_in_use(self, route: Route) -> bool:
+        """True if a container on any node has the address of a route."""
+        return any(key[1:] == (route.network, route.address) for key in self._by_address)
+
     def listener(self, to: Destination, path: Path) -> Server:
         """Return the server at the end of a path.
 
