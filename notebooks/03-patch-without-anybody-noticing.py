@@ -16,6 +16,7 @@
 # **Question: can I deploy a new version and patch the nodes, and lose no request?**
 #
 # A shop has one task. Its container needs 2 s from its start until it listens, and customers send 10 requests a second.
+# They enter at the manager, which we leave alone. Time 0 is when the shop is ready.
 
 # %%
 import simswarm
@@ -23,6 +24,7 @@ import simswarm
 SHOP = """
 simswarm: 1
 name: patch-night
+begin: converged
 cluster: {managers: 1, workers: 3}
 images:
   "shop:1": {listen: 2s}
@@ -34,12 +36,12 @@ stack:
       image: "shop:1"
       ports: ["80:80"]
       deploy: {replicas: 1, placement: {constraints: [node.role == worker]}}
-traffic: [{to: shop, rate: 10/s}]
+traffic: [{to: shop, rate: 10/s, entry: managers}]
 """
 UPDATE = """
-until: 70s
-events: [{id: update, at: 30s, update: {service: shop, image: "shop:2"}}]
-expect: [{name: nobody notices, availability: {service: shop, failed_requests: 0, during: update..end}}]
+until: 40s
+events: [{id: update, at: 10s, update: {service: shop, image: "shop:2"}}]
+expect: [{name: nobody notices, availability: {service: shop, failed_requests: 0}}]
 """
 START_FIRST = {"stack.services.shop.deploy.update_config": {"order": "start-first"}}
 HEALTH_CHECK = {"stack.services.shop.healthcheck": {"test": "curl -f localhost", "interval": "3s"}}
@@ -64,8 +66,8 @@ for name, run in runs.items():
     print(f"{name:<13} {run.verdict}: {run.expectations[0].message}")
 assert [name for name, run in runs.items() if run.verdict == "pass"] == ["both"]
 assert runs["both"].result["services"]["shop"]["running"] == 1
-assert round(runs["both"].result["traffic"][0]["requests"] / 70) == 10
-runs["defaults"].view(runs["both"], at="33s")
+assert round(runs["both"].result["traffic"][0]["requests"] / 40) == 10
+runs["defaults"].view(runs["both"], at="13s")
 
 # %% [markdown]
 # Only both together lose nothing.
@@ -80,7 +82,7 @@ def times_of(run, kind, **fields):
     return [
         record.t / 1e9
         for record in run.trace.records(kind)
-        if record.t >= 30e9 and fields.items() <= dict(record.fields).items()
+        if record.t >= 10e9 and fields.items() <= dict(record.fields).items()
     ]
 
 
@@ -97,10 +99,10 @@ runs["start-first"].plot("requests")
 # %% [markdown]
 # ## Exercises
 #
-# In one night the workers are drained one after another, and then somebody deploys a version that never becomes healthy.
+# In one night the workers are drained and rebooted one by one, and then somebody deploys a version that never becomes healthy.
 # Change only `SETTINGS`. You can pay for two replicas.
 #
-# 1. Lose no request while the workers are drained.
+# 1. Lose no request while the workers are patched.
 # 2. Have the bad version rolled back without an operator. Hint: `failure_action`.
 # 3. Keep two tasks running during that deploy.
 
@@ -110,20 +112,14 @@ SETTINGS = HEALTH_CHECK | {
     "stack.services.shop.deploy.update_config": {"order": "stop-first"},
 }
 NIGHT = """
-until: 180s
 events:
-  - {at: 30s, drain: w1}
-  - {at: 55s, activate: w1}
-  - {at: 60s, drain: w2}
-  - {at: 85s, activate: w2}
-  - {at: 90s, drain: w3}
-  - {at: 115s, activate: w3}
-  - {id: deploy, at: 120s, update: {service: shop, image: "shop:3"}}
+  - {id: night, at: 5s, patch: {target: workers, down: 15s}}
+  - {id: deploy, after: night + 5s, update: {service: shop, image: "shop:3"}}
 expect:
-  - {name: exercise 1, availability: {service: shop, failed_requests: 0, during: 30s..deploy}}
+  - {name: exercise 1, availability: {service: shop, failed_requests: 0, during: night}}
   - {name: exercise 2, update: {service: shop, state: rollback_completed, after: deploy, within: 55s}}
-  - {name: exercise 3, running: {service: shop, at_least: 2, during: deploy..end}}
-  - {name: within the budget, always: services.shop.desired <= 2, during: 30s..end}
+  - {name: exercise 3, running: {service: shop, at_least: 2, during: deploy..deploy + 60s}}
+  - {name: within the budget, always: services.shop.desired <= 2}
 """
 simswarm.run(SHOP + NIGHT, set=SETTINGS).view()
 

@@ -3,7 +3,7 @@
     python -m tools.pictures
 
 The pictures show the scenarios that the pages print. They are committed, so that the pages have
-them without a build. The picture of the viewer needs Chromium or Chrome.
+them without a build. The pictures of the viewer need Chromium or Chrome.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from PIL import Image
 from playwright.sync_api import sync_playwright
 
 import simswarm
+from simswarm.cli.app import run as command
 from simswarm.userfiles import replacing
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -43,14 +44,14 @@ def plot(run: simswarm.Run, kind: str) -> bytes:
     return png.getvalue()
 
 
-def screenshot(page: Path, browser: str) -> bytes:
-    """Return a PNG of an HTML file, as the browser at this path shows it."""
+def screenshot(page: Path, browser: str, part: str = "") -> bytes:
+    """Return a PNG of an HTML file, or of the `part` that a CSS selector names, in this browser."""
     with sync_playwright() as playwright:
         chromium = playwright.chromium.launch(executable_path=browser, args=NO_GPU)
         tab = chromium.new_page(viewport={"width": 1200, "height": 690})
         tab.set_default_timeout(120_000)
         tab.goto(page.resolve().as_uri())
-        return tab.screenshot()
+        return tab.locator(part).screenshot() if part else tab.screenshot()
 
 
 def save(png: bytes, name: str) -> None:
@@ -64,14 +65,18 @@ def main() -> None:
     with TemporaryDirectory() as folder, chdir(folder):
         write_examples(ROOT / "README.md", Path())
         write_examples(ROOT / "docs" / "tutorial.md", Path())
-        save(plot(simswarm.run("rehearsal.yaml"), "requests"), "tutorial-requests.png")
+        write_examples(ROOT / "docs" / "how-to" / "networks.md", Path())
+        command(["init", "stack.yml"])
+        save(plot(simswarm.run("scenario.yaml"), "requests"), "tutorial-requests.png")
         save(plot(simswarm.run("rolling-update"), "tasks"), "rolling-update.png")
         browser = next(filter(None, map(shutil.which, BROWSERS)), None)
         if browser is None:
-            print("docs/pictures/viewer.png is kept as it is: install chromium to draw it")
+            print("viewer.png and calls.png are kept as they are: install chromium to draw them")
             return
         page = simswarm.run("outage.yaml").view(at="45s").save(Path("outage.html"))
         save(screenshot(page, browser), "viewer.png")
+        page = simswarm.run("shop.yaml").view(at="20s").save(Path("shop.html"))
+        save(screenshot(page, browser, ".calls"), "calls.png")
 
 
 if __name__ == "__main__":

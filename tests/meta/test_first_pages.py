@@ -48,6 +48,16 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
     assert run(["view", "last", "--save", "run.html"]) == 0
 
 
+def test_the_tutorial_quotes_the_scenario_that_init_writes(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_examples(DOCS / "tutorial.md", tmp_path)
+    assert run(["init", "stack.yml"]) == 0
+    _, _, rest = (DOCS / "tutorial.md").read_text().partition("# from scenario.yaml\n")
+    quoted = set(rest.partition("```")[0].splitlines())
+    assert quoted
+    assert quoted <= set((tmp_path / "scenario.yaml").read_text().splitlines())
+
+
 def test_each_of_the_eight_questions_has_its_own_lesson():
     page = (DOCS / "how-to" / "teaching.md").read_text()
     questions = re.findall(r"^### \d\. .*?^\$ simswarm demo (\S+)", page, re.MULTILINE | re.DOTALL)
@@ -63,12 +73,14 @@ def test_the_index_links_to_every_page():
 
 
 @pytest.mark.slow
-def test_without_a_browser_the_picture_of_the_viewer_is_kept(tmp_path, monkeypatch, capsys):
+def test_without_a_browser_the_pictures_of_the_viewer_are_kept(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(pictures, "PICTURES", tmp_path)
     monkeypatch.setenv("PATH", "")
-    (tmp_path / "viewer.png").write_bytes(b"committed")
+    kept = [tmp_path / "viewer.png", tmp_path / "calls.png"]
+    for path in kept:
+        path.write_bytes(b"committed")
     pictures.main()
-    assert (tmp_path / "viewer.png").read_bytes() == b"committed"
-    assert "viewer.png is kept" in capsys.readouterr().out
+    assert [path.read_bytes() for path in kept] == [b"committed"] * 2
+    assert "viewer.png and calls.png are kept" in capsys.readouterr().out
     committed = {path.name for path in (DOCS / "pictures").iterdir()}
     assert {path.name for path in tmp_path.iterdir()} == committed
