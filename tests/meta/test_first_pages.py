@@ -76,6 +76,7 @@ def test_the_index_links_to_every_page():
 def test_without_a_browser_the_pictures_of_the_viewer_are_kept(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(pictures, "PICTURES", tmp_path)
     monkeypatch.setenv("PATH", "")
+    monkeypatch.setattr("sys.argv", ["pictures"])
     kept = [tmp_path / "viewer.png", tmp_path / "calls.png"]
     for path in kept:
         path.write_bytes(b"committed")

@@ -20,10 +20,14 @@ def test_an_example_file_passes(path):
     assert run.verdict == "pass", run.result["expectations"]
 
 
-@pytest.mark.parametrize("text", PAGE, ids=["requests", "topology"])
-def test_an_example_of_the_page_passes(text):
+@pytest.mark.parametrize(
+    ("text", "verdict"),
+    list(zip(PAGE, ["fail", "pass"], strict=True)),
+    ids=["requests", "topology"],
+)
+def test_an_example_of_the_page_has_the_verdict_that_the_page_names(text, verdict):
     run = simswarm.run(text)
-    assert run.verdict == "pass", run.result["expectations"]
+    assert run.verdict == verdict, run.result["expectations"]
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ Not here: inferring calls (`scenario/inference.py`), drawing them (`page.js`).
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from statistics import mean
@@ -55,7 +56,7 @@ def call_graph(scenario: Scenario, records: Iterable[TraceRecord]) -> dict[str, 
     """Return the data from which a page draws the calls; None if there are none.
 
     A place is a column and a row; rows are centred on 0. Edges name boxes by their positions, and
-    have the places that they pass. `breaks` has a track for each flow and service.
+    have the places that they pass. `breaks` has a track for each broken edge of each outage.
     """
     tracks = _breaks(records)
     known: dict[tuple[Box, Box], Edge] = {}
@@ -120,21 +121,42 @@ def _edges(scenario: Scenario) -> Iterator[Edge]:
 
 
 def _breaks(records: Iterable[TraceRecord]) -> list[Track[Break]]:
-    tracks: dict[tuple[str, str], Track[Break]] = {}
+    """Return a track for each edge at which requests failed in an outage."""
+    tracks: list[Track[Break]] = []
+    broken: defaultdict[str, dict[tuple[Box, Box], Track[Break]]] = defaultdict(dict)
+    last_failed: dict[tuple[str, Box, Box], int] = {}
+
+    def end_outage(flow: str, end: int | None) -> None:
+        """End each edge with its last failure, but the one that failed last with the outage."""
+        edges = broken.pop(flow, {})
+        ends = {edge: last_failed.get((flow, *edge), 0) for edge in edges}
+        for edge, track in edges.items():
+            until = end if ends[edge] == max(ends.values()) else ends[edge]
+            if until is not None:  # even a single failure has a moment at which it is shown
+                track.append((max(until, track[0][0] + 1), None))
+
     for record in records:
-        if record.kind != "traffic.state":
+        if record.kind not in ("traffic.state", "request.failed"):
             continue
         service = record.get("service")
-        flow, state = record.get("flow") or service, None
-        if record.get("state") == "failing":
-            caller = Box(record.get("caller")) if record.get("caller") else Box(flow, is_flow=True)
-            cause = record.get("cause") or record.get("message")
-            state = Break(caller, Box(record.get("callee") or service), flow, cause)
-        track = tracks.setdefault((flow, service), [])
+        flow = record.get("flow") or service
+        caller = Box(record.get("caller")) if record.get("caller") else Box(flow, is_flow=True)
+        callee = Box(record.get("callee") or service)
+        if record.kind == "request.failed":
+            sent = milliseconds(record.t - round((record.get("duration") or 0) * SECOND))
+            key = flow, caller, callee
+            last_failed[key] = max(sent, last_failed.get(key, sent))
+            continue
         since = milliseconds(record.t - round((record.get("age") or 0) * SECOND))
-        # even a single failure has a moment at which it is shown
-        track.append((max(since, track[-1][0] + 1) if track else since, state))
-    return list(tracks.values())
+        if record.get("state") == "failing":
+            cause = record.get("cause") or record.get("message")
+            tracks.append([(since, Break(caller, callee, flow, cause))])
+            broken[flow][caller, callee] = tracks[-1]
+        else:
+            end_outage(flow, since)
+    for flow in list(broken):
+        end_outage(flow, None)
+    return tracks
 
 
 def _columns(edges: Sequence[Edge]) -> dict[Box, int]:

@@ -35,6 +35,11 @@ def state(seconds: int, word: str, age: float, **fields):
     return record_of(seconds * SECOND, "", "traffic.state", tuple(fields.items()))
 
 
+def failure(seconds: int, **fields):
+    fields |= {"flow": "customers", "service": "web", "duration": 1}
+    return record_of(seconds * SECOND, "", "request.failed", tuple(fields.items()))
+
+
 def test_a_run_without_requests_or_applications_has_no_graph():
     assert call_graph(load_scenario(STACK), []) is None
 
@@ -61,18 +66,17 @@ def test_calls_lead_to_the_right_and_cross_no_box():
     assert len({passed, *(box["place"] for box in graph["boxes"])}) == 7
 
 
-def test_an_edge_is_broken_from_when_requests_began_to_fail_there():
+def test_an_edge_is_broken_as_long_as_requests_fail_there():
     records = [
         state(12, "failing", 2, caller="api", callee="db", cause="db is down"),
         state(20, "failing", 0, caller=None, callee="proxy", cause="w1 is down"),
+        failure(25, caller=None, callee="proxy"),
+        failure(29, caller="api", callee="db"),
         state(31, "ok", 1),
     ]
     graph = call_graph(load_scenario(SHOP), records)
     number = list(edges(graph)).index
     assert graph["breaks"] == [
-        [
-            [10_000, [number("api > db"), "customers", "db is down"]],
-            [20_000, [number("customers > proxy"), "customers", "w1 is down"]],
-            [30_000, None],
-        ]
+        [[10_000, [number("api > db"), "customers", "db is down"]], [30_000, None]],
+        [[20_000, [number("customers > proxy"), "customers", "w1 is down"]], [24_000, None]],
     ]
