@@ -1,4 +1,4 @@
-"""What `check` asks of a cluster, and what a scenario without one assumes."""
+"""The hints of `check` about a cluster, and the assumptions of a scenario without one."""
 
 from __future__ import annotations
 
