@@ -68,16 +68,24 @@ class Patches:
     _busy: set[str] = field(default_factory=set)
     """The nodes that a patch is working on."""
 
+    def can_patch(self, name: str) -> bool:
+        """True if a node is up and in the swarm."""
+        truth, is_known = self._view.truth, self._view.committed.node_named(name) is not None
+        return is_known and name not in truth.left and name not in truth.down
+
     def start(self, event: Event, nodes: Sequence[str], boot: Boot) -> None:
-        """Begin the patch of an event."""
+        """Begin the patch of an event. At least one of the nodes can be patched now."""
         self.under_way.append(event)
         if event.id is not None and event.id not in self._view.event_times.undone:
             self._view.event_times.start_procedure(event.id)
             self._view.action_results.unfinished[event.id] = "the run ended before the patch did"
         self._continue(self._patch_all(event, nodes, boot))
 
-    def expected_end(self) -> Instant:
-        """Return a time in the future before which the patches under way are unlikely to end."""
+    def required_until(self) -> Instant:
+        """Return an estimate of the end, which lies in the future while a patch is under way.
+        Patches that repeat for ever don't prolong a run."""
+        if all(event.is_endless for event in self.under_way):
+            return 0
         return max(self._expected_end, self._world.t + SECOND)
 
     def _continue(self, patch: Pauses) -> None:
@@ -129,7 +137,7 @@ class Patches:
         assert event.patch is not None
         view, world = self._view, self._world
         facts = view.committed.node_named(name)
-        if facts is None or name in view.truth.left or name in view.truth.down:
+        if facts is None or not self.can_patch(name):
             why = "down" if name in view.truth.down else "not in the swarm"
             self.warnings.append(f"the patch has left out {name}, which was {why} at its turn")
             self._record(event, name, "skipped", message=why)
@@ -176,7 +184,7 @@ class Patches:
         since, limit = self._world.t, self._limit()
         while True:
             answers: list[Done] = []
-            request = set_availability((name,), availability)
+            request = set_availability((self._reference(name),), availability)
             request.event, request.on_done = event.id, answers.append
             self._clients.ask(request)
             while not answers:  # Every request ends, by a timeout if need be.
@@ -186,6 +194,12 @@ class Patches:
             if self._world.t - since >= limit:
                 raise _Stuck(f"'docker {request.method}' still fails after {span(limit)} ({error})")
             yield RETRY
+
+    def _reference(self, name: str) -> str:
+        """Return a node's name, or its id if a machine has joined again under the same name."""
+        committed = self._view.committed
+        newest = committed.node_named(name)
+        return newest.node.id if newest and len(committed.nodes_by_name[name]) > 1 else name
 
     def _converge(self, name: str) -> Pauses:
         """Wait until all services have been ready for the monitoring period, then for the routes.
