@@ -73,6 +73,19 @@ def test_raft_opens_a_connection_only_to_a_process_that_it_has_lost():
     assert arrival(lost, cut(lost), Channel.CONSENSUS, 100) == 1000
 
 
+def test_the_answer_to_a_rebooted_node_does_not_wait_behind_an_earlier_syn():
+    wires = Wires("a", "b")
+    wires.crash("b", silent=True)
+    wires.send("a", "b", b"reconnect", GOSSIP)
+    wires.run(7500 * MILLISECOND)
+    wires.boot("b")
+    wires.send("b", "a", b"join", GOSSIP)
+    wires.run(MILLISECOND)
+    wires.send("a", "b", b"answer", GOSSIP)
+    wires.run(MILLISECOND)
+    assert b"answer" in wires["b"].frames
+
+
 @pytest.mark.parametrize("seed", range(5))
 def test_after_a_long_cut_the_syn_leaves_with_the_answer_to_arp(seed):
     assert 7500 < after_a_minute(Wires("a", "b", seed=seed), cut) <= 8500

@@ -275,8 +275,15 @@ class Stream:
         Frames that were waiting for the source to boot are sent at once.
         """
         source, target = self.source, self.target
-        if source.incarnation != self._source_incarnation or self.channel in _GOSSIP:
-            return  # The source has crashed since; or nothing is known of its other connections.
+        if source.incarnation != self._source_incarnation:
+            return  # The source has crashed since.
+        if self.channel is Channel.GOSSIP_STREAM:
+            # The answer uses the source's connection, so it must not wait behind an earlier SYN.
+            back = target.outgoing[self.channel].get(source.name)
+            if isinstance(back, Stream) and back.incarnation != source.incarnation:
+                back._on_retransmission(back._held_since)
+        if self.channel in _GOSSIP:
+            return  # Nothing is known of the source's other connections.
         for channel in _SESSION:
             target.disconnected(source, channel)
             flow = target.outgoing[channel].get(source.name)
