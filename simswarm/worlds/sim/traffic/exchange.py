@@ -113,10 +113,6 @@ class Responders(Protocol):
         ...
 
     def neighbours(self, route: Route) -> set[str]:
-        """Return the ARP cache of the container at the end of a route."""
-        ...
-
-    def neighbours(self, route: Route) -> set[str]:
         """Return the ARP cache of the container at the end of a route; empty if there is none."""
         ...
 
