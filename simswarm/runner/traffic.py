@@ -82,6 +82,7 @@ class FlowState:
             "connections": self.flow.connections,
             "requests": self.sent,
             "failed": self.errors.total(),
+            "under_way": self.sent - self.errors.total() - self.latencies.total(),
             "broken_connections": self.broken,
             "errors": dict(sorted(self.errors.items())),
             "latency": {f"p{share}": self._latency(share) for share in (50, 99)},

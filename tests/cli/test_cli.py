@@ -307,7 +307,7 @@ traffic: [{to: web, rate: 2/s}]
 until: 8s
 """)
     cli("run", "shop.yaml", "-q")
-    cli("run", "shop.yaml", "-q", "--fork-at", "5s", "--with", "crash: m1")
+    cli("run", "shop.yaml", "-q", "--fork-at", "5s", "--with", "crash: {target: m1, lose: nothing}")
     ((before, after),) = json.loads(cli("diff", "--last", "--format", "json")[1])[
         "failed_requests"
     ].values()

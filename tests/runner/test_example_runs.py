@@ -20,10 +20,10 @@ def test_an_example_file_passes(path):
     assert run.verdict == "pass", run.result["expectations"]
 
 
-@pytest.mark.parametrize("text", PAGE, ids=["requests", "topology"])
-def test_an_example_of_the_page_passes(text):
-    run = simswarm.run(text)
-    assert run.verdict == "pass", run.result["expectations"]
+def test_the_examples_of_the_page_on_networks_end_as_it_says():
+    requests, topology = map(simswarm.run, PAGE)
+    assert (requests.verdict, topology.verdict) == ("fail", "pass")
+    assert "db is down" in {one.get("cause") for one in requests.trace.records("traffic.state")}
 
 
 @pytest.mark.parametrize(
