@@ -85,6 +85,8 @@ def test_a_flow_that_works_does_not_hide_one_that_fails(limits, message):
         ("100/s", "0s", lambda time: round(time * 100) % 6 != 0, "pass"),
         ("1/s", "0s", between(5, 7), "fail"),
         ("1/s", "0s", never, "pass"),
+        ("1/s", "1s", between(5, 7), "undecided"),
+        ("1/s", "3s", between(5, 7), "pass"),
         ("30/m", "0s", never, "undecided"),
         ("5/s", "100ms", never, "undecided"),
         ("6/m", "1s", between(5, 15), "undecided"),

@@ -217,6 +217,13 @@ class Available(AlwaysChecker):
                 f"the requests of '{watched.name}' are {format_limit(interval)} apart, so they "
                 f"can miss a downtime of {format_limit(resolution)}: raise their rate"
             )
+        lasted = watched.failures.longest
+        if check.max_downtime and lasted + interval > check.max_downtime:
+            return (
+                f"the requests of '{watched.name}' failed for {seconds(lasted)} and are "
+                f"{format_limit(interval)} apart, so the downtime may have been longer than "
+                f"{format_limit(check.max_downtime)}: raise their rate"
+            )
         for first, last, reason in watched.log.skipped(*self._period):
             if counts or (resolution is not None and last - first + 2 * interval > resolution):
                 return (
