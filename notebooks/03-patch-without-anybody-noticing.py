@@ -73,6 +73,7 @@ runs["defaults"].view(runs["both"], at="13s")
 # Only both together lose nothing.
 #
 # - By default requests fail because the old container stops before the new one starts. A health check doesn't change that.
+#   The load balancer in front then drops the node, and takes it back only after two good checks.
 # - With `start-first` they fail because the new container gets requests in the 2 s before it listens.
 
 
@@ -90,6 +91,7 @@ for name in ("defaults", "health check"):
     (started,) = times_of(runs[name], "engine.container", action="start")
     assert min(times_of(runs[name], "engine.container", action="die")) < started
     assert min(times_of(runs[name], "request.failed")) < started
+    assert times_of(runs[name], "traffic.balancer", action="restore")
 
 (started,) = times_of(runs["start-first"], "engine.container", action="start")
 failures = times_of(runs["start-first"], "request.failed")
