@@ -19,7 +19,8 @@ from simswarm.worlds.sim.world import World
 
 RECOVERED: Duration = 5 * SECOND
 RECOVERED_AT_THE_END: Duration = SECOND
-"""At the end of a run, this shorter time without a failure ends an outage."""
+RECOVERED_REQUESTS = 10
+"""At the end of a run, this shorter time and so many successes in a row end an outage."""
 
 
 @dataclass(slots=True, eq=False)
@@ -76,7 +77,8 @@ class Outages:
 
     def finish(self) -> None:
         """Record the end of an outage that was over shortly before the end of the run."""
-        self._end_outage(RECOVERED_AT_THE_END)
+        if self._outage is not None and len(self._outage.served) >= RECOVERED_REQUESTS:
+            self._end_outage(RECOVERED_AT_THE_END)
 
     def _on_failure(self, sent: Instant, service: str, outcome: Outcome) -> None:
         outage = self._outage = self._outage or _Outage(service, sent, sent)
