@@ -169,10 +169,10 @@ class SpreadOr(CustomSyntax):
 
 
 class SpanOr(CustomSyntax):
-    """Annotation of a field that holds a span longer than 0, or one of some words."""
+    """Annotation of a field that holds a span of at least `shortest`, or one of some words."""
 
-    def __init__(self, *words: str) -> None:
-        self._words = words
+    def __init__(self, *words: str, shortest: Duration) -> None:
+        self._words, self._shortest = words, shortest
         super().__init__(
             self._read_either, self._write_either, {"anyOf": [{"enum": [*words]}, _TEXT]}
         )
@@ -183,9 +183,10 @@ class SpanOr(CustomSyntax):
             if value.strip() in self._words:
                 return value.strip()
             raise invalid("E104", f"{describe(value)} is neither a duration nor a known word", hint)
-        if span := duration(value):
+        if (span := duration(value)) >= self._shortest:
             return span
-        raise invalid("E104", "the duration must be longer than 0s", hint)
+        message = f"{describe(value)} is out of range: at least {format_duration(self._shortest)}"
+        raise invalid("E105", message, hint)
 
     def _write_either(self, value: Duration | str) -> str:
         return value if isinstance(value, str) else format_duration(value)

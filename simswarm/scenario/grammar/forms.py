@@ -16,6 +16,7 @@ from typing import Annotated, Any, ClassVar, TypeAlias, TypeVar
 
 from pydantic import (
     BaseModel,
+    BeforeValidator,
     ConfigDict,
     GetCoreSchemaHandler,
     GetJsonSchemaHandler,
@@ -23,6 +24,7 @@ from pydantic import (
 )
 from pydantic_core import CoreSchema, PydanticCustomError, core_schema
 
+from simswarm.problems import did_you_mean
 from simswarm.swarm.base.values import Value
 
 T = TypeVar("T")
@@ -157,6 +159,24 @@ class ShorthandModel(FrozenModel):
     @classmethod
     def _shapes(cls, whole: JsonSchema) -> list[JsonSchema]:
         return [whole["properties"][cls.short], *cls.other_shapes, whole]
+
+
+def word_or(model: type[FrozenModel], *words: str) -> BeforeValidator:
+    """Return the annotation of a field that holds one of some words, or a model's keys.
+
+    Without it, pydantic reports one mistake once for each of the two forms.
+    """
+
+    def read(value: object) -> object:
+        if isinstance(value, Mapping | model):
+            return model.model_validate(value)
+        if value in words:
+            return value
+        keys = ", ".join(f"{key}: …" for key in model.model_fields)
+        hint = did_you_mean(str(value), words) or f"one of: {', '.join(words)}, {{{keys}}}"
+        raise invalid("E104", f"{describe(value)} is not known here", hint)
+
+    return BeforeValidator(read)
 
 
 def describe(value: object) -> str:

@@ -121,7 +121,7 @@ def rate(value: object) -> Rate:
     if int(found[1]) == 0:
         raise invalid("E105", "a rate of 0 sends no requests")
     if int(found[1]) * SECOND > MAX_RATE * _PER[found[2]]:
-        hint = "requests load nothing, so a lower rate loses the same share of them"
+        hint = "a lower rate loses the same share of requests; lower any `capacity` in proportion"
         raise invalid("E105", f"a rate is at most {MAX_RATE}/s, found {found[0]}", hint)
     return Rate(int(found[1]), _PER[found[2]])
 

@@ -11,15 +11,19 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import Field
 
 from simswarm.scenario.grammar.durations import Fixed, Span, SpanOr, Spread
-from simswarm.scenario.grammar.forms import FrozenModel, Many, ManyOrNone, ShorthandModel
+from simswarm.scenario.grammar.forms import FrozenModel, Many, ManyOrNone, ShorthandModel, word_or
 from simswarm.scenario.grammar.quantities import Flag, Integer, Positive, Text
 from simswarm.swarm.base.time import MILLISECOND
 
 TAKES = Fixed(10 * MILLISECOND)
 """The guess for `takes`."""
+SHORTEST_PERIOD = 10 * MILLISECOND
+"""Of a proxy's polls and a load balancer's checks. With shorter ones a run would hardly advance."""
 
 Retries = Annotated[Integer, Field(ge=0, le=100)]
-Resolve = Annotated[Literal["always", "once"] | int, SpanOr("always", "once")]
+Resolve = Annotated[
+    Literal["always", "once"] | int, SpanOr("always", "once", shortest=SHORTEST_PERIOD)
+]
 
 
 class Call(ShorthandModel):
@@ -41,6 +45,11 @@ class Quorum(FrozenModel):
     quorum: Many[Text]
 
 
+State = Annotated[
+    Literal["none", "volume", "quorum"] | Quorum, word_or(Quorum, "none", "volume", "quorum")
+]
+
+
 class Application(FrozenModel):
     """The behaviour of one service's tasks when they get a request."""
 
@@ -57,5 +66,5 @@ class Application(FrozenModel):
     managers' list of running tasks."""
     retries: Retries = 0
     """Further attempts after a failed call, if there is time."""
-    state: Literal["none", "volume", "quorum"] | Quorum | None = None
+    state: State | None = None
     """Default: `volume` if it writes to a named volume."""

@@ -8,18 +8,17 @@ from typing import Annotated, Literal, Self
 from pydantic import Field, model_validator
 
 from simswarm.scenario.grammar.durations import Span
-from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid
+from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid, word_or
 from simswarm.scenario.grammar.quantities import Memory, Positive, RateField, Text
 from simswarm.scenario.grammar.targets import Labelled, Named, Targets, label_selector, write_target
-from simswarm.scenario.model.applications import Retries
-from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.scenario.model.applications import SHORTEST_PERIOD, Retries
+from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import label
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.traffic.requests import BY_PORT, Via
 
 OUTSIDE = "outside"
 """The source of requests that come from outside the swarm."""
-SHORTEST_CHECK = 10 * MILLISECOND
 
 
 def _services(value: object) -> Named | Labelled:
@@ -43,10 +42,15 @@ Services = Annotated[
 class CheckingBalancer(FrozenModel):
     """A load balancer that checks the entry nodes. The defaults are those of HAProxy."""
 
-    check: Annotated[Span, Field(ge=SHORTEST_CHECK)] = 2 * SECOND
+    check: Annotated[Span, Field(ge=SHORTEST_PERIOD)] = 2 * SECOND
     """The time between two checks of a node, and the timeout of each."""
     failures: Positive = 3
     """It drops a node after so many failed checks, and takes it back after two good ones."""
+
+
+Balancer = Annotated[
+    Literal["dns", "perfect"] | CheckingBalancer, word_or(CheckingBalancer, "dns", "perfect")
+]
 
 
 class Flow(FrozenModel):
@@ -67,7 +71,7 @@ class Flow(FrozenModel):
     entry: Targets | None = None
     """The nodes that get requests from outside, as those behind a load balancer do; default: all,
     dead ones too."""
-    balancer: Literal["dns", "perfect"] | CheckingBalancer | None = None
+    balancer: Balancer | None = None
     """Chooses among the `entry` nodes. `dns` never drops one, `perfect` knows of a crash at once.
     Default: one that checks, a guess."""
     retries: Retries = 0
