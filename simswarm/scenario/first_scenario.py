@@ -21,6 +21,7 @@ from simswarm.scenario.assumptions import assumed_settings
 from simswarm.scenario.grammar.durations import write_distribution
 from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.load import Settings, default_name, load_scenario
+from simswarm.scenario.loading.placement import sufficient_size
 from simswarm.scenario.loading.write import as_file, flow, scalar
 from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import TAKES
@@ -134,15 +135,15 @@ class _Writer:
             if cluster.client:
                 yield f"# Older clients refuse the stack: add --set cluster.client={cluster.client}"
             return
-        node = {
-            "cpus": DEFAULT_CPUS // 10**9,
-            "memory": f"{DEFAULT_MEMORY >> 30}g",
-            "boot": format_duration(DEFAULT_BOOT),
-            **assumed.pop("node", {}),
-        }
+        assumed.pop("node", None)
+        cpus, memory = self._size("cpus", DEFAULT_CPUS), self._size("memory", DEFAULT_MEMORY)
+        boot = format_duration(DEFAULT_BOOT)
+        node = {"cpus": cpus // 10**9, "memory": f"{memory >> 30}g", "boot": boot}
         yield "cluster:"
         yield f"  managers: {assumed.pop('managers', cluster.managers)}"
         yield f"  workers: {assumed.pop('workers', cluster.workers)}"
+        if (cpus, memory) != (DEFAULT_CPUS, DEFAULT_MEMORY):
+            yield "  # large enough for the stack's reservations"
         yield _line(f"  node: {flow(node)}", "of each node; boot: until dockerd answers")
         yield _line(
             f"  network: {cluster.network.profile}", "or wan, or {latency: 1ms, loss: 0.1%}"
@@ -156,6 +157,13 @@ class _Writer:
                 if reason and not self._shows_variable(reason):
                     yield f"  # {printable(reason)}"
             yield f"  {key}: {flow(value)}"
+
+    def _size(self, key: str, default: int) -> int:
+        """Return the default size of nodes, doubled until the stack fits."""
+        size, needed = default, sufficient_size(self._scenario, key)
+        while size < needed:
+            size *= 2
+        return size
 
     def images(self) -> Iterator[str]:
         server = {"listen": write_distribution(LISTEN), "sigterm": ImageBehaviour().sigterm}

@@ -52,6 +52,28 @@ def test_the_scenario_shows_that_the_shop_loses_its_data():
     assert verdicts["proxy keeps its data"] == "pass"
 
 
+@pytest.mark.parametrize(
+    ("db", "web", "size"),
+    [("2g", "1g", "8g"), ("12g", "1g", "16g"), ("12g", "6g", "32g")],
+)
+def test_nodes_are_large_enough_for_the_reservations(db, web, size):
+    Path("stack.yml").write_text(f"""\
+version: "3.9"
+services:
+  web:
+    image: web:1
+    deploy: {{mode: global, resources: {{reservations: {{memory: {web}}}}}}}
+  db:
+    image: db:1
+    deploy:
+      placement: {{constraints: [node.hostname == db01]}}
+      resources: {{reservations: {{memory: {db}}}}}
+""")
+    assert run(["init"]) == 0
+    assert f"node: {{cpus: 4, memory: {size}," in SCENARIO.read_text()
+    assert check(SCENARIO) == []
+
+
 def test_the_stack_in_the_folder_is_used_and_no_file_is_overwritten(capsys):
     shutil.copy(SHOP, "stack.yml")
     assert run(["init"]) == 0

@@ -243,6 +243,38 @@ def _lack_of_all(placed: _Placed, services: Sequence[_Placed], key: str) -> str:
     return f"services reserve {_in_words(key, total)} on nodes with {_in_words(key, size)} in all"
 
 
+def sufficient_size(scenario: Scenario, key: str) -> int:
+    """Return a size of nodes with which the first stacks fit, in whatever order tasks are placed.
+
+    A task finds no room only if each of its nodes is nearly full, and they can't all hold more than
+    their average.
+
+    Args:
+        scenario: Its nodes have the labels and names that constraints ask for.
+        key: `cpus` (the result is in billionths) or `memory` (in bytes).
+    """
+    nodes = nodes_of(scenario.cluster)
+    reserving = []
+    for spec in scenario.services:
+        constraints = known_constraints(scenario, spec) or ()
+        names = {node.name for node in nodes if node_matches(constraints, node)}
+        amount = _amounts(spec.task.reservations)[key]
+        if amount and names and spec.mode != Replicated(0):
+            reserving.append((spec, names, amount))
+    size = 0
+    for _, names, amount in reserving:
+        total = sum(_most_tasks(spec, len(names & own)) * each for spec, own, each in reserving)
+        size = max(size, amount + (total - amount) // len(names))
+    return size
+
+
+def _most_tasks(spec: ServiceSpec, nodes: int) -> int:
+    """Return how many tasks of a service may run on so many of its nodes; of a job, one on each."""
+    if not nodes or not isinstance(spec.mode, Replicated):
+        return nodes
+    return min(spec.mode.replicas, tasks_per_node(spec) * nodes or spec.mode.replicas)
+
+
 def _size_hint(nodes: Sequence[Node], key: str) -> str:
     sizes = sorted({_size(node, key) for node in nodes})
     has = f"{'up to ' if sizes[1:] else ''}{_in_words(key, sizes[-1])}"
