@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import combinations
 from typing import NamedTuple
 
 from simswarm.scenario import proxies
@@ -237,8 +238,15 @@ class _Inference:
             if kept:
                 calls = tuple(Call(to=one.name) for one in kept)
                 text = f"[{', '.join(one.name for one in kept)}]"
-                reasons = dict.fromkeys(one.reason for one in kept)
-                self._set(service, "calls", calls, text, ", ".join(reasons))
+                self._set(service, "calls", calls, text, self._reason(service, kept))
+
+    def _reason(self, caller: KnownService, evidence: Sequence[_Evidence]) -> str:
+        """Join the evidence for calls. Add a doubt if they go to several members of a cluster."""
+        reason = ", ".join(dict.fromkeys(one.reason for one in evidence))
+        callees = [self._services.resolved(one.name, caller)[0] for one in evidence]
+        if any(self._are_peers(*pair) for pair in combinations(dict.fromkeys(callees), 2)):
+            return f"{reason}; if any member will do, give them one alias and call that"
+        return reason
 
     def _callees(self, name: str, caller: KnownService) -> list[str]:
         return [one.name for one in self._services.resolved(name, caller)]

@@ -184,6 +184,16 @@ def test_members_of_a_cluster_do_not_call_each_other() -> None:
     assert calls(scenario_of(members("a", "b", "c"), applications=quorum)) == {}
 
 
+@pytest.mark.parametrize(
+    ("hosts", "has_doubt"), [("zk1:2181,zk2:2181", True), ("zk1:2181,db:5432", False)]
+)
+def test_calls_to_several_members_of_a_cluster_are_doubted(hosts: str, has_doubt: bool) -> None:
+    member = DB | {"environment": {"PEERS": "zk1:2888,zk2:2888"}}
+    services = {"web": WEB | {"environment": {"X": hosts}}, "zk1": member, "zk2": member, "db": DB}
+    (guess,) = infer(scenario_of(services)).guesses
+    assert ("if any member will do" in guess.reason) == has_doubt
+
+
 @pytest.mark.parametrize("name", ["shop", "blog"])
 def test_a_named_stack_has_prefixed_services_and_short_names(name: str) -> None:
     stack = {"services": {"web": WEB | {"depends_on": ["db"]}, "db": DB}}
