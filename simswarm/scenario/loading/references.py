@@ -374,7 +374,7 @@ class _Checker:
             return
         expectations = self._reading.scenario.expect
         known = [*METRICS, *KINDS, *expectation_names(expectations)]
-        for index, metric in enumerate(sweep.measure):
+        for index, metric in enumerate(sweep.measure or ()):
             if metric not in known:
                 hint = did_you_mean(metric, known) or _listed(METRICS)
                 path: Path = ("sweep", "measure", index)

@@ -84,8 +84,9 @@ class Sweep(FrozenModel):
     seeds: SeedsField = Seeds(((1, 100),))
     grid: Mapping[str, tuple[Any, ...]] = Field(default_factory=dict)
     """Values by path (`cluster.managers`, `events.ID.link.loss`)."""
-    measure: Many[Text] = ("converged",)
-    """Kinds or names of expectations, or `leader_changes` and other metrics."""
+    measure: Many[Text] | None = None
+    """Kinds or names of expectations, or `leader_changes` and other metrics; default: every
+    expectation that measures a duration."""
 
 
 class Live(FrozenModel):

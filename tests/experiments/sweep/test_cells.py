@@ -8,6 +8,8 @@ from hypothesis import strategies as st
 
 from simswarm.experiments.journal import Journal, run_parameters
 from simswarm.experiments.sweep.job import cells, measure, split_runs
+from simswarm.experiments.sweep.sweep import plan
+from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import FailedPrecondition, ScenarioError
 
 PARAMETERS = run_parameters(scenario="abc", cells=["all"])
@@ -75,3 +77,9 @@ def test_a_measure_is_an_expectation_by_name_or_kind_or_a_count():
     assert measure(RESULT, "leader_changes") == (1.0, None)
     with pytest.raises(ScenarioError, match="unknown measure 'speed'"):
         measure(RESULT, "speed")
+
+
+def test_a_grid_needs_no_expectation_of_convergence():
+    text = "simswarm: 1\nname: a\nexpect: [{leader_elected: {within: 30s}}]\n"
+    with_grid = load_scenario(text + "sweep: {grid: {cluster.workers: [1, 2]}}\n")
+    assert plan(with_grid).measures == plan(load_scenario(text)).measures == ("leader_elected",)
