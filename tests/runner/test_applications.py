@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import gc
+import weakref
 from itertools import pairwise
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -16,6 +19,7 @@ from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.traffic import servers
+from simswarm.worlds.sim.traffic.exchange import Exchange
 from simswarm.worlds.sim.traffic.tcp import tables_of
 
 
@@ -134,6 +138,18 @@ def test_the_answer_needs_the_tables_of_the_server():
     tables.overlays[tables.discovery.ingress].reachable.clear()
     runner.advance(3 * SECOND)
     assert causes(runner.finish()) == {"w1 doesn't know the way back to m1"}
+
+
+@pytest.mark.slow
+def test_after_all_managers_restart_requests_can_fail_while_every_name_is_right():
+    workers = ("w1", "w2", "w3")
+    knows_all = " && ".join(f"size(nodes.{node}.resolves['web']) == 6" for node in workers)
+    settings = {"expect": [{"always": knows_all, "during": "85s..100s"}], "until": "105s"}
+    file = Path(__file__).parents[2] / "scenarios" / "fidelity" / "names-manager-faults.yaml"
+    done = play(load_scenario(file, settings, runnable=True), seed=1)
+    assert done.result["verdict"] == "pass"
+    lost = {(one["error"], one["cause"]) for one in failures(done) if 85 <= one["sent"] < 100}
+    assert lost >= {("timed out", f"m3 doesn't know the way back to {node}") for node in workers}
 
 
 def test_a_server_that_has_answered_a_caller_no_longer_needs_the_tables():
@@ -332,6 +348,38 @@ def test_too_many_open_requests_leave_the_verdict_undecided(monkeypatch):
     )
     assert flow_of(done)["requests"] < 70
     assert done.result["verdict"] == "undecided"
+
+
+@pytest.mark.parametrize(("size", "takes", "most"), [("1t", "0s", 1000), ("1k", "1h", 60)])
+def test_a_long_request_needs_few_steps(monkeypatch, size, takes, most):
+    steps = []
+    for name in ("_step", "_watch_deadline"):
+        method = getattr(Exchange, name)
+        monkeypatch.setattr(Exchange, name, lambda *args, to=method: steps.append(to(*args)))
+    flow = {"rate": "1/m", "timeout": "2m", "size": size}
+    run({"web": WEB}, flow, applications={"web": {"takes": takes}}, until="110s")
+    assert 0 < len(steps) < most
+
+
+def test_retries_that_fail_at_once_are_limited_and_freed(monkeypatch):
+    monkeypatch.setattr(servers, "MOST_RETRIES", 30)
+    retrying = {"web": {"calls": ["db"], "retries": 100}}
+    gone = [{"at": "0s", "remove": "db"}]
+    runner = ScenarioRunner(scenario(SHOP, applications=retrying, events=gone))
+    runner.form()
+    runner.advance(5 * SECOND)
+    started, start = [], Exchange.start
+
+    def note_and_start(exchange):
+        started.append(weakref.ref(exchange))
+        start(exchange)
+
+    monkeypatch.setattr(Exchange, "start", note_and_start)
+    runner.advance(6 * SECOND)
+    requests = calls = 10
+    assert requests + calls < len(started) <= requests + calls + 2 * servers.MOST_RETRIES
+    gc.collect()
+    assert all(one() is None or not one().is_over for one in started)
 
 
 def test_a_storm_of_retries_is_bounded():

@@ -66,7 +66,8 @@ LARGEST_WINDOW = 6 * 2**20
 TRANSFER_STEP: Duration = 200 * MILLISECOND
 """The longest time in which a transfer doesn't notice a change of its path."""
 DEADLINE_STEP: Duration = SECOND
-"""A long wait for the deadline has steps of this length, so that ended exchanges are freed."""
+"""The shortest step of a long wait for the deadline. Steps let the timers of ended exchanges be
+freed; they grow with the time waited, so that a long queue costs little."""
 
 Script: TypeAlias = Generator[Duration | None, None, None]
 
@@ -193,6 +194,17 @@ class Order(NamedTuple):
     is_handshake_only: bool = False
 
 
+@dataclass(slots=True, eq=False)
+class _Alarm:
+    """The target of timers, which can't be cancelled. Without `action` it keeps nothing alive."""
+
+    action: Callable[[], None] | None
+
+    def ring(self) -> None:
+        if self.action is not None:
+            self.action()
+
+
 class Exchange:
     """One request and its answer."""
 
@@ -214,6 +226,7 @@ class Exchange:
         self.open_call: Exchange | None = None
         """The call for which the server waits."""
         self._script: Script | None = None
+        self._alarm = _Alarm(self._watch_deadline)
         self._route = Route()
         self._connection: Connection | None = None
         self._cause, self._was_callee_down, self._stuck_since = "", False, self._sent
@@ -223,7 +236,7 @@ class Exchange:
         self._servers.open_exchanges += 1
         self._script = self._exchange()
         self.resume()
-        self._env.call_in(min(self.order.timeout, DEADLINE_STEP), self._watch_deadline, None)
+        self._env.call_in(min(self.order.timeout, DEADLINE_STEP), _Alarm.ring, self._alarm)
 
     def resume(self) -> None:
         """Take the script's next step at this instant."""
@@ -284,11 +297,10 @@ class Exchange:
             if delay is not None:
                 self._env.call_in(delay, self._step, script)
 
-    def _watch_deadline(self, _: None) -> None:
-        if self.is_over:
-            return
+    def _watch_deadline(self) -> None:
         if left := self.deadline - self._env.now:
-            self._env.call_in(min(left, DEADLINE_STEP), self._watch_deadline, None)
+            step = max(DEADLINE_STEP, (self._env.now - self._sent) // 4)
+            self._env.call_in(min(left, step), _Alarm.ring, self._alarm)
             return
         self._break("a request timed out")
         if self._connection is None or not self._connection.server.is_working_on(self):
@@ -304,7 +316,7 @@ class Exchange:
 
     def _report(self, error: str) -> None:
         if not self.is_over:
-            self.is_over = True
+            self.is_over, self._alarm.action = True, None
             outcome = self.outcome(error)
             self.order.origin.reached.add(outcome.callee)
             self._on_outcome(outcome)
@@ -450,7 +462,9 @@ class Exchange:
             # Slow start doubles the window in each round trip.
             window = min(2 * window, LARGEST_WINDOW)
             rate = path.rate(window, segment, connection.round_trip)
-            part = min(left, window, max(1, rate * TRANSFER_STEP // SECOND))
+            part = min(left, max(1, rate * TRANSFER_STEP // SECOND))
+            if window < LARGEST_WINDOW:
+                part = min(part, window)
             left -= part
             yield part * SECOND // rate
         connection.used = self._env.now

@@ -6,7 +6,8 @@ Invariants:
     I1. A task works on at most `capacity` requests. The others wait in order of arrival, and leave
         the queue when their caller gives up.
     I2. A call starts on the caller's node, and is routed like any other request.
-    I3. Memory is bounded: clients stop at `MOST_EXCHANGES`, and so do retries.
+    I3. Memory is bounded: clients stop at `MOST_EXCHANGES`, and so do retries. These can fail
+        without taking any time, so `MOST_RETRIES` limits them too.
 
 Not here: the way of a request over the network (`exchange.py`).
 """
@@ -40,6 +41,8 @@ MOST_EXCHANGES = 50_000
 """The number of requests and calls that can be open at a time."""
 MOST_CALLS = 1_000
 """A request that has caused so many calls causes no more retries."""
+MOST_RETRIES = 50_000
+"""The number of retries that all services together can make in a second."""
 DEEPEST_CALL = 32
 """The longest chain of calls. Only a circle is longer."""
 NEED_TIMEOUT: Duration = 5 * SECOND
@@ -52,6 +55,8 @@ class Servers:
     def __init__(self, world: World, directory: Directory, entropy: Entropy) -> None:
         self.world, self.directory, self._entropy = world, directory, entropy
         self.open_exchanges = 0
+        self._second, self._retries = 0, 0
+        """The second of the last retry, and the number of retries in it."""
         self._by_service: defaultdict[str, dict[Server, None]] = defaultdict(dict)
         self._by_address: dict[tuple[str, str, str], Server] = {}
         """By node, network and address."""
@@ -62,6 +67,13 @@ class Servers:
     def is_full(self) -> bool:
         """True if no further request should be sent."""
         return self.open_exchanges >= MOST_EXCHANGES
+
+    def take_retry(self) -> bool:
+        """Count a service's retry; False if it can't be simulated."""
+        if (second := self.world.now // SECOND) != self._second:
+            self._second, self._retries = second, 0
+        self._retries += 1
+        return self._retries <= MOST_RETRIES and not self.is_full
 
     def unsettled_reason(self) -> str:
         """Name a proxy whose list of tasks is out of date; empty if there is none."""
@@ -397,7 +409,7 @@ class Server:
         servers, origin = self._servers, exchange.order.origin
         for attempt in range(1 + self._application.retries):
             left = exchange.deadline - servers.world.now
-            if left <= 0 or (attempt and (origin.calls >= MOST_CALLS or servers.is_full)):
+            if left <= 0 or (attempt and (origin.calls >= MOST_CALLS or not servers.take_retry())):
                 break
             origin.calls += 1
             exchange.waits_because("")
