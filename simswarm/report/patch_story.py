@@ -5,9 +5,6 @@ Not here: elections, failing tasks and failing requests, which are told as alway
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
-
 from simswarm.swarm.base.trace import TraceRecord
 
 _AVAILABILITY = {
@@ -22,8 +19,6 @@ class PatchTelling:
 
     def __init__(self) -> None:
         self.nodes: set[str] = set()
-        self.has_told = False
-        """True if the present record needs no sentence of its own."""
         self._shutting_down: set[str] = set()
 
     def sentence(self, record: TraceRecord) -> str:
@@ -48,14 +43,7 @@ class PatchTelling:
                 self._shutting_down.discard(node)
         return str(record.get("message", ""))
 
-    @contextmanager
-    def reading(self, record: TraceRecord) -> Iterator[None]:
-        """Set `has_told` for the time in which the story reads a record."""
-        self.has_told = self._implies(record)
-        yield
-        self.has_told = False
-
-    def _implies(self, record: TraceRecord) -> bool:
+    def implies(self, record: TraceRecord) -> bool:
         """True if a record says only what the sentences of a patch imply."""
         match record.kind:
             case "process.crash":

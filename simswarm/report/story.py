@@ -85,6 +85,8 @@ class Story:
         self._secrets = SecretTelling(self._open_line)
         self._data = LeftDataFinder()
         self._patches = PatchTelling()
+        self._is_silent = False
+        """True while it reads a record that the sentences of a patch imply."""
         self._leader = ""
         self._lost: Line | None = None
         self._event = ""
@@ -153,8 +155,9 @@ class Story:
                 del self._indexes[next(iter(self._indexes))]
         if teller is not None:
             self._services.catch_up(record.t)
-            with self._patches.reading(record):
-                teller(record)
+            self._is_silent = bool(self._patches.nodes) and self._patches.implies(record)
+            teller(record)
+            self._is_silent = False
         if (left := self._data.on_record(record)) is not None:
             self._say_rarely(left.t, f"data {left.service}", left.message, "")
 
@@ -202,7 +205,7 @@ class Story:
     def _say(self, t: Instant, text: str, event: str | None = None) -> None:
         """Add a line in order of time. `event`: the event that caused it; empty if there was none;
         None if unknown, so that a recent event is taken."""
-        if not self._up or self._patches.has_told:
+        if not self._up or self._is_silent:
             return
         remark = f"event {event}" if event else ""
         if event is not None:

@@ -84,7 +84,7 @@ class Patches:
     def required_until(self) -> Instant:
         """Return an estimate of the end, which lies in the future while a patch is under way.
         Patches that repeat for ever don't prolong a run."""
-        if all(event.is_endless for event in self.under_way):
+        if not self.under_way or all(event.is_endless for event in self.under_way):
             return 0
         return max(self._expected_end, self._world.t + SECOND)
 

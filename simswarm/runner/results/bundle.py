@@ -115,7 +115,8 @@ def _compress(lines: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def _json(value: Any) -> bytes:
-    return json.dumps(value, indent=1, ensure_ascii=False).encode() + b"\n"
+    # With `indent`, the standard library falls back to an encoder in pure Python.
+    return msgspec.json.format(json.dumps(value, ensure_ascii=False).encode(), indent=1) + b"\n"
 
 
 class Bundle:

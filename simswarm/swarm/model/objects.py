@@ -190,9 +190,8 @@ class Node(Value, frozen=True, tag=1):
     @property
     def name(self) -> str:
         """The name in traces and scenarios: its machine's, else `hostname`."""
-        if self.description is not None and self.description.machine:
-            return self.description.machine
-        return self.hostname
+        description = self.description
+        return (description and (description.machine or description.hostname)) or self.hostname
 
     @property
     def hostname(self) -> str:

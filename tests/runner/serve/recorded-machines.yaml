@@ -4,7 +4,7 @@ cluster:
   managers: 1
   workers: 2
   formed: false
-  nodes: {m1: {cpus: 2}, w1: {cpus: 2}, w2: {cpus: 2}}
+  node: {cpus: 2, boot: 0s}  # only their daemons were restarted
 images:
   "sleeper:1": &sleeper
     pull: 20ms

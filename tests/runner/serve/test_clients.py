@@ -116,7 +116,7 @@ def test_docker_py_creates_swarms_again_and_again(tmp_path):
 
 @pytest.mark.slow
 def test_a_node_that_has_left_forgets_its_unlock_key():
-    with served("--no-swarm") as server:
+    with served("--no-swarm", "--set", "cluster.node.boot=0s") as server:
         for autolock in (True, False):
             server.post("/swarm/init", {"ListenAddr": "0.0.0.0", "AutoLockManagers": autolock})
             server.inject(crash="m1")
