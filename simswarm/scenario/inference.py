@@ -62,6 +62,8 @@ class _Evidence(NamedTuple):
 
     name: str
     reason: str
+    is_own_address: bool = False
+    """True if its own variables or command have the name. An `env_file` is often shared."""
 
 
 def infer(scenario: Scenario) -> Inferred:
@@ -269,11 +271,17 @@ class _Inference:
         """Return one piece of evidence for each service that `caller` seems to call."""
         found: dict[tuple[str, ...], _Evidence] = {}
         for one in list(self._routes(caller)) or self._evidence(caller):
-            callees = self._services.resolved(one.name, caller)
+            callees = self._services.resolved(one.name, caller) or self._out_of_reach(caller, one)
             is_peer = any(self._are_peers(caller, callee) for callee in callees)
             if any(map(self._serves, callees)) and not is_peer:
                 found.setdefault(tuple(callee.name for callee in callees), one)
         return list(found.values())
+
+    def _out_of_reach(self, caller: KnownService, evidence: _Evidence) -> list[KnownService]:
+        """Return the services on other networks that a caller is deployed with, and told to use."""
+        if not evidence.is_own_address or not caller.names:
+            return []
+        return [one for one in self._services.named(evidence.name) if one.created == caller.created]
 
     def _routes(self, proxy: KnownService) -> Iterator[_Evidence]:
         """Yield the services that a proxy routes to, if a flow has the proxy as its `to`."""
@@ -285,13 +293,14 @@ class _Inference:
     def _evidence(self, caller: KnownService) -> Iterator[_Evidence]:
         services = self._services
         for spec in caller.versions:
+            own = set(mentions(spec.task.container))
             for mention in named_hosts(spec, services):
                 # calls hold for the whole run, so a later version adds none to a later service
                 is_there = any(
                     one.created <= caller.created for one in services.named(mention.host)
                 )
                 if spec is caller.spec or is_there:
-                    yield _Evidence(mention.host, mention.evidence)
+                    yield _Evidence(mention.host, mention.evidence, mention in own)
         for name, key in caller.depends_on.items():
             if not any(proxies.routing_label(one, caller) for one in services.named(name)):
                 yield _Evidence(name, key)

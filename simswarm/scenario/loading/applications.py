@@ -74,7 +74,7 @@ def application_lints(reading: Reading) -> Iterator[Problem]:
         *_calls_to_each_member(scenario, inferred, services),
     )
     yield from (_problem(reading, one) for one in found)
-    yield from _hosts_apart(reading, services)
+    yield from _hosts_apart(reading, inferred, services)
 
 
 def _problem(reading: Reading, one: _Finding) -> Problem:
@@ -215,7 +215,7 @@ def _proxies_apart(inferred: Inferred, services: Services) -> Iterator[_Finding]
                 yield _Finding("W230", message, ("traffic", index, "to"), _COMMON_NETWORK)
 
 
-def _hosts_apart(reading: Reading, services: Services) -> Iterator[Problem]:
+def _hosts_apart(reading: Reading, inferred: Inferred, services: Services) -> Iterator[Problem]:
     """Yield the host names in the first stacks that their containers can't resolve."""
     applications = reading.scenario.applications
     for stack in reading.stacks[: len(reading.scenario.stack)]:
@@ -223,10 +223,13 @@ def _hosts_apart(reading: Reading, services: Services) -> Iterator[Problem]:
             caller = services.by_name[spec.name]
             if spec.name in applications and applications[spec.name].calls is not None:
                 continue
+            calls = inferred.applications.get(spec.name, Application()).calls or ()
             for host, mention in {one.host: one for one in named_hosts(spec, services)}.items():
                 if caller not in services.named(host) and not services.resolved(host, caller):
                     message = f"'{host}' is on no network of '{spec.name}' ({mention.evidence})"
                     hint = f"no call is inferred; {_COMMON_NETWORK}"
+                    if any(call.to == host for call in calls):
+                        hint = f"its requests will fail; {_COMMON_NETWORK}, or write its calls"
                     key = "command" if mention.place == "command" else "environment"
                     path = stack.path(spec.name, key)
                     yield stack.document.problem("W230", message, path, hint, key=True)
@@ -278,8 +281,8 @@ def _calls_to_each_member(
             continue
         called: dict[tuple[str, ...], list[str]] = {}
         for call in application.calls or ():
-            callee = services.resolved(call.to, services.by_name[name])[0]
-            if quorum := _quorum(inferred, callee.name):
+            callees = services.resolved(call.to, services.by_name[name])
+            if callees and (quorum := _quorum(inferred, callees[0].name)):
                 called.setdefault(quorum, []).append(call.to)
         for names in called.values():
             if len(names) > 1:

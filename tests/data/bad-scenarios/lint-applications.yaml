@@ -1,4 +1,4 @@
-# expect: W230 14:32 no call is inferred; give both a network in common
+# expect: W230 14:32 its requests will fail; give both a network in common, or write its calls
 # expect: W233 21:1 if any of them will do, give them one alias, and write it in queue's calls
 # expect: W230 23:17 give both a network in common
 # expect: W231 23:25 requests can reach any of them; if that isn't meant, use a service's name
