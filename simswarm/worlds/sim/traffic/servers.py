@@ -119,14 +119,14 @@ class Servers:
             local = [one for one in self._by_service[to.name] if one.node == route.node]
             if not local:
                 raise RequestFailed(REFUSED, f"no task of {to.name} runs on {route.node}")
-            server = max(local, key=lambda one: one.container.answers)
+            server = max(local, key=lambda one: one.container.listening)
         elif found := self._by_address.get((route.node, route.network, route.address)):
             server = found
         else:
             raise RequestFailed(REFUSED, f"the task at {route.address} has ended")
         if not self._is_meant(server, to, path):
             raise RequestFailed(REFUSED, f"{route.address} belongs to {server.task} now")
-        if not server.container.answers:
+        if not server.container.listening:
             raise RequestFailed(REFUSED, f"{server.task} {_why_not_listening(server.container)}")
         return server
 
@@ -165,10 +165,11 @@ class Servers:
         host, tables = self.world.hosts[node], self.kernel_tables(node)
         if tables is None or host.paused or not port.number:
             return False
-        answering = [one.node for one in self._by_service[port.name] if one.container.answers]
+        servers = self._by_service[port.name]
         if port.mode == "host":
-            return node in answering
-        return bool(answering) and tables.discovery.balancer_of_port(port.number) is not None
+            return any(one.node == node and one.container.listening for one in servers)
+        has_server = any(one.container.answers for one in servers)
+        return has_server and tables.discovery.balancer_of_port(port.number) is not None
 
     def has_quorum(self, node: str, services: Sequence[str]) -> bool:
         """True if a node reaches a majority of the members of these services."""
@@ -188,8 +189,6 @@ class Servers:
 
 
 def _why_not_listening(container: Container) -> str:
-    if container.listening:
-        return "isn't healthy"
     if container.behaviour.listen is None:
         return "never listens"
     return "doesn't listen yet" if container.sigterm_at is None else "is stopping"
