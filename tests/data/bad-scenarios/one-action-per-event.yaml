@@ -3,7 +3,7 @@
 # expect: E110 14:5 one of: deploy, update, scale, rollback, remove, drain, pause_node, activate, patch, label, promote, demote, join, leave, docker, call, crash, restart, pause, resume, slow, partition, link, reset, replay, raft, heal, disk, clock, image, container, note
 # expect: E110 15:5 one of: at, after, every, when
 # expect: E110 17:5
-# expect: E110 18:5 one of: converged, leader_elected, availability, running, spread, update, raft, placement, exposure, always, never, eventually, at_end
+# expect: E110 18:5 one of: converged, leader_elected, availability, data_kept, running, spread, update, raft, placement, exposure, always, never, eventually, at_end
 simswarm: 1
 events:
   - id: x
