@@ -51,6 +51,7 @@ from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
+from simswarm.runner.state.readiness import unknown_member
 from simswarm.runner.state.shortages import shortage_notes
 from simswarm.runner.waiting import (
     POLL_INTERVAL,
@@ -244,7 +245,7 @@ class ScenarioRunner:
         view = self.simulation.view
         if self.simulation.clients.open or view.action_results.not_deployed or not is_ready(view):
             return False
-        return not self.simulation.unknown_routes()
+        return not (self.simulation.unknown_routes() or unknown_member(view))
 
     def _unready_reason(self) -> str:
         view = self.simulation.view
@@ -253,7 +254,8 @@ class ScenarioRunner:
             for deployment, error in view.action_results.not_deployed.items()
         ]
         reason = "; ".join(refused) or unready_reason(self.world, view)
-        return reason or self.simulation.unknown_routes() or "the deploy hasn't ended"
+        reason = reason or self.simulation.unknown_routes() or unknown_member(view)
+        return reason or "the deploy hasn't ended"
 
     def _stack_requests(self) -> ClientRequest | None:
         """Request one deploy for each stack: return the first, which the others follow."""

@@ -13,6 +13,7 @@ from simswarm.runner.fork import forked
 from simswarm.runner.results.bundle import Bundle, first_difference
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.runner.serve.session import Session
+from simswarm.runner.state.readiness import unknown_member
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import FailedPrecondition, ScenarioError
 from simswarm.swarm.base.time import SECOND
@@ -178,3 +179,23 @@ def test_plots_name_a_deploy_by_its_id():
         for one in simswarm.run(text(more=f"until: 2s\n{event}")).records
     ]
     assert event_marks(records) == [(1.0, "v2: stack deploy")]
+
+
+def test_time_0_waits_until_every_node_knows_who_is_on_each_network(monkeypatch):
+    scenario = """
+simswarm: 1
+begin: converged
+stack: {services: {web: {image: "web:1", deploy: {replicas: 2}}, api: {image: "api:1"}}}
+applications: {web: {calls: [api]}}
+until: 1ms
+"""
+
+    def hole_at_time_0(seed: int) -> str:
+        runner = ScenarioRunner(load_scenario(scenario, {"seed": seed}))
+        runner.run()
+        return unknown_member(runner.simulation.view)
+
+    with monkeypatch.context() as patched:
+        patched.setattr("simswarm.runner.runner.unknown_member", lambda view: "")
+        seed = next(filter(hole_at_time_0, range(1, 100)))
+    assert hole_at_time_0(seed) == ""

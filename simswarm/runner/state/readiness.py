@@ -63,6 +63,21 @@ def stale_tables(view: ClusterView) -> str:
     return ""
 
 
+def unknown_member(view: ClusterView) -> str:
+    """Describe a node that has missed that another one joined a network; empty if none has.
+
+    If it joined that network too, it would ignore the other's entries until the next full sync.
+    """
+    found = {node: view.gossip_tables(node) for node in view.nodes}
+    databases = {node: tables.gossip.db for node, tables in found.items() if tables is not None}
+    for member, own in databases.items():
+        joined = [network for network, peers in own.peers.items() if own.name in peers]
+        for node, database in databases.items():
+            if any(own.name not in database.peers.get(network, ()) for network in joined):
+                return f"{node} doesn't know all networks of {member}"
+    return ""
+
+
 def is_gossip_complete(view: ClusterView) -> bool:
     """True if every node knows all others as members of the ingress network, and its tables are up
     to date."""
