@@ -43,10 +43,7 @@ REASONS: dict[str, str] = {
     "removed-by-force": "in one run the orchestrator created a task for the "
     "node that was being removed",
     "names-manager-faults": "only the phase after the boot differs. The machine was overloaded "
-    "while three engines started, for 24 s: managers and polls were late, and requests to running "
-    "tasks timed out",
-    "nd-names-stop": "Docker needs about 0.1 s to remove the name of a killed container, and "
-    "simswarm no time, so about one request fewer fails",
+    "while three engines started, for 24 s: managers and polls were late",
     "rolled-back": "the number of ended tasks in a slot depends on how fast containers fail",
 }
 """Recording → the reason why its facts differ."""
