@@ -245,7 +245,9 @@ class _Inference:
     def _reason(self, caller: KnownService, evidence: Sequence[_Evidence]) -> str:
         """Join the evidence for calls. Add a doubt if they go to several members of a cluster."""
         reason = ", ".join(dict.fromkeys(one.reason for one in evidence))
-        callees = [self._services.resolved(one.name, caller)[0] for one in evidence]
+        callees = [
+            callee for one in evidence for callee in self._services.resolved(one.name, caller)[:1]
+        ]
         if any(self._are_peers(*pair) for pair in combinations(dict.fromkeys(callees), 2)):
             return f"{reason}; if any member will do, give them one alias and call that"
         return reason
