@@ -162,7 +162,8 @@ class ScenarioRunner:
         self.scenario = scenario
         self.until = scenario.until if until is None else until
         self.world: World = world or build_world(scenario, self.seed, record_steps, digest=digest)
-        self._shares_objects = shares_objects and world is None
+        self._is_simulated = world is None
+        self._shares_objects = shares_objects and self._is_simulated
         self._hashes_trace = digest and hashes_trace
         self.simulation = Simulation(self.world, scenario, self.seed)
         if world is None:
@@ -203,7 +204,8 @@ class ScenarioRunner:
         bootstrap.create(scenario.cluster.existing, existing_subnets(scenario))
         if scenario.cluster.formed:
             self._desynchronise_timers()
-            if scenario.traffic or self.simulation.inferred.has_dependencies:
+            has_requests = scenario.traffic or self.simulation.inferred.has_dependencies
+            if has_requests and self._is_simulated:
                 wait_for_gossip(world, self.simulation.view, on_wait)
         world.use_profile(network_profile(scenario.cluster))
         world.use_topology(scenario.cluster.physical_network)
