@@ -16,10 +16,8 @@ from __future__ import annotations
 
 import functools
 import os
-import signal
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 
@@ -32,6 +30,7 @@ from simswarm.cli.variables import ENV, ENV_FILE
 
 if TYPE_CHECKING:
     from simswarm.problems import Problem
+    from simswarm.runner.live.options import LiveOptions
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
     from simswarm.worlds.live.supervisor.state import StateFolder
@@ -39,6 +38,7 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 EngineName = Literal["docker", "none"]
+SwarmName = Literal["simswarm", "docker"]
 FOREVER = 1 << 62
 """In nanoseconds."""
 
@@ -49,6 +49,13 @@ FOLDER = Annotated[
 ]
 ENGINE = Annotated[
     EngineName, typer.Option("--engine", help="docker, or none: containers in memory only.")
+]
+SWARM = Annotated[
+    SwarmName, typer.Option("--swarm", help="The nodes: simswarm's, or Docker's own swarm mode.")
+]
+ON = Annotated[
+    str,
+    typer.Option("--on", help="Docker contexts, with commas; default: the local engine."),
 ]
 ALLOW_PRIVILEGES = Annotated[
     bool,
@@ -99,14 +106,16 @@ def check(
     set: SET = None,
     env: ENV = None,
     env_file: ENV_FILE = None,
+    swarm: SWARM = "simswarm",
+    on: ON = "",
     engine: ENGINE = "docker",
     allow_privileges: ALLOW_PRIVILEGES = False,
 ) -> None:
     """List the parts of a scenario that can't run live."""
     backend, has_image = _backend(engine)
     settings = overrides(set, env, env_file)
-    allowed = allow_privileges or engine == "none"
-    _, problems = _load_and_check(file, settings, has_image, allow_privileges=allowed)
+    options = live_options(swarm, engine, on, allow_privileges=allow_privileges)
+    _, problems = load_and_check(file, settings, options, has_image)
     refused = [problem for problem in problems if problem.is_error]
     if state.format == "text":
         _print_check(file, backend, problems, len(refused))
@@ -151,12 +160,27 @@ def _backend(engine: EngineName) -> tuple[dict[str, Any], Callable[[str], bool] 
     return found, functools.partial(has_image, client)
 
 
-def _load_and_check(
+def live_options(
+    swarm: SwarmName, engine: EngineName, on: str, *, allow_privileges: bool = False
+) -> LiveOptions:
+    """Collect the options that concern the swarm.
+
+    Raises:
+        InvalidUsage: they contradict each other.
+    """
+    from simswarm.runner.live.options import LiveOptions
+
+    contexts = tuple(name.strip() for name in on.split(",") if name.strip())
+    if engine == "none" and (contexts or swarm == "docker"):
+        raise InvalidUsage("--on and --swarm docker need hosts, which --engine none doesn't have")
+    return LiveOptions(swarm, engine, contexts, allow_privileges)
+
+
+def load_and_check(
     file: str,
     settings: dict[str, Any],
+    options: LiveOptions,
     has_image: Callable[[str], bool] | None,
-    *,
-    allow_privileges: bool,
 ) -> tuple[Scenario, list[Problem]]:
     """Load a scenario, and check that a live swarm can run it.
 
@@ -170,7 +194,7 @@ def _load_and_check(
 
     reading = require_valid(*read(find_scenario(file), settings, keep_secrets=True))
     require_swarm(reading.scenario)
-    return reading.scenario, check_live(reading, has_image, allow_privileges=allow_privileges)
+    return reading.scenario, check_live(reading, options, has_image)
 
 
 # ── up, down, watch ──────────────────────────────────────────────────────────────────────────
@@ -183,12 +207,16 @@ def up(
     workers: Annotated[int, typer.Option(min=0, max=200)] = 2,
     name: NAME = "default",
     dir: FOLDER = None,
+    swarm: SWARM = "simswarm",
+    on: ON = "",
     engine: ENGINE = "docker",
     tick: Annotated[str, typer.Option(help="Raft's tick, such as 200ms.")] = "1s",
 ) -> None:
     """Start one process per node and form a swarm of them."""
     from simswarm.runner.live.keeper import start_keeper
-    from simswarm.runner.live.runner import form_swarm, start_swarm
+    from simswarm.runner.live.runner import form_swarm
+    from simswarm.runner.live.session import start_swarm, taken_down_on_error
+    from simswarm.scenario.model import Scenario
     from simswarm.scenario.model.cluster import Cluster, RaftTuning
     from simswarm.swarm.base.time import MILLISECOND
 
@@ -198,8 +226,9 @@ def up(
     raft = RaftTuning.model_validate({"tick": tick})
     cluster = Cluster(managers=managers, workers=workers, raft=raft)
     folder = _folder(name, dir)
-    with _take_down_on_error(folder):
-        world = start_swarm(folder, cluster, engine)
+    with taken_down_on_error(folder):
+        scenario = Scenario(simswarm=1, name="up", cluster=cluster)
+        world = start_swarm(folder, scenario, live_options(swarm, engine, on), say)
         try:
             took = form_swarm(world, cluster)
             _print_nodes(world, took)
@@ -311,6 +340,8 @@ def run(
     set: SET = None,
     env: ENV = None,
     env_file: ENV_FILE = None,
+    swarm: SWARM = "simswarm",
+    on: ON = "",
     engine: ENGINE = "docker",
     until: Annotated[str | None, typer.Option(help="Where to end, such as 90s.")] = None,
     out: Annotated[Path | None, typer.Option(help="Folder of the bundle.")] = None,
@@ -323,20 +354,22 @@ def run(
     A running swarm of that name is used if it matches the scenario. Without one, a swarm is started
     and removed afterwards.
     """
+    from simswarm.cli import show
+    from simswarm.cli.progress import simulated_time
+    from simswarm.runner.live.session import play_live
+
     backend, has_image = _backend(engine)
     _require_engine(engine)
     settings = overrides(set, env, env_file)
-    allowed = allow_privileges or engine == "none"
-    scenario, problems = _load_and_check(file, settings, has_image, allow_privileges=allowed)
+    options = live_options(swarm, engine, on, allow_privileges=allow_privileges)._replace(keep=keep)
+    scenario, problems = load_and_check(file, settings, options, has_image)
     _refuse(problems)
     say(f"live on {backend['text']}")
     folder = _folder(name, dir)
     end = None if until is None else duration_option(until, "--until")
-    play = functools.partial(_run_scenario, scenario, end, allow_privileges=allow_privileges)
-    if folder.exists:
-        done = _run_on_existing_swarm(folder, scenario, engine, play)
-    else:
-        done = _run_on_new_swarm(folder, scenario, engine, play, keep=keep)
+    show.header(scenario, scenario.seed)
+    with simulated_time("ran") as progress:
+        done = play_live(scenario, folder, options, say, until=end, progress=progress)
     again = [] if engine == "docker" else ["--engine", engine]
     again += ["--allow-privileges"] if allow_privileges else []
     _report_run(done, repeat_arguments(file, set, env, env_file), again, out, trace)
@@ -358,61 +391,8 @@ def _refuse(problems: list[Problem]) -> None:
         raise typer.Exit(LIVE)
 
 
-def _run_on_existing_swarm(
-    folder: StateFolder, scenario: Scenario, engine: EngineName, play: Callable[[LiveWorld], Run]
-) -> Run:
-    from simswarm.runner.live.runner import take_over
-
-    world = take_over(folder, scenario.cluster, engine)
-    try:
-        return play(world)
-    finally:
-        world.undo_faults()
-        world.close()
-
-
-def _run_on_new_swarm(
-    folder: StateFolder,
-    scenario: Scenario,
-    engine: EngineName,
-    play: Callable[[LiveWorld], Run],
-    *,
-    keep: bool,
-) -> Run:
-    from simswarm.runner.live.keeper import start_keeper
-    from simswarm.runner.live.runner import start_swarm
-    from simswarm.worlds.live.supervisor.takedown import take_down
-
-    with _take_down_on_error(folder):
-        world = start_swarm(folder, scenario.cluster, engine, level=scenario.x_trace)
-        try:
-            done = play(world)
-        finally:
-            world.close()
-    if keep and folder.exists:
-        start_keeper(folder)
-    else:
-        warning = take_down(folder).warning
-        if warning:
-            say(f"  note  {warning}", style="bold red")
-    return done
-
-
-def _run_scenario(
-    scenario: Scenario, until: int | None, world: LiveWorld, *, allow_privileges: bool
-) -> Run:
-    from simswarm.cli import show
-    from simswarm.cli.progress import simulated_time
-    from simswarm.runner.live.runner import LiveRunner
-
-    show.header(scenario, scenario.seed)
-    with simulated_time("ran") as progress:
-        runner = LiveRunner(scenario, world, until=until, allow_privileges=allow_privileges)
-        return runner.run(progress)
-
-
 def _report_run(
-    done: Run, arguments: list[str], live_options: list[str], out: Path | None, trace: Path | None
+    done: Run, arguments: list[str], options: list[str], out: Path | None, trace: Path | None
 ) -> None:
     from simswarm.cli import show
     from simswarm.report.story import Story
@@ -432,7 +412,7 @@ def _report_run(
     show.verdicts(done)
     for warning in done.result["warnings"]:
         say(f"  note  {warning}", style="yellow")
-    again = show.run_command(*arguments, *live_options).replace(" ", " live ", 1)
+    again = show.run_command(*arguments, *options).replace(" ", " live ", 1)
     say(f"\n  again     {again}\n  simulated {show.run_command(*arguments)}")
     if unsaved:
         say(f"  note  {unsaved}", style="bold red")
@@ -467,19 +447,3 @@ def _require_engine(engine: EngineName) -> None:
             from simswarm.worlds.live.docker import connect
 
         connect().close()
-
-
-@contextmanager
-def _take_down_on_error(folder: StateFolder) -> Iterator[None]:
-    """Take a new swarm down if this block raises an exception."""
-    from simswarm.worlds.live.supervisor.takedown import take_down
-
-    try:
-        yield
-    except BaseException:
-        if folder.known is not None:  # This block has created it.
-            signal.signal(signal.SIGINT, signal.SIG_IGN)  # a second Ctrl-C must not stop this
-            signal.signal(signal.SIGTERM, signal.SIG_IGN)
-            take_down(folder, gently=False)
-            signal.signal(signal.SIGINT, signal.default_int_handler)
-        raise

@@ -45,12 +45,16 @@ OTHER_WRITERS = {
         {"os.open", "open", "mkdir", "chmod", "unlink", "rmdir", "shutil.rmtree"},
         "a folder in /dev/shm whose owner it checks",
     ),
-    "worlds/live/supervisor/host.py": ({"symlink_to"}, "a short path to a socket, in a new folder"),
+    "worlds/live/supervisor/local_node.py": (
+        {"symlink_to", "shutil.rmtree"},
+        "a short path to a socket, in a new folder; a node's disk in the swarm's folder",
+    ),
+    "worlds/live/guest/power.py": ({"shutil.rmtree"}, "the disk of the host in which it runs"),
+    "worlds/live/hosts/image.py": ({"tarfile.open"}, "an archive in memory"),
     "worlds/live/supervisor/state.py": (
         {"mkdir", "rmdir", "shutil.rmtree"},
         "creates a swarm's folder, which must be new, and deletes it",
     ),
-    "worlds/live/supervisor/world.py": ({"shutil.rmtree"}, "a node's disk in the swarm's folder"),
 }
 """Module → the calls that it may make, and the reason."""
 

@@ -19,12 +19,11 @@ from __future__ import annotations
 
 import contextlib
 import os
-import sys
 import time
 from pathlib import Path
 
 from simswarm.swarm.base.effects import Field
-from simswarm.swarm.base.errors import FailedPrecondition, SimswarmError, Unavailable
+from simswarm.swarm.base.errors import FailedPrecondition, SimswarmError
 from simswarm.swarm.base.time import SECOND
 from simswarm.userfiles import appending
 from simswarm.worlds.live.supervisor.processes import KEEPER_MODULE, start_process
@@ -34,7 +33,6 @@ from simswarm.worlds.live.supervisor.takedown import (
     collect_children,
     end_swarm,
     is_running,
-    kill_containers,
     left_running,
 )
 from simswarm.worlds.live.supervisor.world import LiveWorld
@@ -47,7 +45,7 @@ POLL_SECONDS = 0.25
 def start_keeper(state: StateFolder) -> None:
     """Start the process that restarts a swarm's dead nodes until the swarm is taken down."""
     record = state.load()
-    arguments = [str(state.path), record.engine_id]  # The path is for people who read `ps`.
+    arguments = [str(state.path)]  # The path is for people who read `ps`.
     try:
         with appending(state.path / LOG_FILE, private=True) as file:
             log = os.dup(file.fileno())
@@ -106,10 +104,6 @@ class Keeper:
         delay = self._restarts.plan(name, time.monotonic_ns())
         _log(f"{name}: {why}; it is started again in {delay / SECOND:g} s")
         self._record(name, "process.crash", lose="nothing", reason=why)
-        record = self._state.load()
-        if record.engine == "docker":
-            with contextlib.suppress(Unavailable):
-                kill_containers(record.label, name)
 
     def _start(self, names: list[str]) -> None:
         """Restart nodes, and schedule another attempt if it fails."""
@@ -143,6 +137,6 @@ def _log(text: str) -> None:
 
 
 if __name__ == "__main__":
-    *_, engine_id, label = sys.argv
+    swarm = StateFolder(Path.cwd().name, Path.cwd().parent).load()
     Keeper().run()
-    end_swarm(label, engine_id, gently=False)
+    end_swarm(swarm.label, swarm.hosts, gently=False)

@@ -24,11 +24,12 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import cast
+from typing import Literal, cast
 
 from simswarm.check.invariant import Invariant, stop
 from simswarm.check.raft.safety import WAL, FollowedLog, record_heads
 from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_configs
+from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.support import live_differences
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
@@ -46,7 +47,6 @@ from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
 from simswarm.worlds.live.supervisor.following import Unobserved
 from simswarm.worlds.live.supervisor.state import StateFolder
-from simswarm.worlds.live.supervisor.takedown import current_engine_id
 from simswarm.worlds.live.supervisor.world import LiveWorld
 from simswarm.worlds.live.transport import LOOPBACK
 from simswarm.worlds.live.watch import RaftBooted, RaftSeen, RaftStepped, RaftWrote
@@ -75,6 +75,8 @@ class LiveRunner(ScenarioRunner):
         # `live_support.py` has refused what only a simulated world can do.
         super().__init__(scenario, until=until, world=cast("World", world))
         self._live = world
+        engine: Literal["docker", "none"] = "none" if world.fleet is None else "docker"
+        self._options = LiveOptions(world.record.kind, engine, allow_privileges=allow_privileges)
         self._names: dict[str, str] = {}
         """The name of each manager in the invariants."""
         self._logs: dict[str, FollowedLog] = {}
@@ -260,29 +262,13 @@ class LiveRunner(ScenarioRunner):
         found = super()._warnings()
         if self._live.record.engine == "docker":  # Real networks and ports do have an effect.
             found = [text for text in found if text != NO_EFFECT]
-        found += live_differences(self.scenario)
+        found += live_differences(self.scenario, self._options)
         found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
         for reason, (first, *others) in self._closed_ports.items():
             ports = f"port {first} and {len(others)} more" if others else f"port {first}"
             found.append(f"{ports} can't be opened on {LOOPBACK}: {reason}")
         unwatched = [invariant.name for invariant in self.simulation.monitor.inside]
         return [*found, f"invariants not watched in live runs: {', '.join(unwatched)}"]
-
-
-def start_swarm(
-    state: StateFolder, cluster: Cluster, engine: str, *, level: str = "normal"
-) -> LiveWorld:
-    """Create the folder of a new live swarm; its nodes are added, not booted.
-
-    Raises:
-        FailedPrecondition: a swarm of this name is there.
-    """
-    state.create(engine, current_engine_id() if engine == "docker" else "")
-    world = LiveWorld(state, level=level)
-    world.supervise()
-    for config in node_configs(cluster):
-        world.add(config)
-    return world
 
 
 def take_over(state: StateFolder, cluster: Cluster, engine: str) -> LiveWorld:

@@ -27,6 +27,7 @@ from simswarm.docker.client.commands.stack import ConfigCommand
 from simswarm.docker.client.spec_changes import ServiceChange, changed_service
 from simswarm.docker.errors import Refusal
 from simswarm.problems import Problem, sorted_problems
+from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.simulation import asks_about_gossip
 from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.reading import Reading
@@ -72,21 +73,21 @@ _Finding = tuple[str, Path, str, str]
 
 
 def check_live(
-    reading: Reading, has_image: Callable[[str], bool] | None, *, allow_privileges: bool = False
+    reading: Reading, options: LiveOptions, has_image: Callable[[str], bool] | None = None
 ) -> list[Problem]:
     """List the parts of a scenario that can't run live (errors) or act differently (warnings).
 
     Args:
         reading: The scenario with its positions in the file.
-        has_image: Tells if the engine has an image; None: there is no real engine.
-        allow_privileges: Containers may have power over the host.
+        options: The kind of swarm that would run it.
+        has_image: Tells if the engine has an image; None: images aren't checked.
     """
-    found = [*_actions(reading.scenario), *_settings(reading.scenario)]
+    found = [*_actions(reading.scenario, options), *_settings(reading.scenario, options)]
     found += _left_out(reading.scenario)
     found += _applications(reading.scenario)
-    if not allow_privileges:
+    if options.has_hosts and not options.allow_privileges:
         found += _privileges(reading.scenario)
-    found += _traffic(reading.scenario, has_engine=has_image is not None)
+    found += _traffic(reading.scenario, has_engine=options.has_hosts)
     if has_image is not None:
         found += _missing_images(reading.scenario, has_image)
     problem = reading.document.problem
@@ -95,14 +96,14 @@ def check_live(
     )
 
 
-def live_differences(scenario: Scenario) -> list[str]:
+def live_differences(scenario: Scenario, options: LiveOptions) -> list[str]:
     """Return the warnings of `check_live` as texts, for a run's result."""
-    found = [*_actions(scenario), *_settings(scenario), *_left_out(scenario)]
+    found = [*_actions(scenario, options), *_settings(scenario, options), *_left_out(scenario)]
     found += _applications(scenario)
     return list(dict.fromkeys(message for code, _, message, _ in found if code.startswith("W")))
 
 
-def _actions(scenario: Scenario) -> Iterator[_Finding]:
+def _actions(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
     for index, event in enumerate(scenario.events):
         path: Path = ("events", index, event.verb)
         match event.action:
@@ -148,7 +149,7 @@ def _prints_secrets(action: actions.Docker) -> bool:
     return False
 
 
-def _settings(scenario: Scenario) -> Iterator[_Finding]:
+def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
     cluster = scenario.cluster
     if scenario.begin is not None:
         message = "a live run can't tell when every task listens and every node knows it"

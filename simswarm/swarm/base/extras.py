@@ -15,6 +15,7 @@ EXTRAS = {
     "hypothesis": "test",
     "pytest": "test",
     "docker": "live",
+    "dnslib": "live",
     "distributed": "cluster",
     "pyarrow": "data",
     "starlette": "serve",

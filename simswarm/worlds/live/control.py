@@ -40,6 +40,10 @@ class ProcessConfig(Value, frozen=True):
     engine: str = "docker"
     """`docker`, or `none` for containers that exist only in memory."""
     level: str = "normal"
+    disk: str = ""
+    """The folder of the node's disk; default: in `folder`."""
+    endpoint: Endpoint = ("127.0.0.1", 0)
+    """The address at which the node listens; port 0 is any free one."""
 
 
 class Start(Value, frozen=True, tag="start"):

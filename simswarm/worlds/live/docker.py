@@ -22,10 +22,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import math
 import socket
 import threading
-import time
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -63,7 +61,7 @@ from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
 from simswarm.worlds.live.docker_arguments import healthcheck, host_options
 from simswarm.worlds.live.engine import NO_PLUGINS_TEXT, QueuedEngine, real_image
 from simswarm.worlds.live.logs import lines_of, read_log
-from simswarm.worlds.live.memoryfiles import MemoryFiles, delete_swarm_files
+from simswarm.worlds.live.memoryfiles import MemoryFiles
 from simswarm.worlds.sim.machine.containers import EngineSink
 
 MAX_CALLS = 8
@@ -72,8 +70,6 @@ CALL_TIMEOUT_SECONDS = 100
 """Timeout of one call; a stop gets its grace period in addition. Shorter than a command's
 deadline.
 """
-REMOVE_SECONDS = 10.0
-"""Time for which the removal of a swarm's containers and networks is tried again."""
 
 SWARM, NODE, TASK = "simswarm.swarm", "simswarm.swarm.node", "simswarm.task"
 SERVICE, SLOT, IMAGE = "simswarm.service", "simswarm.slot", "simswarm.image"
@@ -455,86 +451,26 @@ class _EventStream:
 
 
 class SwarmContainers:
-    """Finds, ends and removes the containers of a whole swarm, selected by label."""
+    """Finds the containers of a whole swarm, selected by label."""
 
     def __init__(self, client: Any) -> None:
         self._client = client
 
     def address_of(self, swarm: str, task: str) -> str | None:
-        """Return an address of a task's container; None if it doesn't run.
-
-        Don't cache it: a bridge gives the address of an ended container to the next one.
-
-        Raises:
-            Unavailable: the engine doesn't answer.
-        """
-        with _engine_errors():
+        """Return an address of a task's container; None if it doesn't run."""
+        with engine_errors():
             found = self._client.containers(filters=_of_task(swarm, task))
         networks = found[0]["NetworkSettings"]["Networks"].values() if found else ()
         return next((network["IPAddress"] for network in networks), None)
 
-    def kill(self, swarm: str, node: str) -> list[ContainerConfig]:
-        """Kill a node's running containers and return them."""
-        found = self._client.containers(filters=selection(swarm, node))
-        return [
-            _config(entry["Labels"]) for entry in found if self._try(self._client.kill, entry["Id"])
-        ]
-
-    def remove(self, swarm: str) -> int:
-        """Remove all containers and networks of a swarm; return the number of containers.
-
-        Raises:
-            Unavailable: the engine doesn't answer, or some are left after `REMOVE_SECONDS`.
-        """
-        delete_swarm_files(swarm)
-        seen: set[str] = set()
-        limit = math.inf
-        with _engine_errors():
-            while True:
-                containers = self._client.containers(all=True, filters=selection(swarm))
-                networks = self._client.networks(filters=selection(swarm))
-                if not containers and not networks:
-                    return len(seen)
-                if time.monotonic() > limit:
-                    raise Unavailable(
-                        f"the engine doesn't remove them (containers: {len(containers)}, "
-                        f"networks: {len(networks)}); is another container on these networks?"
-                    )
-                for entry in containers:
-                    seen.add(entry["Id"])
-                    self._try(self._client.remove_container, entry["Id"], v=True, force=True)
-                for network in networks:
-                    self._try(self._client.remove_network, network["Id"])
-                limit = min(limit, time.monotonic() + REMOVE_SECONDS)
-                time.sleep(0.1)
-
-    def engine_id(self) -> str:
-        """Return the engine's id, which it keeps when it restarts.
-
-        Raises:
-            Unavailable: the engine doesn't answer.
-        """
-        with _engine_errors():
-            return str(self._client.info()["ID"])
-
-    def kill_task(self, swarm: str, task: str) -> int:
-        """Kill a task's container (exit code 137); returns the number of containers."""
-        found = self._client.containers(filters=_of_task(swarm, task))
-        return sum(self._try(self._client.kill, entry["Id"]) for entry in found)
-
-    @staticmethod
-    def _try(call: Callable[..., Any], *args: Any, **kwargs: Any) -> bool:
-        try:
-            call(*args, **kwargs)
-        except errors.APIError:  # It has exited or was removed in the meantime.
-            return False
-        return True
-
 
 @contextlib.contextmanager
-def _engine_errors() -> Iterator[None]:
+def engine_errors() -> Iterator[None]:
+    """Raise `Unavailable` for the errors of Docker's SDK."""
     try:
         yield
+    except errors.APIError as error:
+        raise Unavailable(f"the engine refuses: {_error_message(error)}") from None
     except (requests.RequestException, errors.DockerException) as error:
         raise Unavailable(f"the engine can't be reached: {error}") from None
 

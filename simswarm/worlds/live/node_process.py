@@ -121,7 +121,9 @@ class NodeProcess:
             clock=self._clock,
             entropy=SystemEntropy(),
             engine=self._engine,
-            folder=Path(config.folder) / DISK_FOLDER,
+            folder=Path(config.disk or Path(config.folder) / DISK_FOLDER),
+            host=config.endpoint[0],
+            port=config.endpoint[1],
             key=shared_key(Path(config.socket).with_name(KEY_FILE)),
             every_message=self._full,
         )

@@ -5,9 +5,8 @@
     ["raft", at, […]]               an activity of its Raft (`watch.py`)
     ["reached", at]                 the trace is complete up to here
 
-`at` is CLOCK_MONOTONIC, which all processes of a machine share; the reader subtracts the time when
-the swarm was up. The trace is a file instead of a socket so that a killed node loses no
-observations.
+`at` is CLOCK_MONOTONIC of the node's machine. The trace is a file instead of a socket so that a
+killed node loses no observations.
 
 Invariants:
     I1. Readers see only complete lines.
@@ -117,21 +116,47 @@ class TraceWriter:
         os.close(self._descriptor)
 
 
+class TraceLines:
+    """Decodes a trace that arrives in pieces of any size."""
+
+    def __init__(self, source: str) -> None:
+        """`source` names the trace in errors."""
+        self.starts_mid_line = False
+        """The next line may lack its beginning."""
+        self._source = source
+        self._rest = b""
+
+    def feed(self, piece: bytes) -> list[Line]:
+        """Return the lines that a piece completes."""
+        whole, newline, self._rest = (self._rest + piece).rpartition(b"\n")
+        if not newline:
+            return []
+        lines = whole.split(b"\n")[self.starts_mid_line :]
+        self.starts_mid_line = False
+        try:
+            return [_decoder.decode(text) for text in lines if not text.endswith(TORN[:-1])]
+        except (msgspec.MsgspecError, ValueError) as error:
+            raise RemoteProtocolError(f"{self._source}: not a line of a trace: {error}") from None
+
+    @property
+    def is_torn(self) -> bool:
+        """True if the pieces so far end in the middle of a line."""
+        return bool(self._rest)
+
+
 class TraceReader:
     """Reads a node's trace file while it grows."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._file: Any = None
-        self._rest = b""
-        self._starts_mid_line = False
-        """The next line may lack its beginning."""
+        self._lines = TraceLines(str(path))
 
     def skip(self) -> None:
         """Skip the existing content, including a line that is just being written."""
         if self._open():
             self._file.seek(0, os.SEEK_END)
-            self._starts_mid_line = True
+            self._lines.starts_mid_line = True
 
     def _open(self) -> bool:
         if self._file is None and self._path.exists():
@@ -142,21 +167,12 @@ class TraceReader:
         """Return the lines written since the last call."""
         if not self._open():
             return []
-        content = self._rest + (self._file.read(1 << 20) or b"")
-        whole, newline, self._rest = content.rpartition(b"\n")
-        if not newline:
-            return []
-        lines = whole.split(b"\n")[self._starts_mid_line :]
-        self._starts_mid_line = False
-        try:
-            return [_decoder.decode(text) for text in lines if not text.endswith(TORN[:-1])]
-        except (msgspec.MsgspecError, ValueError) as error:
-            raise RemoteProtocolError(f"{self._path}: not a line of a trace: {error}") from None
+        return self._lines.feed(self._file.read(1 << 20) or b"")
 
     @property
     def is_torn(self) -> bool:
         """True if the content read so far ends in the middle of a line."""
-        return bool(self._rest)
+        return self._lines.is_torn
 
     def close(self) -> None:
         if self._file is not None:

@@ -8,7 +8,10 @@ from typing import Any
 
 import pytest
 
-from simswarm.runner.live.runner import form_swarm, start_swarm
+from simswarm.runner.live.options import LiveOptions
+from simswarm.runner.live.runner import form_swarm
+from simswarm.runner.live.session import start_swarm
+from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import Cluster, RaftTuning
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.base.values import replace
@@ -98,7 +101,8 @@ def kill_and_check(folder: Path, kills: int, seed: int) -> None:
     chance = random.Random(seed)
     cluster = Cluster(managers=3, workers=0, raft=RaftTuning.model_validate({"tick": "50ms"}))
     state = StateFolder("kills", folder)
-    world = start_swarm(state, cluster, "none")
+    scenario = Scenario(simswarm=1, name=state.name, cluster=cluster)
+    world = start_swarm(state, scenario, LiveOptions(engine="none"))
     try:
         form_swarm(world, cluster)
         clients = Clients(world, chance, 4)

@@ -17,7 +17,10 @@ from typing import Any
 
 import pytest
 
-from simswarm.runner.live.runner import form_swarm, start_swarm
+from simswarm.runner.live.options import LiveOptions
+from simswarm.runner.live.runner import form_swarm
+from simswarm.runner.live.session import start_swarm
+from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import Cluster
 from simswarm.swarm.base.effects import Channel
 from simswarm.swarm.base.time import MILLISECOND, SECOND
@@ -351,7 +354,8 @@ def test_nodes_that_restart_are_back_while_an_outsider_holds_all_connections(
     fast = {"raft": {"tick": "100ms"}, "dispatcher_heartbeat": "1s"}
     cluster = Cluster.model_validate({"managers": 3, "workers": 1, **fast})
     state = StateFolder("crowd", tmp_path)
-    world = start_swarm(state, cluster, "none")
+    scenario = Scenario(simswarm=1, name=state.name, cluster=cluster)
+    world = start_swarm(state, scenario, LiveOptions(engine="none"))
     done = threading.Event()
     try:
         with open_files(256):  # so that an outsider needs few connections to take all

@@ -14,6 +14,7 @@ import pytest
 
 from simswarm.cli.app import run as simswarm
 from simswarm.docker.spec_fields import edit_field
+from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.support import check_live
 from simswarm.scenario.loading.load import read
 from simswarm.swarm.agent.container import container_config
@@ -113,7 +114,7 @@ def problems(text: str, folder: Path, **options: Any) -> list[tuple[str, str]]:
     (folder / "x.yaml").write_text(f"simswarm: 1\nname: x\n{text}\n")
     reading, wrong = read(folder / "x.yaml", {})
     assert reading is not None, wrong
-    found = check_live(reading, lambda image: image == "there", **options)
+    found = check_live(reading, LiveOptions(**options), lambda image: image == "there")
     return [(problem.code, problem.message) for problem in found]
 
 

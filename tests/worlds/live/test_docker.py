@@ -32,8 +32,8 @@ from simswarm.swarm.base.engine import (
     StopContainer,
 )
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from simswarm.worlds.live.docker import DockerEngine, SwarmContainers
-from simswarm.worlds.live.memoryfiles import MEMORY
+from simswarm.worlds.live.docker import DockerEngine
+from simswarm.worlds.live.memoryfiles import MEMORY, delete_swarm_files
 
 pytestmark = pytest.mark.live
 
@@ -92,8 +92,9 @@ class Bench:
 def swarm(engine: Any) -> Iterator[str]:
     name = f"test-{uuid4().hex[:8]}"
     yield name
-    SwarmContainers(engine).remove(name)
-    assert engine.containers(all=True, filters={"label": f"simswarm.swarm={name}"}) == []
+    for entry in engine.containers(all=True, filters={"label": f"simswarm.swarm={name}"}):
+        engine.remove_container(entry["Id"], v=True, force=True)
+    delete_swarm_files(name)
 
 
 def config(image: str = "shop/web:1", task: str = "t1", **words: Any) -> ContainerConfig:

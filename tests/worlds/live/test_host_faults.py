@@ -193,7 +193,7 @@ class QuietHost:
     name, is_followed, reached, stalled = "w1", True, 5, 0
 
     def __init__(self, trace: TraceReader) -> None:
-        self.trace, self.quiet = trace, 0
+        self.read_trace, self.quiet = trace.read, 0
 
     def silence(self, now: int) -> int:
         return self.quiet

@@ -11,7 +11,9 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from simswarm.runner.live.runner import LiveRunner, start_swarm
+from simswarm.runner.live.options import LiveOptions
+from simswarm.runner.live.runner import LiveRunner
+from simswarm.runner.live.session import start_swarm
 from simswarm.runner.live.support import check_live, live_differences
 from simswarm.scenario.loading.load import load_scenario, read
 from simswarm.swarm.base.time import MILLISECOND, SECOND
@@ -54,7 +56,7 @@ def start(tmp_path, images):
     def started(ingress: int, host: int) -> LiveRunner:
         text = SCENARIO.replace("INGRESS", str(ingress)).replace("HOST", str(host))
         scenario = load_scenario(text.replace("IMAGE", f'"{images["web"]}"'))
-        worlds.append(start_swarm(state, scenario.cluster, "docker"))
+        worlds.append(start_swarm(state, scenario, LiveOptions()))
         runner = LiveRunner(scenario, worlds[0])
         runner.form()
         return runner
@@ -182,14 +184,14 @@ def test_a_kept_connection_that_was_closed_is_counted_and_replaced():
 )
 def test_what_live_networks_lack_is_refused(text, has_engine, message):
     reading, _ = read(f"simswarm: 1\n{text}\n", {})
-    found = check_live(reading, (lambda _: True) if has_engine else None)
+    found = check_live(reading, LiveOptions(engine="docker" if has_engine else "none"))
     assert [problem.message for problem in found if problem.is_error] == [message]
 
 
 def test_a_live_result_says_what_only_a_simulation_assumes():
     stack = "stack: {services: {web: {image: w, depends_on: [db]}, db: {image: d}}}"
     reading, _ = read(f"simswarm: 1\n{stack}\ntraffic: [{{to: web, rate: 1/s}}]\n", {})
-    assert live_differences(reading.scenario)[-2:] == [
+    assert live_differences(reading.scenario, LiveOptions())[-2:] == [
         "the calls of web aren't modelled live: real containers decide",
         "live clients avoid dead nodes at once, as with balancer: perfect",
     ]

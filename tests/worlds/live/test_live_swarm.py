@@ -18,6 +18,7 @@ from typing import Any
 import pytest
 
 from simswarm.cli.app import run as simswarm
+from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.support import check_live
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario, read
@@ -297,7 +298,10 @@ def test_an_interrupted_run_leaves_nothing_behind(
 def problems(text: str, has_image: Any = None) -> list[tuple[str, int, int, str]]:
     reading, wrong = read(text, {})
     assert reading is not None, wrong
-    return [(one.code, one.line, one.column, one.message) for one in check_live(reading, has_image)]
+    return [
+        (one.code, one.line, one.column, one.message)
+        for one in check_live(reading, LiveOptions(), has_image)
+    ]
 
 
 def test_what_can_not_be_done_live_is_refused_with_its_place() -> None:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
+import signal
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -11,6 +13,7 @@ import pytest
 
 from simswarm.swarm.base.effects import WriteMode
 from simswarm.swarm.base.errors import RemoteProtocolError
+from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.objects import Node, Service
 from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, ServiceSpec, TaskSpec
@@ -143,6 +146,22 @@ def test_records_before_the_origin_get_negative_times_when_it_is_known(world: Li
     assert sink.log == []
     world.mark_origin()
     assert sink.log == [(-20, "m1", "a")]
+
+
+def test_ctrl_c_between_two_steps_of_the_event_loop_does_not_hang(
+    world: LiveWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run_handle = asyncio.Handle._run
+
+    def interrupted(handle: asyncio.Handle) -> None:
+        monkeypatch.undo()
+        signal.raise_signal(signal.SIGINT)  # The loop has just taken a task's first step.
+        run_handle(handle)
+
+    monkeypatch.setattr(asyncio.Handle, "_run", interrupted)
+    with pytest.raises(KeyboardInterrupt):
+        world.run(world.now + 3600 * SECOND)
+    assert asyncio.all_tasks(world._loop) == set(), "`close` would wait for this task for ever"
 
 
 def test_a_line_that_a_crash_cut_short_is_skipped(tmp_path: Path) -> None:

@@ -23,11 +23,12 @@ from dataclasses import dataclass
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.worlds.live.control import Mark
-from simswarm.worlds.live.supervisor.host import LiveHost
+from simswarm.worlds.live.supervisor.node import LiveNode
 from simswarm.worlds.live.traces import Entry, Observed, Reached
 
-MARK_PERIOD: Duration = 50 * MILLISECOND
-"""Interval between requests to a node."""
+MARK_PERIOD: Duration = 25 * MILLISECOND
+"""Interval between requests to a node while the supervisor has something to do."""
+IDLE_MARK_PERIOD: Duration = 250 * MILLISECOND
 STALL: Duration = SECOND
 """A silence of this length counts as a fault of this machine that may have had consequences."""
 LONGEST_SILENCE: Duration = 30 * SECOND
@@ -41,17 +42,20 @@ class Unobserved(Unavailable):
 class TraceFollower:
     """Reads the traces of all nodes."""
 
-    _hosts: Mapping[str, LiveHost]
+    _hosts: Mapping[str, LiveNode]
     _add: Callable[[str, Entry], None]
     """Called with each entry and its node's name."""
     _on_host_fault: Callable[[str], None]
     """Called with a description of each fault that this machine causes."""
     _asked: Instant = 0
 
-    def read(self) -> None:
-        """Read new trace lines of all nodes, and ask the nodes to confirm their traces."""
+    def read(self, *, is_urgent: bool = True) -> None:
+        """Read new trace lines of all nodes, and ask the nodes to confirm their traces.
+
+        `is_urgent`: something waits for the observed time to move on.
+        """
         now = time.monotonic_ns()
-        asks = now - self._asked >= MARK_PERIOD
+        asks = now - self._asked >= (MARK_PERIOD if is_urgent else IDLE_MARK_PERIOD)
         for host in self._hosts.values():
             self.read_one(host)
             if host.is_followed:
@@ -61,9 +65,9 @@ class TraceFollower:
         if asks:
             self._asked = now
 
-    def read_one(self, host: LiveHost) -> bool:
+    def read_one(self, host: LiveNode) -> bool:
         """Read one node's new trace lines; False if there are none."""
-        entries = host.trace.read()
+        entries = host.read_trace()
         for entry in entries:
             host.reached = max(host.reached, entry.at)
             if isinstance(entry, Reached):
@@ -85,7 +89,7 @@ class TraceFollower:
         reached = [host.reached for host in self._hosts.values() if host.is_followed]
         return min(now, *reached) if reached else now
 
-    def _check_silence(self, host: LiveHost, silence: Duration) -> None:
+    def _check_silence(self, host: LiveNode, silence: Duration) -> None:
         if silence > LONGEST_SILENCE:
             raise Unobserved(
                 f"{host.name} has written nothing to its trace for {silence // SECOND} s although "

@@ -32,7 +32,7 @@ import stat
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 import msgspec
 
@@ -42,6 +42,7 @@ from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.userfiles import appending, make_folder, remove_file, write_file
 from simswarm.worlds.live.control import ProcessConfig
+from simswarm.worlds.live.hosts.plan import HostPlan
 from simswarm.worlds.live.node_process import DISK_FOLDER, STOPPED_FILE, TRACE_FILE
 from simswarm.worlds.live.supervisor.processes import keeper_processes, node_processes
 
@@ -52,6 +53,9 @@ NODE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 NODE_NAME_HINT = "use at most 64 letters, digits, '-', '_' and '.'"
 _TEMPORARY = re.compile(r"\.simswarm-[0-9a-f]+\.part")
 """The name of `swarm.json` while it is written."""
+
+SwarmKind = Literal["simswarm", "docker"]
+"""The code that runs as the nodes."""
 
 
 class NodeRecord(Value, frozen=True):
@@ -72,8 +76,9 @@ class SwarmRecord(Value, frozen=True, array_like=False):
     engine: str
     nonce: str
     """Random digits in the label's digest, because inode numbers are used again."""
-    engine_id: str = ""
-    """The id of the Docker engine that has the containers; empty without one."""
+    hosts: HostPlan | None = None
+    """None with the engine `none`, whose nodes are processes of this machine."""
+    kind: SwarmKind = "simswarm"
     nodes: tuple[NodeRecord, ...] = ()
     origin: Instant = 0
     """CLOCK_MONOTONIC when the swarm was up; 0 before."""
@@ -104,7 +109,9 @@ class StateFolder:
         """True if a swarm of this name was started and not taken down."""
         return os.path.lexists(self.path / "swarm.json")
 
-    def create(self, engine: str, engine_id: str = "") -> SwarmRecord:
+    def create(
+        self, engine: str, hosts: HostPlan | None = None, kind: SwarmKind = "simswarm"
+    ) -> SwarmRecord:
         """Create the folder.
 
         Raises:
@@ -122,7 +129,7 @@ class StateFolder:
                 f"a live swarm '{self.name}' exists already ({self.path}); take it down with "
                 f"simswarm live down --name {self.name}"
             ) from None
-        record = SwarmRecord(self.name, "", engine, os.urandom(16).hex(), engine_id)
+        record = SwarmRecord(self.name, "", engine, os.urandom(16).hex(), hosts, kind)
         self.known = record = replace(record, label=self._label(record))
         self.save(record)
         (self.path / "sockets").mkdir(mode=0o700)

@@ -1,4 +1,4 @@
-"""Take a live swarm down: end its processes, remove its containers and files.
+"""Take a live swarm down: end its processes, remove its hosts and files.
 
 It needs only the swarm's folder and labels. So it works without the supervisor that started the
 swarm, after Ctrl-C, a crash or a reboot, and can be repeated.
@@ -6,7 +6,7 @@ swarm, after Ctrl-C, a crash or a reboot, and can be repeated.
 Invariants:
     I1. Only processes and containers with this swarm's label are touched, and only files in its
         folder. `StateFolder.load` makes sure that the label is the folder's own.
-    I2. Processes are ended first, so that no node creates containers while they are removed.
+    I2. Processes are ended first, so that the keeper starts nothing while hosts are removed.
     I3. The folder is deleted only when no process and no container is left.
 """
 
@@ -17,19 +17,14 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.extras import MissingExtra, needed_by
 from simswarm.swarm.base.values import Value
+from simswarm.worlds.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.worlds.live.supervisor.processes import keeper_processes, node_processes
 from simswarm.worlds.live.supervisor.state import StateFolder
-
-if TYPE_CHECKING:
-    from simswarm.worlds.live.docker import SwarmContainers
 
 STOP_SECONDS = 5.0
 """Time that processes have to end by themselves."""
@@ -61,25 +56,35 @@ def take_down(state: StateFolder, *, keep: bool = False, gently: bool = True) ->
     if state.known is None and state.delete_unfinished():
         return TakenDown(0, 0)
     record = state.known or state.load()
-    ended = end_swarm(record.label, record.engine_id, gently=gently)
+    ended = end_swarm(record.label, record.hosts, gently=gently)
     if not ended.warning and not keep:
         state.delete()
         if node_processes(record.label):  # A run that is under way has just started one.
-            return end_swarm(record.label, record.engine_id, gently=False)
+            return end_swarm(record.label, record.hosts, gently=False)
     return ended
 
 
-def end_swarm(label: str, engine_id: str, *, gently: bool = True) -> TakenDown:
-    """End a swarm's processes and remove its containers; `engine_id` is empty if it has none."""
+def end_swarm(label: str, hosts: HostPlan | None, *, gently: bool = True) -> TakenDown:
+    """End a swarm's processes and remove its hosts."""
     processes = len(node_processes(label))
     if left := _end_processes(label, gently=gently):
         pids = ", ".join(map(str, left))
         return TakenDown(max(0, processes - len(left)), 0, f"these processes don't end: {pids}")
-    try:
-        return TakenDown(processes, _remove_containers(label, engine_id) if engine_id else 0)
-    except (Unavailable, MissingExtra) as error:
-        warning = f"containers labelled simswarm.swarm={label} may be left: {error}"
-        return TakenDown(processes, 0, warning)
+    removed, warnings = 0, []
+    for machine in () if hosts is None else hosts.machines:
+        try:
+            removed += _remove_hosts(label, machine)
+        except (Unavailable, MissingExtra) as error:
+            warnings.append(f"containers labelled simswarm.swarm={label} may be left: {error}")
+    return TakenDown(processes, removed, "; ".join(warnings))
+
+
+def _remove_hosts(label: str, record: MachineRecord) -> int:
+    with needed_by("simswarm live"):
+        from simswarm.worlds.live.hosts.machine import Machine
+
+    with Machine(record) as machine:
+        return machine.remove_hosts(label)
 
 
 def _end_processes(label: str, *, gently: bool) -> list[int]:
@@ -124,56 +129,3 @@ def is_running(pid: int) -> bool:
     except OSError:
         return True  # There is no /proc, or no file descriptor to read it.
     return status.rpartition(b")")[2].split()[0] != b"Z"
-
-
-def current_engine_id() -> str:
-    """Return the id of the Docker engine.
-
-    Raises:
-        Unavailable: there is no engine.
-    """
-    with _containers() as containers:
-        return containers.engine_id()
-
-
-def _remove_containers(label: str, engine_id: str) -> int:
-    with _containers() as containers:
-        removed = containers.remove(label)
-        if containers.engine_id() != engine_id:
-            raise Unavailable(
-                "the swarm was started on another engine; set DOCKER_HOST as it was then, or "
-                "delete the swarm's folder if that engine is gone"
-            )
-        return removed
-
-
-def kill_containers(label: str, node: str) -> list[ContainerConfig]:
-    """Kill a node's containers and return them.
-
-    Raises:
-        Unavailable: there is no engine.
-    """
-    with _containers() as containers:
-        return containers.kill(label, node)
-
-
-def kill_task(label: str, task: str) -> None:
-    """Kill a task's container.
-
-    Raises:
-        Unavailable: there is no engine.
-    """
-    with _containers() as containers:
-        containers.kill_task(label, task)
-
-
-@contextlib.contextmanager
-def _containers() -> Iterator[SwarmContainers]:
-    with needed_by("simswarm live"):
-        from simswarm.worlds.live.docker import SwarmContainers, connect
-
-    client = connect()
-    try:
-        yield SwarmContainers(client)
-    finally:
-        client.close()

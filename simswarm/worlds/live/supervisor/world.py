@@ -1,43 +1,31 @@
-"""A live swarm with the simulator's interface: boot, crash, pause, partition, call, run.
+"""A live swarm of simswarm's nodes: add, boot and crash them, and follow their traces.
 
-    LiveWorld ──Popen, signals──> node processes ──trace files──> records, callbacks in `env`
-      └── orders: addresses, link faults, clients' calls ──> control sockets
-
-`run(until)` lets real time pass, and handles callbacks and the nodes' trace entries in the order of
-their times (CLOCK_MONOTONIC). The observed time, `now`, is `LAG` behind the machine's clock,
-because entries arrive late. An entry that arrives even later is placed where it arrives. The other
-methods act at once and return; their consequences (a boot, killed containers) appear in the trace.
+    LiveWorld ──starts, kills──> node processes ──traces──> records, callbacks in `env`
+      └── orders: addresses, clients' calls ──> control sockets
 
 Invariants:
     I1. The state folder names everything before it is started; `take_down` needs nothing else.
-    I2. A crash ends the process before its containers, so the node doesn't see them exit.
-    I3. A process that ends by itself is recorded as a crash with the reason it gave, and restarted
+    I2. A process that ends by itself is recorded as a crash with the reason it gave, and restarted
         unless somebody has stopped it.
-    I4. The observed time never passes a time for which a running node's trace may be incomplete
+    I3. The observed time never passes a time for which a running node's trace may be incomplete
         (`following.py`); if it can't be completed, the run ends with `Unobserved`.
 
-Not here: the start of a swarm, timelines and verdicts (`runner/`), stopping everything
-(`takedown.py`).
+Not here: the passing of time (`real_time.py`), the start of a swarm, timelines and verdicts
+(`runner/`), stopping everything (`takedown.py`).
 """
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
-import shutil
 import time
-from collections.abc import Callable, Iterable, Mapping
-from concurrent.futures import Future
-from typing import Any, TypeVar
+from collections.abc import Mapping
 
-from simswarm.swarm.base.effects import Field, Reply
-from simswarm.swarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
+from simswarm.swarm.base.effects import Reply
+from simswarm.swarm.base.errors import Unavailable, describe_os_error
 from simswarm.swarm.base.records import frame_file
-from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.node.credentials import IDENTITY_FILE
-from simswarm.swarm.store import Change
 from simswarm.userfiles import make_subfolder, write_file
 from simswarm.worlds.live.control import (
     AllowPrivileges,
@@ -52,71 +40,34 @@ from simswarm.worlds.live.control import (
     UseImages,
 )
 from simswarm.worlds.live.faults import HEALTHY, LinkTable
+from simswarm.worlds.live.guest.orders import Exited, ListPrograms, Program, ReadLog
 from simswarm.worlds.live.node_process import DISK_FOLDER
-from simswarm.worlds.live.supervisor.following import STALL, TraceFollower, Unobserved
-from simswarm.worlds.live.supervisor.host import CONNECT_SECONDS, Ending, LiveHost
-from simswarm.worlds.live.supervisor.notes import RepeatedNotes
+from simswarm.worlds.live.supervisor.following import TraceFollower, Unobserved
+from simswarm.worlds.live.supervisor.hosted_node import HostedNode
+from simswarm.worlds.live.supervisor.local_node import LocalNode
+from simswarm.worlds.live.supervisor.node import Ending, LiveNode
+from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
 from simswarm.worlds.live.supervisor.restarts import Restarts
 from simswarm.worlds.live.supervisor.state import NodeRecord, StateFolder
-from simswarm.worlds.live.supervisor.takedown import kill_containers, kill_task
-from simswarm.worlds.live.traces import Applied, Entry, Observed, Seen
-from simswarm.worlds.live.watch import RaftSeen
-from simswarm.worlds.sim.base_world import BaseWorld
-from simswarm.worlds.sim.calls import Calls
-from simswarm.worlds.sim.digest import Digest
 from simswarm.worlds.sim.distributions import MILLION
-from simswarm.worlds.sim.kernel import SimEnvironment
-from simswarm.worlds.sim.machine.containers import KILLED
-from simswarm.worlds.sim.network.faults import LinkFault, NetworkFaults
-from simswarm.worlds.sim.network.topology import PhysicalNetwork
-from simswarm.worlds.sim.recorder import Recorder, RecordSink
+from simswarm.worlds.sim.network.faults import LinkFault
 
-T = TypeVar("T")
-LAG: Duration = 30 * MILLISECOND
-"""Longer than a step and the writing of its records take, unless `live.slow_step` is recorded."""
-TURN_SECONDS = 0.005
-"""Interval for reading traces and running due callbacks."""
-READ_PERIOD: Duration = 10 * MILLISECOND
 PROCESS_CHECK_PERIOD: Duration = 100 * MILLISECOND
 
 
-class LiveWorld(BaseWorld[LiveHost]):
+class LiveWorld(RealTimeWorld[LiveNode]):
     """All nodes of one live swarm."""
 
     def __init__(self, state: StateFolder, *, level: str = "normal") -> None:
         """Connect to a swarm; `level` is the trace level of nodes that are added."""
-        self.state = state
-        self.record = state.load()
-        state.refuse_special_files()
-        configs = [state.process_config(self.record, node) for node in self.record.nodes]
-        # The trace of a swarm that is up already is read from its beginning.
-        env = SimEnvironment(0 if self.record.origin else time.monotonic_ns() - LAG)
-        self.observers: list[RecordSink] = []
-        """The observers of the trace; append to this list before the first boot."""
-        recorder = Recorder(env, "full", self.observers)
-        faults = NetworkFaults(self._send_links)
-        super().__init__(env, recorder, faults, Calls(env), Digest(hashes=False))
-        self.on_applied: Callable[[str, tuple[Change, ...], int], None] = lambda *entry: None
-        """Called with a manager's name and the changes and index of an entry that it applied."""
-        self.on_raft: Callable[[str, RaftSeen], None] = lambda *seen: None
-        """Called with a manager's name and an activity of its Raft."""
-        self.on_host_fault: Callable[[Instant, str], None] = lambda at, text: None
-        """Called with the time and description of each fault that this machine has caused."""
-        self.last_host_fault = ""
-        """The last fault that this machine has caused."""
-        self.host_faults = RepeatedNotes()
-        """All faults that this machine has caused since the swarm was up."""
+        record = state.load()
+        configs = [state.process_config(record, node) for node in record.nodes]
+        super().__init__(state)
         self._following = TraceFollower(self.hosts, self.add_entry, self._record_host_fault)
         self._restarts = Restarts()
-        self.resources = contextlib.ExitStack()
-        """Closed with this world."""
-        self._last_turn = 0
         self._container_orders: tuple[UseImages | AllowPrivileges, ...] = ()
         """Sent to every process that this supervisor starts or takes over."""
         self._level = level
-        self._loop = asyncio.new_event_loop()
-        self._loop.set_exception_handler(self._on_bug)
-        self._failure: BaseException | None = None
         self._starting: dict[str, None] = {}
         self._next_check: Instant = 0
         for config in configs:
@@ -124,7 +75,7 @@ class LiveWorld(BaseWorld[LiveHost]):
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
-    def add(self, config: NodeConfig, identity: bytes = b"") -> LiveHost:
+    def add(self, config: NodeConfig, identity: bytes = b"") -> LiveNode:
         """Add a new node that isn't booted yet.
 
         `identity` is the record of the identity file, for a node that has its certificates already
@@ -149,37 +100,37 @@ class LiveWorld(BaseWorld[LiveHost]):
         """Turn gossip on if containers are real, because published ports need it."""
         return replace(config, gossip=config.gossip or self.record.engine == "docker")
 
-    def _save(self, **changes: Any) -> None:
-        self.record = replace(self.record, **changes)
-        self.state.save(self.record)
-
-    def _adopt(self, config: ProcessConfig) -> LiveHost:
-        host = LiveHost(config, self.state, self._on_report)
-        self.hosts[host.name] = host
-        return host
-
-    def supervise(self, timeout: float = 0.0) -> None:
-        """Take the swarm's lock until `close`: only its holder starts and ends processes.
-
-        Raises:
-            FailedPrecondition: another supervisor still holds it after `timeout` seconds.
-        """
-        self.resources.enter_context(self.state.supervised(timeout))
+    def _adopt(self, config: ProcessConfig) -> LiveNode:
+        node: LiveNode
+        if self.fleet is None:
+            node = LocalNode(config, self.state, self._on_report)
+        else:
+            node = HostedNode(config, self.state, self._on_report, self.fleet)
+        self.hosts[node.name] = node
+        self.resources.callback(node.close)
+        return node
 
     def attach(self, *, skip: bool = False) -> list[str]:
         """Take over the running processes; returns the nodes that are down.
 
         Reads their traces from the beginning, unless `skip`.
         """
-        running = {name: pid for pid, name in self.state.processes().items()}
+        running = self._running_nodes()
         for name, host in self.hosts.items():
             host.boot_number = max(host.boot_number, 1)
             if skip:
-                host.trace.skip()
+                host.skip_trace()
             if name in running:
                 host.attach(self._loop, running[name])
                 self._send_container_orders(host)
         return [name for name in self.hosts if name not in running]
+
+    def _running_nodes(self) -> dict[str, int]:
+        """Return the nodes that have a process, with its id if it is one of this machine."""
+        if self.fleet is None:
+            return {name: pid for pid, name in self.state.processes().items()}
+        programs = self.fleet.ask_all(lambda host: ListPrograms(), list[Program])
+        return {name: 0 for name, running in programs.items() if "node" in running}
 
     def boot(self, name: str) -> bool:
         """Start a node's process; False if it is up already.
@@ -190,6 +141,7 @@ class LiveWorld(BaseWorld[LiveHost]):
         if host.up:
             return False
         self._restarts.cancel(name)
+        self._without_power.discard(name)
         try:
             host.start(self._loop)
         except OSError as error:
@@ -211,14 +163,13 @@ class LiveWorld(BaseWorld[LiveHost]):
         silent: bool | None = None,
         containers: str = "die",
     ) -> bool:
-        """Send SIGKILL to the process, then kill its containers. False: it is down already.
+        """End a node at once. False: it is down already.
 
         Args:
             name: The node.
-            lose: `disk`: delete its files, too. Unsynced writes survive the death of a process, so
-                `unsynced` loses nothing here.
-            silent: Ignored: this machine's kernel always closes a killed process's connections.
-            containers: `run`: leave them alone.
+            lose: `disk`: delete its files, too. `unsynced` loses nothing.
+            silent: Ignored: a host goes silent, and the connections of a process are closed.
+            containers: `run`: only the node's process ends.
         """
         host = self.host(name)
         host.should_run = False
@@ -228,17 +179,17 @@ class LiveWorld(BaseWorld[LiveHost]):
             return False
         more = {} if containers == "die" else {"containers": containers}
         self._fault(name, "process.crash", lose=lose, reason="", **more)
-        host.kill()
+        host.kill(lose, with_containers=containers == "die")
         self._ended(host, containers=containers)
-        if lose == "disk":
-            shutil.rmtree(self.state.disk_folder(name), ignore_errors=True)
         return True
 
-    def _ended(self, host: LiveHost, containers: str = "die") -> None:
-        """Fail the open calls to an ended process; kill its containers unless they may run on."""
+    def _ended(self, host: LiveNode, containers: str = "die") -> None:
+        """Fail the open calls to a process that has ended."""
+        self._starting.pop(host.name, None)
+        self._start_listening_nodes()
         self._calls.node_lost(host.name, time.monotonic_ns() - self.now)
-        if self.record.engine == "docker" and containers == "die":
-            self._loop.create_task(self._kill_containers(host.name))
+        if containers == "die":
+            self._without_power.add(host.name)
 
     def shut_down(self, name: str) -> bool:
         """Ask a node to stop gracefully. False: it is down."""
@@ -246,27 +197,6 @@ class LiveWorld(BaseWorld[LiveHost]):
         host.should_run = False
         host.send(Stop())
         return host.up
-
-    def exit_container(self, node: str, task: str, code: int) -> bool:
-        """Kill a task's container.
-
-        Raises:
-            Unsupported: an exit code other than 137 is requested.
-        """
-        if code != KILLED or self.record.engine != "docker":
-            raise Unsupported(f"a real container can only exit with code {KILLED}")
-        self._loop.run_in_executor(None, kill_task, self.record.label, task)
-        return True
-
-    def make_unhealthy(self, node: str, task: str) -> None:
-        """Raise `Unsupported`: a real container's health is up to its program."""
-        raise Unsupported("a real container can't be told to fail its health check")
-
-    def set_image(self, name: str, behaviour: object) -> None:
-        """Do nothing: the behaviour of real images can't be changed."""
-
-    def use_profile(self, profile: object) -> None:
-        """Do nothing: the network is this machine's."""
 
     def configure_containers(self, images: Mapping[str, str], *, allow_privileges: bool) -> None:
         """Tell all nodes which real images replace those in services' specs, and whether
@@ -276,18 +206,18 @@ class LiveWorld(BaseWorld[LiveHost]):
         for host in self.hosts.values():
             self._send_container_orders(host)
 
-    def _send_container_orders(self, host: LiveHost) -> None:
+    def _send_container_orders(self, host: LiveNode) -> None:
         for order in self._container_orders:
             host.send(order)
 
-    async def _kill_containers(self, name: str) -> None:
-        work = self._loop.run_in_executor(None, kill_containers, self.record.label, name)
-        for config in await work:
-            fields = dict(config.trace_fields)
-            self.observe(name, "engine.container", **fields, action="die", exit_code=KILLED)
-
-    def _send_links(self) -> None:
+    def _apply_faults(self) -> None:
+        super()._apply_faults()
         for host in self.hosts.values():
+            self._send_links(host)
+
+    def _send_links(self, host: LiveNode) -> None:
+        """Without hosts, whose kernels would do it, let a node's transport apply the faults."""
+        if self.fleet is None:
             host.send(Links(self._table(host.name)))
 
     def _table(self, source: str) -> LinkTable:
@@ -299,36 +229,25 @@ class LiveWorld(BaseWorld[LiveHost]):
                 table.append((target, fault))
         return tuple(table)
 
-    def undo_faults(self) -> None:
-        """End all link faults and pauses."""
-        if any(self._table(name) for name in self.hosts):
-            self.use_topology(PhysicalNetwork())
-            self.heal()
-        for name in self.hosts:
-            self.resume(name)
-        # Give the orders time to leave.
-        self._loop.run_until_complete(asyncio.sleep(READ_PERIOD / SECOND))
-
     # ── reports of processes ─────────────────────────────────────────────────────────────────
 
-    def _on_report(self, host: LiveHost, report: Report) -> None:
+    def _on_report(self, host: LiveNode, report: Report) -> None:
         match report:
             case Listening():
-                self._on_listening(host)
+                self._start_listening_nodes()
             case Answer(id, frame, last):
                 # After the observations that led to it.
                 self.env.call_at(time.monotonic_ns(), self._calls.replied, Reply(id, frame, last))
 
-    def _on_listening(self, host: LiveHost) -> None:
+    def _start_listening_nodes(self) -> None:
         """Boot nodes that were started together once all of them listen; tell the others."""
-        if host.name in self._starting:
-            if any(not self.hosts[name].listening for name in self._starting):
-                return
-            started, self._starting = self._starting, {}
-            endpoints = self._endpoints()
-            for other in self.hosts.values():
-                other.send(Links(self._table(other.name)))
-                other.send(Start(endpoints) if other.name in started else Moved(endpoints))
+        if not self._starting or not all(self.hosts[name].listening for name in self._starting):
+            return
+        started, self._starting = self._starting, {}
+        endpoints = self._endpoints()
+        for node in self.hosts.values():
+            self._send_links(node)
+            node.send(Start(endpoints) if node.name in started else Moved(endpoints))
 
     def _endpoints(self) -> tuple[tuple[str, tuple[str, int]], ...]:
         return tuple(
@@ -337,81 +256,21 @@ class LiveWorld(BaseWorld[LiveHost]):
             if host.endpoint is not None
         )
 
-    # ── time ─────────────────────────────────────────────────────────────────────────────────
+    # ── traces, and processes that end by themselves ─────────────────────────────────────────
 
-    @property
-    def wall_origin(self) -> Instant:
-        """The time of the machine's wall clock at t = 0, in nanoseconds since 1970."""
-        return time.time_ns() - (time.monotonic_ns() - self.origin)
-
-    def mark_origin(self) -> None:
-        """Set the current observed time as t = 0, because the swarm is up."""
-        super().mark_origin()
-        if not self.record.origin:
-            self._save(origin=self.now)
-
-    def use_origin(self) -> None:
-        """Use the time when the swarm was first up as t = 0, for an observer."""
-        self._recorder.origin = self.record.origin or self.now
-
-    def observe(self, node: str, kind: str, **fields: Field) -> None:
-        """Add a record with the machine's time to the trace."""
-        self.add_entry(node, Observed(time.monotonic_ns(), kind, tuple(fields.items())))
-
-    def add_entry(self, node: str, entry: Entry) -> None:
-        """Handle an entry of a node's trace at its time."""
-        self.env.call_at(max(entry.at, self.now), self._take, (node, entry))
-
-    def _take(self, delivery: tuple[str, Entry]) -> None:
-        node, entry = delivery
-        match entry:
-            case Applied(index=index, changes=changes):
-                self.on_applied(node, changes, index)
-            case Seen(seen=seen):
-                self.on_raft(node, seen)
-            case Observed(kind=kind, fields=fields):
-                self._recorder.record(node, kind, fields)
-
-    def when_done(self, work: Future[T], on_result: Callable[[T], object]) -> None:
-        """Pass on the result of another thread, at the observed time at which it ended."""
-
-        def deliver(done: Future[T]) -> None:
-            try:
-                on_result(done.result())
-            except Unavailable as error:
-                self._record_host_fault(error.message)
-
-        def schedule(done: Future[T]) -> None:
-            self.env.call_at(time.monotonic_ns(), deliver, done)
-
-        work.add_done_callback(lambda done: self._loop.call_soon_threadsafe(schedule, done))
-
-    def run(self, until: Instant) -> None:
-        """Let time pass until the observed time is `until`."""
-        self._loop.run_until_complete(self._until(until))
-
-    async def _until(self, until: Instant) -> None:
-        while self.env.now < until:
-            try:
-                self._turn(until)
-            except OSError as error:
-                raise Unobserved(f"simswarm itself failed: {describe_os_error(error)}") from error
-            if self._failure is not None:
-                raise self._failure
-            await asyncio.sleep(TURN_SECONDS)
-
-    def _turn(self, until: Instant) -> None:
-        """Run everything that is due before the time for which all traces are complete."""
-        now = time.monotonic_ns()
-        if 0 < self._last_turn < now - STALL and any(host.up for host in self.hosts.values()):
-            lasted = (now - self._last_turn) / SECOND
-            self._record_host_fault(f"simswarm itself was stalled for {lasted:.1f} s")
-        self._last_turn = now
-        self._following.read()
+    def _collect(self, now: Instant, due: float) -> Instant:
+        self._following.read(is_urgent=self._following.observed_until(now) <= due <= now)
         self._check_processes()
-        horizon = min(self._following.observed_until(now - LAG), until)
-        if horizon > self.now:
-            self.env.run(until=horizon)
+        return self._following.observed_until(now)
+
+    def _on_exited(self, name: str, exit: Exited) -> None:
+        assert self.fleet is not None, "only hosts report this"
+        if exit.program == "engine":
+            log = self.fleet.ask(name, ReadLog("engine"), str)
+            raise Unobserved(f"the Docker engine of {name} has ended:\n{log}")
+        node = self.hosts[name]
+        assert isinstance(node, HostedNode)
+        node.on_exited(exit)
 
     def _check_processes(self) -> None:
         now = time.monotonic_ns()
@@ -428,7 +287,7 @@ class LiveWorld(BaseWorld[LiveHost]):
             else:
                 self.boot(name)
 
-    def _on_ended(self, host: LiveHost, ending: Ending) -> None:
+    def _on_ended(self, host: LiveNode, ending: Ending) -> None:
         """Handle the end of a process that this supervisor didn't end."""
         while self._following.read_one(host):
             pass
@@ -438,27 +297,18 @@ class LiveWorld(BaseWorld[LiveHost]):
         self._ended(host)
         if not self.state.exists:
             raise Unobserved(f"the live swarm '{self.record.name}' was taken down or moved")
-        if ending.is_trace_incomplete or host.trace.is_torn:
+        if ending.is_trace_incomplete or host.is_trace_torn:
             raise Unobserved(f"the trace of {host.name} ends early: {ending.reason}")
         if ending.was_stopped or self.state.is_stopped(host.name):
             host.should_run = False
         else:
             self._schedule_restart(host, f"died: {ending.reason}")
 
-    def _schedule_restart(self, host: LiveHost, why: str) -> None:
+    def _schedule_restart(self, host: LiveNode, why: str) -> None:
         """Schedule the restart of a node that is down although the scenario didn't stop it."""
         self._record_host_fault(f"{host.name} {why}")
         host.should_run = True
         self._restarts.plan(host.name, time.monotonic_ns())
-
-    def _record_host_fault(self, text: str) -> None:
-        """Record a fault that this machine has caused."""
-        self.last_host_fault = text
-        if self._recorder.origin is not None:
-            at = time.monotonic_ns() - self.origin
-            if self.host_faults.add(text, at):
-                self.observe("", "live.host_fault", text=text)
-            self.on_host_fault(at, text)
 
     def missing(self) -> list[str]:
         """Return the nodes that should run but don't."""
@@ -470,7 +320,9 @@ class LiveWorld(BaseWorld[LiveHost]):
         Raises:
             Unavailable: a node didn't start in time.
         """
-        limit = time.monotonic() + CONNECT_SECONDS
+        limit = time.monotonic() + max(
+            (one.start_seconds for one in self.hosts.values()), default=0
+        )
         while self.missing():
             self.run(time.monotonic_ns())
             missing = self.missing()
@@ -478,25 +330,3 @@ class LiveWorld(BaseWorld[LiveHost]):
             if missing and (dead or time.monotonic() > limit):
                 name = (dead or missing)[0]
                 raise Unavailable(f"{name} did not start: {self.hosts[name].log_tail()}")
-
-    def _on_bug(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        error = context.get("exception")
-        failure = error or SimswarmError(str(context.get("message")))
-        self._failure = self._failure or failure
-
-    def close(self) -> None:
-        """Disconnect from the swarm; its processes keep running."""
-        self.resources.close()
-        for host in self.hosts.values():
-            host.close()
-        self._loop.run_until_complete(_cancelled(asyncio.all_tasks(self._loop)))
-        self._loop.run_until_complete(self._loop.shutdown_default_executor())
-        self._loop.close()
-
-
-async def _cancelled(tasks: Iterable[asyncio.Task[Any]]) -> None:
-    """Cancel tasks and wait for their end."""
-    waiting = [task for task in tasks if task is not asyncio.current_task()]
-    for task in waiting:
-        task.cancel()
-    await asyncio.gather(*waiting, return_exceptions=True)

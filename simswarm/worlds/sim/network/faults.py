@@ -117,6 +117,11 @@ class NetworkFaults:
         self._routes: dict[str, Mapping[str, list[str]]] = {}
         """By start and end; computed when needed."""
 
+    @property
+    def in_force(self) -> bool:
+        """True if a partition or a fault of a link hasn't ended."""
+        return bool(self._faults)
+
     def use_topology(self, topology: PhysicalNetwork) -> None:
         """Route messages through this network from now on."""
         self.topology = topology

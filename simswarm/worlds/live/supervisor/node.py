@@ -5,31 +5,23 @@
 Orders to a process whose connection isn't open yet wait for it; orders to a process that has ended
 are lost, as with a machine without power.
 
-Invariants:
-    I1. The journal names a process before and after its start (`live/supervisor/state.py`).
-    I2. An order to a stopped (SIGSTOP) process waits in its socket.
-
-Not here: the whole swarm (`world.py`), the process itself (`live/node_process.py`).
+Not here: starting and ending the process (`local_node.py`, `hosted_node.py`), the whole swarm
+(`world.py`), the process itself (`live/node_process.py`).
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import os
 import signal
 import socket
-import subprocess
-import tempfile
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Callable
-from pathlib import Path
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 from simswarm.swarm.base.effects import Call
 from simswarm.swarm.base.errors import RemoteProtocolError
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.userfiles import appending, remove_file
 from simswarm.worlds.live.control import (
     Booted,
     CancelCall,
@@ -41,7 +33,6 @@ from simswarm.worlds.live.control import (
     Report,
     line,
     read_report,
-    write_config,
 )
 from simswarm.worlds.live.node_process import (
     BUG,
@@ -51,16 +42,8 @@ from simswarm.worlds.live.node_process import (
     TRACE_FAILED,
 )
 from simswarm.worlds.live.sharedkey import Endpoint
-from simswarm.worlds.live.supervisor.processes import NODE_MODULE, start_process
 from simswarm.worlds.live.supervisor.state import StateFolder
-from simswarm.worlds.live.supervisor.takedown import is_running, left_running, send_signal
-from simswarm.worlds.live.traces import TraceReader
-
-CONNECT_SECONDS = 30.0
-"""Maximum time from a process's start until its control socket is open."""
-_POLL_SECONDS = 0.02
-SOCKET_PATH_LIMIT = 100
-"""In bytes; the address of a Unix socket has room for 104 on macOS and 108 on Linux."""
+from simswarm.worlds.live.traces import Line
 
 
 class Ending(NamedTuple):
@@ -73,14 +56,17 @@ class Ending(NamedTuple):
     """Its trace may be incomplete."""
 
 
-class LiveHost:
+class LiveNode(ABC):
     """One node of a live swarm."""
+
+    start_seconds: ClassVar[float]
+    """Maximum time from `start` until the control socket is open."""
 
     def __init__(
         self,
         config: ProcessConfig,
         state: StateFolder,
-        on_report: Callable[[LiveHost, Report], None],
+        on_report: Callable[[LiveNode, Report], None],
     ) -> None:
         self.process_config = config
         self.config = config.node
@@ -102,10 +88,8 @@ class LiveHost:
         self._halt_report: Halted | None = None
         self.endpoint: Endpoint | None = None
         self.pid = 0
-        self.trace = TraceReader(state.trace_file(self.name))
         self._state = state
         self._on_report = on_report
-        self._child: subprocess.Popen[bytes] | None = None
         self._writer: asyncio.StreamWriter | None = None
         self._waiting: list[bytes] = []
         self._link: asyncio.Task[None] | None = None
@@ -134,77 +118,59 @@ class LiveHost:
         """Start a process for the node's next boot."""
         assert not self.up, "it runs already"
         self.boot_number += 1
-        config_file = self._state.write_config(self.name, write_config(self.process_config))
         self._state.mark_stopped(self.name, stopped=False)
-        remove_file(self._state.path / self.process_config.socket)
-        self._state.note(starting=self.name, boot=self.boot_number)
-        with appending(self._state.node(self.name) / "log") as log:
-            label, folder = self.process_config.swarm, self._state.path
-            self._child = start_process(
-                NODE_MODULE, [str(config_file)], label, folder=folder, log=log.fileno()
-            )
-        self.pid = self._child.pid
-        self.up, self.should_run = True, True
         self.reached = time.monotonic_ns()  # This process observes nothing before this time.
-        self._state.note(started=self.name, boot=self.boot_number, pid=self.pid)
-        self._link = loop.create_task(self._read_reports())
+        self._start_process()
+        self.attach(loop, self.pid)
 
     def attach(self, loop: asyncio.AbstractEventLoop, pid: int) -> None:
-        """Take over a process that another supervisor started."""
+        """Connect to a process that is running."""
         self.pid, self.up, self.should_run = pid, True, True
         self._link = loop.create_task(self._read_reports())
 
-    def kill(self) -> None:
-        """Send SIGKILL; the node stays down until somebody starts it."""
+    def kill(self, lose: str, *, with_containers: bool) -> None:
+        """End the process at once; the node stays down until somebody starts it."""
         self._state.mark_stopped(self.name)
-        self._signal(signal.SIGKILL)
-        self._on_exit("killed")
+        self._kill_process(lose, with_containers=with_containers)
+        self._on_exit()
 
     def pause(self) -> None:
         """Send SIGSTOP."""
         self.paused = True
-        self._signal(signal.SIGSTOP)
+        self._suspend()
 
     def resume(self) -> None:
         """Send SIGCONT."""
         self.paused = False
-        self._running_since = time.monotonic_ns()
-        self._signal(signal.SIGCONT)
-
-    def _signal(self, number: signal.Signals) -> None:
-        if self.up:
-            send_signal(self.pid, number)
+        if self.listening:
+            self._running_since = time.monotonic_ns()
+        self._continue()
 
     def ended(self) -> Ending | None:
         """Return how the process ended, if it has ended by itself since the last call."""
-        if not self.up or self._is_running():
+        if not self.up or self.listening:  # Its last report comes before the connection's end.
             return None
-        if self.listening:
-            return None  # Its last report hasn't been read yet.
-        code = None if self._child is None else self._child.returncode
-        ending = self._ending(code, self._halt_report)
-        self._on_exit(ending.reason)
+        ending = self._ending()
+        if ending is not None:
+            self._on_exit()
         return ending
 
-    def _is_running(self) -> bool:
-        return is_running(self.pid) if self._child is None else self._child.poll() is None
-
-    def _ending(self, code: int | None, halted: Halted | None) -> Ending:
+    def _describe_exit(self, code: int | None) -> Ending:
         """Describe the end of a process; `code` is None if it wasn't this supervisor's child."""
+        halted = self._halt_report
         if code is None and halted is not None:
             code = halted.code
-        log = self._state.path / "nodes" / self.name / "log"
         match code:
             case None:
                 reason = "its process was killed"
             case _ if code < 0:
                 reason = f"its process was killed by {signal.Signals(-code).name}"
             case _ if code == TRACE_FAILED:
-                reason = f"can't write its trace: {self._state.trace_file(self.name)}"
+                reason = "can't write its trace"
             case _ if code == BUG:
-                reason = f"a bug in simswarm (see {log})"
+                reason = f"a bug in simswarm (see {self._log_place})"
             case _ if code == START_FAILED:
-                reason = f"it could not start (see {log})"
+                reason = f"it could not start (see {self._log_place})"
             case _:
                 reason = f"its process ended with code {code}"
         if halted is not None:
@@ -213,20 +179,55 @@ class LiveHost:
             reason, was_stopped=code == STOPPED, is_trace_incomplete=code in (BUG, TRACE_FAILED)
         )
 
-    def _on_exit(self, reason: str) -> None:
+    def _on_exit(self) -> None:
         self.up = self.paused = self.booted = False
         self.stalled, self._running_since, self._halt_report = 0, 0, None
         self.endpoint = None
-        self._state.note(ended=self.name, boot=self.boot_number, pid=self.pid, how=reason)
-        if self._child is not None:
-            self._child.wait()
-            self._child = None
         self._disconnect()
 
-    def log_tail(self, lines: int = 5) -> str:
+    # ── what depends on the place of the process ─────────────────────────────────────────────
+
+    @abstractmethod
+    def _start_process(self) -> None: ...
+
+    @abstractmethod
+    async def _connect(self) -> socket.socket:
+        """Wait until the control socket is open, and connect to it."""
+
+    @abstractmethod
+    def _kill_process(self, lose: str, *, with_containers: bool) -> None: ...
+
+    @abstractmethod
+    def _suspend(self) -> None: ...
+
+    @abstractmethod
+    def _continue(self) -> None: ...
+
+    @abstractmethod
+    def _ending(self) -> Ending | None:
+        """Return how the process ended; None if it runs."""
+
+    @property
+    @abstractmethod
+    def _log_place(self) -> str:
+        """The place where a user finds the node's log."""
+
+    @abstractmethod
+    def log_tail(self) -> str:
         """Return the last lines of the node's log."""
-        path = self._state.node(self.name) / "log"
-        return "\n".join(path.read_text(errors="replace").splitlines()[-lines:])
+
+    @abstractmethod
+    def read_trace(self) -> list[Line]:
+        """Return the new lines of its trace, with times on the supervisor's monotonic clock."""
+
+    @abstractmethod
+    def skip_trace(self) -> None:
+        """Skip what the node has observed so far."""
+
+    @property
+    @abstractmethod
+    def is_trace_torn(self) -> bool:
+        """True if the trace, as far as it was read, ends in the middle of a line."""
 
     # ── the control connection ───────────────────────────────────────────────────────────────
 
@@ -248,10 +249,11 @@ class LiveHost:
 
     async def _read_reports(self) -> None:
         try:
-            async with asyncio.timeout(CONNECT_SECONDS):
-                reader, writer = await self._connect()
+            async with asyncio.timeout(self.start_seconds):
+                connection = await self._connect()
         except TimeoutError:
             return  # The caller that waits for `listening` has its own timeout.
+        reader, writer = await asyncio.open_unix_connection(sock=connection, limit=MAX_LINE_BYTES)
         try:
             while text := await reader.readline():
                 report = read_report(text)
@@ -275,13 +277,6 @@ class LiveHost:
                 self._writer = None
             writer.close()
 
-    async def _connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        while True:
-            with contextlib.suppress(OSError):
-                connection = _connect_to(self._state.path / self.process_config.socket)
-                return await asyncio.open_unix_connection(sock=connection, limit=MAX_LINE_BYTES)
-            await asyncio.sleep(_POLL_SECONDS)
-
     def _disconnect(self) -> None:
         self._waiting.clear()
         if self._writer is not None:
@@ -294,23 +289,3 @@ class LiveHost:
     def close(self) -> None:
         """Disconnect from the process, which keeps running."""
         self._disconnect()
-        self.trace.close()
-        if self._child is not None and self._child.poll() is None:
-            left_running.append(self._child)
-
-
-def _connect_to(path: Path) -> socket.socket:
-    """Connect to a Unix socket without waiting, however long its path is.
-
-    Raises:
-        OSError: nobody accepts connections there.
-    """
-    with contextlib.ExitStack() as cleanup:
-        if len(os.fsencode(path)) > SOCKET_PATH_LIMIT:
-            link = Path(cleanup.enter_context(tempfile.TemporaryDirectory()), "socket")
-            link.symlink_to(path)
-            path = link
-        connection = cleanup.enter_context(socket.socket(socket.AF_UNIX))
-        connection.setblocking(False)
-        connection.connect(str(path))
-        return socket.socket(fileno=connection.detach())

@@ -1,0 +1,158 @@
+"""Messages between the supervisor and a guest agent: JSON lines on one channel of their stream.
+
+supervisor ── Asked(id, order) ──> agent
+supervisor <── Answered(id, result), Observation, Exited ── agent
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from simswarm.swarm.base.effects import Field
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.values import Value
+from simswarm.worlds.sim.network.faults import LinkFault, LinkKind
+
+AGENT_SOCKET = "/run/simswarm.sock"
+MAX_LINE_BYTES = 64 * 1024 * 1024
+
+Target = Literal["agent", "engine", "node", "trace"]
+"""The other end of a channel: orders, dockerd's API, the node's control socket, or its trace."""
+Program = Literal["engine", "node"]
+"""dockerd, or simswarm's node."""
+
+
+class ReadClock(Value, frozen=True, tag="clock"):
+    """Return the host's `Now`."""
+
+
+class Peer(Value, frozen=True):
+    """A host, by its number on the LAN, with the address at which its end of the tunnel is."""
+
+    number: int
+    address: str
+    port: int
+
+
+class JoinLAN(Value, frozen=True, tag="lan"):
+    """Use this number on the LAN, and these peers."""
+
+    number: int
+    peers: tuple[Peer, ...]
+
+
+class IncomingFault(Value, frozen=True):
+    """A fault of one kind of packets from one peer; a loss of a million cuts the link."""
+
+    peer: int
+    kind: LinkKind
+    fault: LinkFault
+
+
+class UseFaults(Value, frozen=True, tag="faults"):
+    """Replace all faults of the links to this host. They last over boots."""
+
+    faults: tuple[IncomingFault, ...]
+
+
+class StartEngine(Value, frozen=True, tag="engine"):
+    """Switch the host on and start dockerd, unless that is done; return its version once it
+    answers."""
+
+
+class StartNode(Value, frozen=True, tag="node"):
+    """Do `StartEngine`, then start simswarm's node; return once its control socket is open."""
+
+    config: bytes
+    key: bytes
+    """The key that the nodes share (`live/sharedkey.py`)."""
+
+
+class PowerOff(Value, frozen=True, tag="off"):
+    """End the boot without a word to any peer; return the size of the node's trace in bytes."""
+
+    lose: str
+    """`nothing`, `unsynced` or `disk`."""
+
+
+class Kill(Value, frozen=True, tag="kill"):
+    """End one program with SIGKILL; return the size of the node's trace in bytes."""
+
+    program: Program
+
+
+class Signal(Value, frozen=True, tag="signal"):
+    """Send a signal to a program, if it runs."""
+
+    program: Program
+    name: Literal["SIGSTOP", "SIGCONT", "SIGTERM"]
+
+
+class ListPrograms(Value, frozen=True, tag="programs"):
+    """Return the programs that run."""
+
+
+class ReadLog(Value, frozen=True, tag="log"):
+    """Return the last lines of a program's output."""
+
+    program: Program
+
+
+class Keep(Value, frozen=True, tag="keep"):
+    """Keep running when no supervisor is connected."""
+
+
+Order = (
+    ReadClock
+    | JoinLAN
+    | UseFaults
+    | StartEngine
+    | StartNode
+    | PowerOff
+    | Kill
+    | Signal
+    | ListPrograms
+    | ReadLog
+    | Keep
+)
+
+
+class Asked(Value, frozen=True):
+    """An order, with the number of its answer."""
+
+    id: int
+    order: Order
+
+
+class Answered(Value, frozen=True, tag="answer"):
+    """The result of an order as JSON, or the reason why it failed."""
+
+    id: int
+    result: msgspec.Raw
+    error: str = ""
+
+
+class Observation(Value, frozen=True, tag="observed"):
+    """A record for the trace; `at` is on the host's monotonic clock."""
+
+    at: Instant
+    kind: str
+    fields: tuple[tuple[str, Field], ...]
+
+
+class Exited(Value, frozen=True, tag="exited"):
+    """A program has ended, and neither `PowerOff` nor `Kill` is the reason."""
+
+    program: Program
+    code: int
+    """Negative: the number of a signal."""
+
+
+Message = Answered | Observation | Exited
+
+
+def line(message: Asked | Message) -> bytes:
+    """Encode a message as a line."""
+    return msgspec.json.encode(message) + b"\n"

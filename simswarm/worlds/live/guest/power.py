@@ -1,0 +1,136 @@
+"""Switch a host on and off, and start its programs.
+
+    off ──StartEngine──> a boot with dockerd ──StartNode──> and with simswarm's node
+     └─────────────────────── PowerOff ─────────────────────────────┘
+
+Invariant: changes happen one at a time, in the order in which they were asked for. Waiting for a
+program to answer holds up none of them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+import signal
+import socket
+import sys
+from collections.abc import Callable
+
+from simswarm.swarm.base.errors import Unavailable
+from simswarm.userfiles import make_folder, remove_file, write_file
+from simswarm.worlds.live.background import spawn
+from simswarm.worlds.live.guest import faults, lan
+from simswarm.worlds.live.guest.boot import DISK, STATE, Boot
+from simswarm.worlds.live.guest.orders import IncomingFault, JoinLAN, Program, StartNode
+from simswarm.worlds.live.sharedkey import KEY_FILE
+
+NODE_MODULE = "simswarm.worlds.live.node_process"
+NODE_SOCKET = STATE / "node.sock"
+NODE_CONFIG = STATE / "node.json"
+NODE_DISK = DISK / "node"
+NODE_TRACE = STATE / "trace.ndjson"
+"""It isn't on the disk that the node can lose."""
+
+
+class Power:
+    """The boots of this host."""
+
+    def __init__(self, on_exit: Callable[[Program, int], None]) -> None:
+        """`on_exit` is told of each program that ends by itself, with its exit code."""
+        self.boot: Boot | None = None
+        """None while the host is off."""
+        self._on_exit = on_exit
+        self._lan = JoinLAN(1, ())
+        self._faults: tuple[IncomingFault, ...] = ()
+        self._changing = asyncio.Lock()
+
+    async def join_lan(self, order: JoinLAN) -> None:
+        """Use this number and these peers from now on."""
+        async with self._changing:
+            self._lan = order
+            if self.boot is not None:
+                await lan.use_peers(order)
+
+    async def use_faults(self, incoming: tuple[IncomingFault, ...]) -> None:
+        """Replace all faults of the links to this host."""
+        async with self._changing:
+            self._faults = incoming
+            if self.boot is not None:
+                await faults.apply(incoming)
+
+    async def start_engine(self) -> str:
+        """Switch the host on and start dockerd, unless that is done; return its version.
+
+        Raises:
+            Unavailable: it doesn't start, or is switched off in the meantime.
+        """
+        return await (await self._switch_on()).wait_for_engine()
+
+    async def _switch_on(self) -> Boot:
+        async with self._changing:
+            if self.boot is None:
+                make_folder(DISK)
+                await lan.connect(self._lan)
+                if self._faults:
+                    await faults.apply(self._faults)
+                self.boot = await Boot.begin(self._on_exit)
+            await self.boot.start_engine()
+            return self.boot
+
+    async def start_node(self, order: StartNode) -> None:
+        """Start dockerd if need be, and then simswarm's node.
+
+        Raises:
+            Unavailable: one doesn't start, or the host is switched off in the meantime.
+        """
+        boot = await self._switch_on()
+        await boot.wait_for_engine()
+        async with self._changing:
+            if boot is not self.boot:
+                raise Unavailable("it was switched off")
+            if "node" not in boot.programs:
+                write_file(NODE_CONFIG, order.config, private=True)
+                write_file(NODE_SOCKET.with_name(KEY_FILE), order.key, private=True)
+                remove_file(NODE_SOCKET)
+                await boot.start("node", (sys.executable, "-m", NODE_MODULE, str(NODE_CONFIG)))
+        await boot.wait_for("node", _ask_node)
+
+    async def switch_off(self, lose: str) -> None:
+        """End the boot, and return when its programs are dead; the cleaning up follows."""
+        await self._changing.acquire()
+        boot, self.boot = self.boot, None
+        try:
+            if boot is not None:
+                await lan.go_silent()
+                await boot.end()
+        finally:
+            spawn(self._clean_up(boot, lose))
+
+    async def _clean_up(self, boot: Boot | None, lose: str) -> None:
+        try:
+            if boot is not None:
+                await boot.wait_until_gone()
+                await lan.disconnect()
+            if lose == "disk":
+                for folder in (NODE_DISK, DISK / "docker/swarm", DISK / "docker/volumes"):
+                    shutil.rmtree(folder, ignore_errors=True)
+        finally:
+            self._changing.release()
+
+    async def kill(self, program: Program) -> None:
+        """End one program with SIGKILL."""
+        async with self._changing:
+            if self.boot is not None:
+                await self.boot.kill(program)
+
+    async def send_signal(self, program: Program, number: signal.Signals) -> None:
+        """Send a signal to a program, if it runs."""
+        async with self._changing:
+            if self.boot is not None:
+                self.boot.send_signal(program, number)
+
+
+def _ask_node() -> str:
+    with socket.socket(socket.AF_UNIX) as probe:
+        probe.connect(str(NODE_SOCKET))
+    return ""

@@ -1,0 +1,169 @@
+"""All hosts of one live swarm: start them, connect to them, and join them to a LAN.
+
+Not here: the nodes on them (`supervisor/hosted_node.py`), removing them (`machine.py`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from types import NoneType
+from typing import TypeVar
+
+from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.words import plural
+from simswarm.worlds.live.guest import orders
+from simswarm.worlds.live.guest.lan import TUNNEL_PORT
+from simswarm.worlds.live.hosts.host import Host
+from simswarm.worlds.live.hosts.image import host_image
+from simswarm.worlds.live.hosts.machine import Machine
+from simswarm.worlds.live.hosts.plan import HostPlan
+from simswarm.worlds.sim.distributions import MILLION
+from simswarm.worlds.sim.network.faults import LINK_KINDS, LinkFault, NetworkFaults
+
+T = TypeVar("T")
+LONGEST_SILENCE = 30 * SECOND
+"""A host that doesn't answer for this long is lost."""
+ANSWER_SECONDS = 30.0
+"""The time limit for an order during a run."""
+START_SECONDS = 900.0
+"""The time limit for an order while the hosts start; an emulated machine needs minutes."""
+
+
+def start_hosts(label: str, plan: HostPlan, say: Callable[[str], None]) -> None:
+    """Start the containers of a swarm's hosts; `say` is told of steps that take long.
+
+    Raises:
+        Unavailable: a machine doesn't answer, or can't build or start a host.
+    """
+    for record in plan.machines:
+        names = [name for name in plan.names if plan.machine_of(name) == record]
+        with Machine(record) as machine:
+            image = host_image(machine, plan.release, say)
+            say(f"starting {plural(len(names), 'host')} on {record.context or 'the local engine'}")
+            for name in names:
+                machine.start_host(label, name, image)
+
+
+class Fleet:
+    """The streams to all hosts of a swarm."""
+
+    def __init__(self, label: str, plan: HostPlan) -> None:
+        """Connect to hosts that are running.
+
+        Raises:
+            Unavailable: a machine doesn't answer, or a host is gone.
+        """
+        self.plan = plan
+        self.hosts: dict[str, Host] = {}
+        self._peers: list[orders.Peer] = []
+        self._told: list[Future[None]] = []
+        """Orders for whose answer nobody waits."""
+        with contextlib.ExitStack() as resources:
+            self._connect(label, resources)
+            for host in self.hosts.values():
+                _result(host, host.connected)
+            self._resources = resources.pop_all()
+
+    def _connect(self, label: str, resources: contextlib.ExitStack) -> None:
+        loop = resources.enter_context(_background_loop())
+        machines = {one: resources.enter_context(Machine(one)) for one in self.plan.machines}
+        found = {record: machine.find_hosts(label) for record, machine in machines.items()}
+        for name in self.plan.names:
+            record, number = self.plan.machine_of(name), self.plan.number(name)
+            if name not in found[record]:
+                raise Unavailable(f"the host of {name} has ended")
+            entry = found[record][name]
+            self.hosts[name] = Host(name, number, machines[record], entry["Id"], loop)
+            resources.callback(self.hosts[name].close)
+            address = entry["NetworkSettings"]["Networks"]["bridge"]["IPAddress"]
+            self._peers.append(orders.Peer(number, address, TUNNEL_PORT))
+
+    def start_engines(self) -> str:
+        """Join new hosts to their LAN and start their engines; return the version of Docker.
+
+        Raises:
+            Unavailable: an engine doesn't start.
+        """
+        self.ask_all(lambda host: orders.JoinLAN(host.number, tuple(self._peers)), NoneType)
+        versions = self.ask_all(lambda host: orders.StartEngine(), str)
+        return versions[self.plan.names[0]]
+
+    def ask_all(self, order: Callable[[Host], orders.Order], result_type: type[T]) -> dict[str, T]:
+        """Send each host an order, and return the results by the hosts' names.
+
+        Raises:
+            Unavailable: an order fails.
+        """
+        asked = {host: host.ask(order(host), result_type) for host in self.hosts.values()}
+        return {host.name: _result(host, answer) for host, answer in asked.items()}
+
+    def ask(self, name: str, order: orders.Order, result_type: type[T]) -> T:
+        """Send a host an order that takes no time, and return its result.
+
+        Raises:
+            Unavailable: the order fails.
+        """
+        host = self.hosts[name]
+        return _result(host, host.ask(order, result_type), ANSWER_SECONDS)
+
+    def tell(self, name: str, order: orders.Order) -> None:
+        """Send an order that has no result; if it fails, `check` raises the error."""
+        self._told.append(self.hosts[name].ask(order, NoneType))
+
+    def check(self, now: Instant) -> None:
+        """Check that all hosts are there, and have carried out what they were told.
+
+        Raises:
+            Unavailable: a stream is lost or silent, or an order has failed.
+        """
+        for host in self.hosts.values():
+            if host.lost:
+                raise Unavailable(f"the stream to host {host.name} was lost: {host.lost}")
+            if now - host.last_heard > LONGEST_SILENCE:
+                seconds = LONGEST_SILENCE // SECOND
+                raise Unavailable(f"host {host.name} has not answered for {seconds} s")
+        for answer in [answer for answer in self._told if answer.done()]:
+            self._told.remove(answer)
+            answer.result()
+
+    def apply_faults(self, faults: NetworkFaults) -> None:
+        """Tell each host the faults of the links to it."""
+        for name in self.hosts:
+            self.tell(name, orders.UseFaults(tuple(self._incoming(faults, name))))
+
+    def _incoming(self, faults: NetworkFaults, target: str) -> Iterator[orders.IncomingFault]:
+        for source in self.hosts.values():
+            for kind in LINK_KINDS:
+                condition = faults.condition(source.name, target, kind)
+                fault = LinkFault(loss=MILLION) if condition.cut else condition.fault
+                if fault != LinkFault():
+                    yield orders.IncomingFault(source.number, kind, fault)
+
+    def close(self) -> None:
+        """Close all streams; the hosts keep running."""
+        self._resources.close()
+
+
+def _result(host: Host, answer: Future[T], seconds: float = START_SECONDS) -> T:
+    try:
+        return answer.result(seconds)
+    except TimeoutError:
+        raise Unavailable(f"host {host.name} doesn't answer") from None
+
+
+@contextlib.contextmanager
+def _background_loop() -> Iterator[asyncio.AbstractEventLoop]:
+    loop = asyncio.new_event_loop()
+    thread = threading.Thread(target=loop.run_forever, name="streams of hosts", daemon=True)
+    thread.start()
+    try:
+        yield loop
+    finally:
+        loop.call_soon_threadsafe(loop.stop)
+        thread.join()
+        loop.close()

@@ -1,0 +1,101 @@
+"""Build the image of the hosts on a machine: Debian, its Docker engine, and these sources.
+
+The tag is a digest of everything that goes in, so an image is built once, and never runs other code
+than the supervisor's.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import os
+import tarfile
+from collections.abc import Callable, Iterator
+from importlib import metadata
+from pathlib import Path
+
+from docker import errors
+
+from simswarm.swarm.base.errors import Unavailable
+from simswarm.worlds.live.docker import engine_errors, has_image
+from simswarm.worlds.live.hosts.machine import Machine
+
+REPOSITORY = "simswarm-host"
+HERE = Path(__file__).parent
+PACKAGE = HERE.parents[2]
+SOURCES = ("__init__.py", "userfiles.py", "swarm/**/*.py", "worlds/**/*.py")
+"""The parts of simswarm that run inside a host."""
+LIBRARIES = ("cryptography", "dnslib", "docker", "msgspec", "simpy")
+"""A host gets the versions that the supervisor has."""
+SHOWN_LINES = 8
+
+
+def host_image(machine: Machine, release: str, say: Callable[[str], None]) -> str:
+    """Return the name of the hosts' image on a machine; build it if it isn't there.
+
+    Raises:
+        Unavailable: there is no base image, or the build fails.
+    """
+    files = dict(_build_files())
+    digest = hashlib.sha256(repr(sorted(files.items())).encode()).hexdigest()
+    name = f"{REPOSITORY}:{release}-{digest[:12]}"
+    with engine_errors():
+        if not has_image(machine.client, name):
+            base = _base_image(machine, release, say)
+            say(f"building {name} from {base}; the first time takes a few minutes")
+            _build(machine, name, base, {**files, "pip.pem": _pip_certificates()})
+    return name
+
+
+def _build_files() -> Iterator[tuple[str, bytes]]:
+    yield "Dockerfile", (HERE / "Dockerfile").read_bytes()
+    versions = (f"{library}=={metadata.version(library)}\n" for library in LIBRARIES)
+    yield "requirements.txt", "".join(versions).encode()
+    for pattern in SOURCES:
+        for path in sorted(PACKAGE.glob(pattern)):
+            yield path.relative_to(PACKAGE.parent).as_posix(), path.read_bytes()
+
+
+def _pip_certificates() -> bytes:
+    path = os.environ.get("PIP_CERT") or os.environ.get("REQUESTS_CA_BUNDLE")
+    return Path(path).read_bytes() if path else b""
+
+
+def _base_image(machine: Machine, release: str, say: Callable[[str], None]) -> str:
+    base = f"debian:{release}"
+    for name in (base, f"{base}-slim"):
+        if has_image(machine.client, name):
+            return name
+    say(f"pulling {base}")
+    try:
+        machine.client.pull(base)
+    except errors.APIError as error:
+        raise Unavailable(
+            f"the engine has no image {base} and can't pull it ({error.explanation}). Without a "
+            f"registry, run this once as root: sh {HERE / 'import-base.sh'} {release}"
+        ) from None
+    return base
+
+
+def _build(machine: Machine, name: str, base: str, files: dict[str, bytes]) -> None:
+    context = io.BytesIO()
+    with tarfile.open(fileobj=context, mode="w") as archive:
+        for path, content in files.items():
+            entry = tarfile.TarInfo(path)
+            entry.size = len(content)
+            archive.addfile(entry, io.BytesIO(content))
+    context.seek(0)
+    steps = machine.client.build(
+        fileobj=context,
+        custom_context=True,
+        tag=name,
+        buildargs={"BASE": base},
+        forcerm=True,
+        decode=True,
+    )
+    output = ""
+    for step in steps:
+        output += step.get("stream", "")
+        if "error" in step:
+            last_lines = "\n".join(output.splitlines()[-SHOWN_LINES:])
+            raise Unavailable(f"{name} can't be built: {step['error']}\n{last_lines}")

@@ -1,0 +1,278 @@
+"""A swarm that runs in real time, with the simulator's interface.
+
+`run(until)` lets real time pass, and handles callbacks and the nodes' trace entries in the order of
+their times (this machine's CLOCK_MONOTONIC). The observed time, `now`, is at least `LAG` behind the
+machine's clock, because entries arrive late. An entry that arrives even later is placed where it
+arrives. The other methods act at once and return; their consequences appear in the trace.
+
+Invariant: if something can't be observed any more, `run` raises `Unobserved`.
+
+Not here: simswarm's nodes (`world.py`), timelines and verdicts (`runner/`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Callable, Iterable
+from concurrent.futures import Future
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from simswarm.swarm.base.effects import Field
+from simswarm.swarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
+from simswarm.swarm.base.extras import needed_by
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.store import Change
+from simswarm.worlds.live.guest.orders import Exited
+from simswarm.worlds.live.supervisor.following import STALL, Unobserved
+from simswarm.worlds.live.supervisor.interrupts import deferred_interrupts
+from simswarm.worlds.live.supervisor.notes import RepeatedNotes
+from simswarm.worlds.live.supervisor.state import StateFolder
+from simswarm.worlds.live.traces import Applied, Entry, Observed, Seen
+from simswarm.worlds.live.watch import RaftSeen
+from simswarm.worlds.sim.base_world import AnyMachine, BaseWorld
+from simswarm.worlds.sim.calls import Calls
+from simswarm.worlds.sim.digest import Digest
+from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.network.faults import NetworkFaults
+from simswarm.worlds.sim.network.topology import PhysicalNetwork
+from simswarm.worlds.sim.recorder import Recorder, RecordSink
+
+if TYPE_CHECKING:
+    from simswarm.worlds.live.hosts.fleet import Fleet
+
+T = TypeVar("T")
+LAG: Duration = 30 * MILLISECOND
+"""Longer than a step and the writing of its records take, unless `live.slow_step` is recorded."""
+TURN_SECONDS = 0.01
+"""Interval for reading traces and running due callbacks."""
+READ_PERIOD: Duration = 10 * MILLISECOND
+
+
+class RealTimeWorld(BaseWorld[AnyMachine]):
+    """The time, the trace and the hosts of one live swarm. A subclass has its nodes."""
+
+    def __init__(self, state: StateFolder) -> None:
+        """Connect to a swarm.
+
+        Raises:
+            Unavailable: it has hosts, and one of them can't be reached.
+        """
+        self.state = state
+        self.record = state.load()
+        state.refuse_special_files()
+        self.fleet: Fleet | None = None
+        """The hosts; None if the nodes are processes of this machine."""
+        if self.record.hosts is not None:
+            with needed_by("simswarm live"):
+                from simswarm.worlds.live.hosts.fleet import Fleet
+
+            self.fleet = Fleet(self.record.label, self.record.hosts)
+        # The trace of a swarm that is up already is read from its beginning.
+        env = SimEnvironment(0 if self.record.origin else time.monotonic_ns() - LAG)
+        self.observers: list[RecordSink] = []
+        """The observers of the trace; append to this list before the first boot."""
+        recorder = Recorder(env, "full", self.observers)
+        faults = NetworkFaults(self._apply_faults)
+        super().__init__(env, recorder, faults, Calls(env), Digest(hashes=False))
+        self.on_applied: Callable[[str, tuple[Change, ...], int], None] = lambda *entry: None
+        """Called with a manager's name and the changes and index of an entry that it applied."""
+        self.on_raft: Callable[[str, RaftSeen], None] = lambda *seen: None
+        """Called with a manager's name and an activity of its Raft."""
+        self.on_host_fault: Callable[[Instant, str], None] = lambda at, text: None
+        """Called with the time and description of each fault that this machine has caused."""
+        self.last_host_fault = ""
+        """The last fault that this machine has caused."""
+        self.host_faults = RepeatedNotes()
+        """All faults that this machine has caused since the swarm was up."""
+        self.resources = contextlib.ExitStack()
+        """Closed with this world."""
+        self._without_power: set[str] = set()
+        """The nodes whose containers have ended with them, as far as the trace has come."""
+        self._last_turn = 0
+        self._loop = asyncio.new_event_loop()
+        self._loop.set_exception_handler(self._on_bug)
+        self._failure: BaseException | None = None
+
+    def _collect(self, now: Instant, due: float) -> Instant:
+        """Add what the nodes have observed, and return the time up to which that is complete.
+
+        Nothing is scheduled before `due`.
+        """
+        raise NotImplementedError
+
+    def _on_exited(self, name: str, exit: Exited) -> None:
+        """Handle a program of a host that has ended by itself."""
+        raise NotImplementedError
+
+    def _save(self, **changes: Any) -> None:
+        self.record = replace(self.record, **changes)
+        self.state.save(self.record)
+
+    def supervise(self, timeout: float = 0.0) -> None:
+        """Take the swarm's lock until `close`: only its holder starts and ends nodes.
+
+        Raises:
+            FailedPrecondition: another supervisor still holds it after `timeout` seconds.
+        """
+        self.resources.enter_context(self.state.supervised(timeout))
+
+    # ── faults ───────────────────────────────────────────────────────────────────────────────
+
+    def exit_container(self, node: str, task: str, code: int) -> bool:
+        """Raise `Unsupported`."""
+        raise Unsupported("a real container can't be told to exit")
+
+    def make_unhealthy(self, node: str, task: str) -> None:
+        """Raise `Unsupported`: a real container's health is up to its program."""
+        raise Unsupported("a real container can't be told to fail its health check")
+
+    def set_image(self, name: str, behaviour: object) -> None:
+        """Do nothing: the behaviour of real images can't be changed."""
+
+    def use_profile(self, profile: object) -> None:
+        """Do nothing: the network is this machine's."""
+
+    def _apply_faults(self) -> None:
+        if self.fleet is not None:
+            self.fleet.apply_faults(self._faults)
+
+    def undo_faults(self) -> None:
+        """End all link faults and pauses."""
+        self.use_topology(PhysicalNetwork())
+        if self._faults.in_force:
+            self.heal()
+        for name in self.hosts:
+            self.resume(name)
+        # Give the orders time to leave.
+        with deferred_interrupts():
+            self._loop.run_until_complete(asyncio.sleep(READ_PERIOD / SECOND))
+
+    # ── time ─────────────────────────────────────────────────────────────────────────────────
+
+    @property
+    def wall_origin(self) -> Instant:
+        """The time of the machine's wall clock at t = 0, in nanoseconds since 1970."""
+        return time.time_ns() - (time.monotonic_ns() - self.origin)
+
+    def mark_origin(self) -> None:
+        """Set the current observed time as t = 0, because the swarm is up."""
+        super().mark_origin()
+        if not self.record.origin:
+            self._save(origin=self.now)
+
+    def use_origin(self) -> None:
+        """Use the time when the swarm was first up as t = 0, for an observer."""
+        self._recorder.origin = self.record.origin or self.now
+
+    def observe(self, node: str, kind: str, **fields: Field) -> None:
+        """Add a record with the machine's time to the trace."""
+        self.add_entry(node, Observed(time.monotonic_ns(), kind, tuple(fields.items())))
+
+    def add_entry(self, node: str, entry: Entry) -> None:
+        """Handle an entry of a node's trace at its time."""
+        self.env.call_at(max(entry.at, self.now), self._take, (node, entry))
+
+    def _take(self, delivery: tuple[str, Entry]) -> None:
+        node, entry = delivery
+        match entry:
+            case Applied(index=index, changes=changes):
+                self.on_applied(node, changes, index)
+            case Seen(seen=seen):
+                self.on_raft(node, seen)
+            case Observed(kind=kind) if node in self._without_power and kind.startswith("engine."):
+                pass  # It happened between the record of the crash and the crash itself.
+            case Observed(kind=kind, fields=fields):
+                self._recorder.record(node, kind, fields)
+
+    def when_done(self, work: Future[T], on_result: Callable[[T], object]) -> None:
+        """Pass on the result of another thread, at the observed time at which it ended."""
+
+        def deliver(done: Future[T]) -> None:
+            try:
+                on_result(done.result())
+            except Unavailable as error:
+                self._record_host_fault(error.message)
+
+        def schedule(done: Future[T]) -> None:
+            self.env.call_at(time.monotonic_ns(), deliver, done)
+
+        work.add_done_callback(lambda done: self._loop.call_soon_threadsafe(schedule, done))
+
+    def run(self, until: Instant) -> None:
+        """Let time pass until the observed time is `until`."""
+        with deferred_interrupts() as interrupts:
+            self._loop.run_until_complete(self._until(until, interrupts))
+
+    async def _until(self, until: Instant, interrupts: list[int]) -> None:
+        while self.env.now < until and not interrupts:
+            try:
+                self._turn(until)
+            except OSError as error:
+                raise Unobserved(f"simswarm itself failed: {describe_os_error(error)}") from error
+            if self._failure is not None:
+                raise self._failure
+            await asyncio.sleep(TURN_SECONDS)
+
+    def _turn(self, until: Instant) -> None:
+        """Run everything that is due before the time for which all traces are complete."""
+        now = time.monotonic_ns()
+        if 0 < self._last_turn < now - STALL and any(host.up for host in self.hosts.values()):
+            lasted = (now - self._last_turn) / SECOND
+            self._record_host_fault(f"simswarm itself was stalled for {lasted:.1f} s")
+        self._last_turn = now
+        self._read_hosts(now)
+        due = min(self.env.next_due(), until)
+        horizon = min(self._collect(now, due), now - LAG, until)
+        if horizon > self.now:
+            self.env.run(until=horizon)
+
+    def _read_hosts(self, now: Instant) -> None:
+        if self.fleet is None:
+            return
+        try:
+            self.fleet.check(now)
+        except Unavailable as error:
+            raise Unobserved(error.message) from None
+        for name, host in self.fleet.hosts.items():
+            while host.news:
+                news = host.news.popleft()
+                if isinstance(news, Exited):
+                    self._on_exited(name, news)
+                else:
+                    at = host.machine.clock.from_monotonic(news.at)
+                    self.add_entry(name, Observed(at, news.kind, news.fields))
+
+    def _record_host_fault(self, text: str) -> None:
+        """Record a fault that this machine has caused."""
+        self.last_host_fault = text
+        if self._recorder.origin is not None:
+            at = time.monotonic_ns() - self.origin
+            if self.host_faults.add(text, at):
+                self.observe("", "live.host_fault", text=text)
+            self.on_host_fault(at, text)
+
+    def _on_bug(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        error = context.get("exception")
+        failure = error or SimswarmError(str(context.get("message")))
+        self._failure = self._failure or failure
+
+    def close(self) -> None:
+        """Disconnect from the swarm, which keeps running."""
+        with deferred_interrupts():
+            self.resources.close()
+            self._loop.run_until_complete(_cancelled(asyncio.all_tasks(self._loop)))
+            self._loop.run_until_complete(self._loop.shutdown_default_executor())
+            self._loop.close()
+            if self.fleet is not None:
+                self.fleet.close()
+
+
+async def _cancelled(tasks: Iterable[asyncio.Task[Any]]) -> None:
+    """Cancel tasks and wait for their end."""
+    waiting = [task for task in tasks if task is not asyncio.current_task()]
+    for task in waiting:
+        task.cancel()
+    await asyncio.gather(*waiting, return_exceptions=True)
