@@ -26,6 +26,8 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.worlds.sim.machine.containers import Container
+from simswarm.worlds.sim.network.links import ARP_INTERVAL
+from simswarm.worlds.sim.network.streams import SYN_TIMEOUT
 from simswarm.worlds.sim.traffic.requests import (
     ANSWER_SIZE,
     NO_ROUTE,
@@ -48,7 +50,6 @@ from simswarm.worlds.sim.traffic.routing import (
 from simswarm.worlds.sim.traffic.tcp import (
     FIRST_WINDOW,
     HEADER_BYTES,
-    SYN_TIMEOUT,
     Path,
     data_timeouts,
     entry_obstacle,
@@ -57,7 +58,6 @@ from simswarm.worlds.sim.traffic.tcp import (
 )
 from simswarm.worlds.sim.world import World
 
-ARP_INTERVAL: Duration = SECOND
 ARP_ATTEMPTS = 3
 IDLE_TIMEOUT: Duration = 15 * MINUTE
 """Time after which a load balancer (IPVS) forgets an idle connection, without telling its ends."""

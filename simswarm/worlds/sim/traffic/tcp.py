@@ -5,8 +5,8 @@ transfer at the rate that loss, latency and bandwidth allow.
 
 Simplified: transfers don't share a link's bandwidth. The source of every connection is its node's
 own address on the network, as it is behind a virtual IP or the routing mesh.
-Source: Linux (TCP_TIMEOUT_INIT, TCP_RTO_MIN, TCP_RTO_MAX, TCP_INIT_CWND); libnetwork
-drivers/overlay/encryption.go (maxMTU); Padhye et al., Modeling TCP throughput (1998), equation 30.
+Source: Linux (TCP_INIT_CWND); libnetwork drivers/overlay/encryption.go (maxMTU);
+Padhye et al., Modeling TCP throughput (1998), equation 30.
 """
 
 from __future__ import annotations
@@ -14,20 +14,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import sqrt
 
-from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
+from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.links import Link
+from simswarm.worlds.sim.network.streams import RTO, RTO_MAX
 from simswarm.worlds.sim.traffic.requests import Route
 from simswarm.worlds.sim.traffic.routing import find_peer
 from simswarm.worlds.sim.world import World
 
-SYN_TIMEOUT: Duration = SECOND
-DATA_TIMEOUT: Duration = 200 * MILLISECOND
-"""The times after which a lost SYN and lost data are first sent again."""
-LONGEST_TIMEOUT: Duration = 120 * SECOND
 FIRST_WINDOW = 10
 """The number of packets that a sender sends before it waits for an acknowledgement."""
 HEADER_BYTES = 40 + 50
@@ -39,7 +36,7 @@ def timeouts(first: Duration) -> Iterator[Duration]:
     timeout = first
     while True:
         yield timeout
-        timeout = min(2 * timeout, LONGEST_TIMEOUT)
+        timeout = min(2 * timeout, RTO_MAX)
 
 
 def data_timeouts(round_trip: Duration) -> Iterator[Duration]:
@@ -47,8 +44,8 @@ def data_timeouts(round_trip: Duration) -> Iterator[Duration]:
 
     The first is the tail loss probe (RFC 8985), after which the retransmission timer restarts.
     """
-    yield DATA_TIMEOUT + round_trip
-    yield from timeouts(DATA_TIMEOUT + round_trip)
+    yield RTO + round_trip
+    yield from timeouts(RTO + round_trip)
 
 
 def tables_of(host: Host) -> NodeNetworks | None:
@@ -167,7 +164,7 @@ class Path:
             # Linux repairs most losses without a timeout (SACK, RACK), which Padhye's share doesn't
             # allow for. The exponent is fitted to the downloads in `results/servers.md`.
             share_of_timeouts = min(1.0, 3 * sqrt(3 * loss / 8)) ** 3
-            waiting = (DATA_TIMEOUT + round_trip) * loss * (1 + 32 * loss * loss)
+            waiting = (RTO + round_trip) * loss * (1 + 32 * loss * loss)
             per_segment = round_trip * sqrt(2 * loss / 3) + share_of_timeouts * waiting
             limits.append(int(segment * SECOND / per_segment))
         return max(1, min(limits))
