@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.quorum import members, quorum_of
+from simswarm.runner.state.quorum import has_quorum, quorum_of
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import write_target
 from simswarm.scenario.inference import Inferred
@@ -107,9 +107,9 @@ class ServiceDirectory:
             for address in _addresses(known[service], networks)
         ]
 
-    def members(self, services: Sequence[str]) -> int:
-        """Count the members of a quorum, those that are down included."""
-        return members(self._view, services)
+    def has_quorum(self, node: str, services: Sequence[str]) -> bool:
+        """True if a node reaches a majority of the members of these services."""
+        return has_quorum(self._view, node, services)
 
     def mtu(self, network: str) -> int:
         """Return the size of the largest packet that a network sends between nodes."""

@@ -275,6 +275,17 @@ def test_a_quorum_counts_members_that_are_down(lost, expected):
     assert {one["cause"] for one in failures(done) if one["sent"] > 20} == expected
 
 
+def test_a_member_that_is_not_healthy_yet_does_not_count_for_a_quorum():
+    services = {"web": WEB, "one": on("w1"), "two": on("w2", image="checked:1")}
+    keys = {
+        "applications": {"web": {"calls": ["one"]}, "one": {"state": {"quorum": ["two"]}}},
+        "images": {"checked:1": {"listen": "0s", "healthy": "20s"}},
+        "events": [{"at": "0s", "docker": "service update --force two"}],
+    }
+    late = [one for one in failures(run(services, {"rate": "2/s"}, **keys)) if one["sent"] > 8]
+    assert {one["cause"] for one in late} == {"one has no quorum"}
+
+
 def test_a_container_exits_until_what_it_needs_answers():
     services = {"web": WEB, "db": on("w2", image="slow:1")}
     keys = {

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from simswarm.runner.state.quorum import members, quorum_of
+from simswarm.runner.state.quorum import has_quorum, quorum_of
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.applications import Call
 from simswarm.swarm.model.specs import ServiceSpec
@@ -27,7 +27,8 @@ def broken_dependency(view: ClusterView, service: str, callers: tuple[str, ...] 
 
     It can't without its quorum, or without a service that it must call. Empty if it can.
     """
-    if (joined := quorum_of(view, service)) and not _has_majority(view, service, joined):
+    joined = quorum_of(view, service)
+    if joined and not any(has_quorum(view, one, joined) for one in _answering_nodes(view, service)):
         return f"{service} has no quorum"
     callers = (*callers, service)
     for call in _calls(view, service):
@@ -69,17 +70,8 @@ def _names(spec: ServiceSpec, networks: set[str]) -> list[str]:
     return [name.lower() for network in shared for name in (spec.name, *network.aliases)]
 
 
-def _has_majority(view: ClusterView, service: str, joined: tuple[str, ...]) -> bool:
-    """True if a container of the service reaches a majority of the quorum's members."""
-    answering = [
-        one
-        for one in view.truth.containers.values()
-        if one.service in joined and one.healthy and one.listening
-    ]
-    majority = members(view, joined) // 2 + 1
-    for node in dict.fromkeys(one.node for one in answering if one.service == service):
-        reached = [one for one in answering if one.node == node or view.can_talk(node, one.node)]
-        # Two containers of one slot, as in a start-first update, are one member.
-        if len({(one.service, one.slot or one.node) for one in reached}) >= majority:
-            return True
-    return False
+def _answering_nodes(view: ClusterView, service: str) -> set[str]:
+    containers = view.truth.containers.values()
+    return {
+        one.node for one in containers if one.service == service and one.healthy and one.listening
+    }

@@ -1,8 +1,8 @@
-"""Finds the services that form a quorum, and counts its members."""
+"""Finds the services that form a quorum, and decides if it has a majority."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.applications import Quorum
@@ -21,7 +21,23 @@ def quorum_of(view: ClusterView, service: str) -> tuple[str, ...]:
     return ()
 
 
-def members(view: ClusterView, services: Iterable[str]) -> int:
+def has_quorum(view: ClusterView, node: str, services: Sequence[str]) -> bool:
+    """True if a node reaches a majority of the members of these services.
+
+    A member must listen, and be healthy: until then Swarm doesn't resolve its name for the others.
+    """
+    reached = {
+        (one.service, one.slot or one.node)  # the old and the new task of a slot are one member
+        for one in view.truth.containers.values()
+        if one.service in services
+        and one.healthy
+        and one.listening
+        and view.can_containers_talk(node, one.node)
+    }
+    return 2 * len(reached) > _members(view, services)
+
+
+def _members(view: ClusterView, services: Iterable[str]) -> int:
     """Count the members of the quorum that these services form, running or not.
 
     They are a service's replicas, or for a global service its eligible nodes. A node that is down

@@ -16,6 +16,7 @@ from simswarm.swarm.base.time import Instant
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
+from simswarm.worlds.sim.traffic.tcp import is_blocked
 from simswarm.worlds.sim.world import World
 
 
@@ -82,6 +83,11 @@ class ClusterView:
     def can_talk(self, a: str, b: str) -> bool:
         """True if no partition separates two nodes."""
         return not self._world.is_cut(a, b) and not self._world.is_cut(b, a)
+
+    def can_containers_talk(self, a: str, b: str) -> bool:
+        """True if packets of overlay networks pass both ways between two simulated nodes."""
+        link = self._world.overlay_link
+        return not is_blocked(link(a, b)) and not is_blocked(link(b, a))
 
     @property
     def members(self) -> tuple[str, ...]:

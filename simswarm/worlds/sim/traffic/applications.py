@@ -74,8 +74,8 @@ class Directory(Protocol):
         """
         ...
 
-    def members(self, services: Sequence[str]) -> int:
-        """Count the members of a quorum, those that are down included."""
+    def has_quorum(self, node: str, services: Sequence[str]) -> bool:
+        """True if a node reaches a majority of the members of these services."""
         ...
 
     def mtu(self, network: str) -> int:

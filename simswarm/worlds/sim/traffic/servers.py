@@ -34,7 +34,7 @@ from simswarm.worlds.sim.traffic.exchange import (
 )
 from simswarm.worlds.sim.traffic.requests import REFUSED, SERVER_ERROR, UNKNOWN_HOST, Outcome, Route
 from simswarm.worlds.sim.traffic.routing import Address, Destination, Name, PublishedPort, look_up
-from simswarm.worlds.sim.traffic.tcp import Path, is_blocked, tables_of
+from simswarm.worlds.sim.traffic.tcp import Path, tables_of
 from simswarm.worlds.sim.world import World
 
 MOST_EXCHANGES = 50_000
@@ -182,18 +182,6 @@ class Servers:
             return any(one.node == node and one.container.listening for one in servers)
         has_server = any(one.container.answers for one in servers)
         return has_server and tables.discovery.balancer_of_port(port.number) is not None
-
-    def has_quorum(self, node: str, services: Sequence[str]) -> bool:
-        """True if a node reaches a majority of the members of these services."""
-        link = self.world.overlay_link
-        together = {
-            server.task  # the old and the new task of a slot are one member
-            for service in services
-            for server in self._by_service[service]
-            if server.container.listening
-            and not (is_blocked(link(node, server.node)) or is_blocked(link(server.node, node)))
-        }
-        return 2 * len(together) > self.directory.members(services)
 
     def mtu(self, network: str) -> int:
         """Return the size of the largest packet that a network sends between nodes."""
@@ -387,7 +375,8 @@ class Server:
     def _answer(self, exchange: Exchange) -> Generator[Duration | None, None, RequestFailed | None]:
         application, upstream = self._application, exchange.order.upstream
         yield self._draws.duration(self._takes)
-        if application.quorum and not self._servers.has_quorum(self.node, application.quorum):
+        quorum = application.quorum
+        if quorum and not self._servers.directory.has_quorum(self.node, quorum):
             return RequestFailed(SERVER_ERROR, f"{self.service} has no quorum")
         if exchange.order.depth >= DEEPEST_CALL:
             return RequestFailed(SERVER_ERROR, f"the calls of {self.service} form a circle")
