@@ -78,15 +78,7 @@ class ServiceDirectory:
         name = name.removeprefix("tasks.")
         if name in self._view.committed.services_by_name:
             return name
-        return next((facts.name for facts in self._with_alias(name, networks)), name)
-
-    def _with_alias(self, alias: str, networks: Sequence[str] | None) -> Iterator[ServiceFacts]:
-        for facts in self._view.committed.services_by_name.values():
-            for network in facts.service.spec.task.networks:
-                is_shared = networks is None or network.target in networks
-                if is_shared and alias.lower() in map(str.lower, network.aliases):
-                    yield facts
-                    break
+        return next(iter(self._view.committed.services_named(name, networks)), name)
 
     def running_tasks(self, name: str, node: str, networks: Sequence[str]) -> list[Address] | None:
         """Ask the managers from a node for the tasks behind a name or selector.

@@ -19,11 +19,9 @@ from simswarm.docker.errors import Refusal
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.stack import Stack
 from simswarm.swarm.base.values import labels, replace
-from simswarm.swarm.model.networks import NetworkReference
+from simswarm.swarm.model.networks import NetworkReference, plain_name
 from simswarm.swarm.model.specs import GlobalJob, Port, ReplicatedJob, ServiceSpec
 
-TASKS = "tasks."
-"""The prefix of a name that resolves to the addresses of a service's tasks."""
 _WITHOUT_NAMES = ("bridge", "host", "none")
 """Networks on which Swarm resolves no names."""
 
@@ -60,7 +58,7 @@ class KnownService:
 
     def has_name(self, name: str, network: str) -> bool:
         """Return True if a name, which may be `tasks.NAME`, means this service on a network."""
-        return _plain(name) in self.names.get(network, ())
+        return plain_name(name) in self.names.get(network, ())
 
     def shares_network(self, other: KnownService) -> bool:
         """Return True if both are on one network at some time."""
@@ -88,7 +86,7 @@ class Services:
 
     def named(self, name: str) -> list[KnownService]:
         """Return the services that have a name or alias on any network; it may be `tasks.NAME`."""
-        return self._by_alias.get(_plain(name), [])
+        return self._by_alias.get(plain_name(name), [])
 
     def meant(self, name: str) -> list[KnownService]:
         """Return the service of this name, or else those that have it as an alias."""
@@ -139,10 +137,6 @@ class Services:
             if service not in self._by_alias.setdefault(name, []):
                 self._by_alias[name].append(service)
         return service
-
-
-def _plain(name: str) -> str:
-    return name.lower().removeprefix(TASKS)
 
 
 def _networks(

@@ -211,6 +211,12 @@ def test_a_name_can_be_an_alias():
     assert (flow["failed"], flow["reached"]) == (0, ["db", "web"])
 
 
+def test_a_polling_caller_finds_a_name_in_any_case():
+    calls = {"web": {"calls": ["Tasks.DB"], "resolve": "1s"}}
+    flow = flow_of(run(SHOP, applications=calls, until="1s"))
+    assert (flow["failed"], flow["reached"]) == (0, ["db", "web"])
+
+
 def test_two_services_with_one_alias_share_its_requests():
     alias = {"networks": {"default": {"aliases": ["db"]}}}
     services = {"web": WEB, "one": on("w2", **alias), "two": on("w2", **alias)}

@@ -23,6 +23,7 @@ from dataclasses import dataclass, field
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import label, replace
 from simswarm.swarm.model.constraints import satisfies
+from simswarm.swarm.model.networks import plain_name
 from simswarm.swarm.model.objects import (
     Cluster,
     Network,
@@ -174,6 +175,22 @@ class CommittedState:
     removed: dict[str, None] = field(default_factory=dict)
     """Names of nodes that were removed from the swarm and have not joined again."""
     nodes_by_name: dict[str, list[NodeFacts]] = field(default_factory=dict)
+
+    def services_named(self, name: str, networks: Sequence[str] | None) -> list[str]:
+        """Return the services that a name, an alias or `tasks.NAME` means on some networks.
+
+        `networks` holds their ids; None stands for all networks.
+        """
+        plain = plain_name(name)
+        return [
+            facts.name
+            for facts in self.services_by_name.values()
+            if any(
+                plain in map(str.lower, (facts.name, *network.aliases))
+                for network in facts.service.spec.task.networks
+                if networks is None or network.target in networks
+            )
+        ]
 
     def node_named(self, name: str) -> NodeFacts | None:
         """Return the newest node with this name: a node that left and joined again has two

@@ -10,7 +10,6 @@ from collections.abc import Iterable, Iterator
 from simswarm.runner.state.quorum import has_quorum, quorum_of
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.applications import Call
-from simswarm.swarm.model.specs import ServiceSpec
 
 
 def called_services(view: ClusterView, services: Iterable[str]) -> list[str]:
@@ -59,15 +58,8 @@ def _callees(view: ClusterView, caller: str, call: Call) -> list[str]:
     known = view.committed.services_by_name
     if caller not in known:
         return []
-    own = {network.target for network in known[caller].service.spec.task.networks}
-    name = call.to.lower().removeprefix("tasks.")
-    return [one.name for one in known.values() if name in _names(one.service.spec, own)]
-
-
-def _names(spec: ServiceSpec, networks: set[str]) -> list[str]:
-    """Return a service's names on some networks, in lower case."""
-    shared = [network for network in spec.task.networks if network.target in networks]
-    return [name.lower() for network in shared for name in (spec.name, *network.aliases)]
+    own = [network.target for network in known[caller].service.spec.task.networks]
+    return view.committed.services_named(call.to, own)
 
 
 def _answering_nodes(view: ClusterView, service: str) -> set[str]:

@@ -14,9 +14,8 @@ from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.node.networks import NodeNetworks
-from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
-from simswarm.worlds.sim.traffic.tcp import is_blocked
+from simswarm.worlds.sim.traffic.tcp import is_blocked, tables_of
 from simswarm.worlds.sim.world import World
 
 
@@ -68,8 +67,7 @@ class ClusterView:
     def gossip_tables(self, name: str) -> NodeNetworks | None:
         """Return the tables of a simulated node; None if it is down or doesn't gossip."""
         host = self._world.hosts.get(name)
-        node = None if host is None else host.node
-        return node.lifecycle.networks if isinstance(node, Node) else None
+        return None if host is None else tables_of(host)
 
     def is_server(self, image: str) -> bool:
         """True if the containers of a simulated image ever accept connections."""

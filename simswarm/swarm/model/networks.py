@@ -129,6 +129,11 @@ class VirtualAddress(Value, frozen=True):
     address: str = ""
 
 
+def plain_name(name: str) -> str:
+    """Return the service name or alias that a DNS name asks for: `db` for `tasks.DB`."""
+    return name.lower().removeprefix("tasks.")
+
+
 def parse_subnet(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
     """Parse a subnet such as `10.0.1.0/24`; None if it isn't one."""
     try:

@@ -20,6 +20,7 @@ from functools import partial
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.model.networks import plain_name
 from simswarm.swarm.node.networks import INGRESS, NodeNetworks
 from simswarm.worlds.sim.distributions import Draws, sampler
 from simswarm.worlds.sim.machine.containers import Container
@@ -145,7 +146,7 @@ class Servers:
     def _is_meant(self, server: Server, to: Destination, path: Path) -> bool:
         """False if the address has gone to a task of another service, which has other ports."""
         if not isinstance(to, PublishedPort):
-            return to.name.lower().removeprefix("tasks.") in server.names
+            return plain_name(to.name) in server.names
         route = path.route
         tasks = path.tables.discovery.endpoints_at(route.network, route.address)
         return server.service == to.name or server.container.config.task in tasks
