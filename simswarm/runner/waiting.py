@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from simswarm.runner.state.readiness import is_gossip_complete, unready_services
+from simswarm.runner.state.readiness import stale_tables, unknown_member, unready_services
 from simswarm.runner.state.shortages import shortages
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
@@ -28,7 +28,7 @@ def wait_for_gossip(world: World, view: ClusterView, on_wait: Callable[[], None]
     would fail until the first sync, which is long past when a real swarm gets its first stack.
     """
     limit = world.now + GOSSIP_PATIENCE
-    while world.now < limit and not is_gossip_complete(view):
+    while world.now < limit and (unknown_member(view) or stale_tables(view)):
         if on_wait is not None:
             on_wait()
         world.run(world.now + SECOND)

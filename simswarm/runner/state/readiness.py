@@ -76,11 +76,3 @@ def unknown_member(view: ClusterView) -> str:
             if any(own.name not in database.peers.get(network, ()) for network in joined):
                 return f"{node} doesn't know all networks of {member}"
     return ""
-
-
-def is_gossip_complete(view: ClusterView) -> bool:
-    """True if every node knows all others as members of the ingress network, and its tables are up
-    to date."""
-    nodes = list(filter(None, map(view.gossip_tables, view.nodes)))
-    members = (tables.gossip.db.peers.get(tables.discovery.ingress, ()) for tables in nodes)
-    return all(len(known) >= len(nodes) for known in members) and not stale_tables(view)
