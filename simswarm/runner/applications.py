@@ -32,7 +32,7 @@ class ServiceDirectory:
         """Return the behaviour of a service's tasks."""
         written = self._inferred.applications.get(service, model.Application())
         calls = {
-            call.to: Call(call.to, call.timeout, call.connections == "kept", call.optional)
+            call.names: Call(call.names, call.timeout, call.connections == "kept", call.optional)
             for call in written.calls or ()
         }
         flows = [flow for flow in self._inferred.flows if flow.through == service]
@@ -40,8 +40,8 @@ class ServiceDirectory:
         needs = written.needs
         return Application(
             takes=written.takes or model.TAKES,
-            calls=tuple(calls[call.to] for call in written.calls or ()),
-            upstreams=tuple(calls.get(name, Call(name)) for name in upstreams),
+            calls=tuple(calls[call.names] for call in written.calls or ()),
+            upstreams=tuple(calls.get((name,), Call((name,))) for name in upstreams),
             needs_to_start=tuple(name for name in needs if needs[name] == "exit"),
             needs_for_health=tuple(name for name in needs if needs[name] == "unhealthy"),
             capacity=written.capacity,

@@ -204,7 +204,7 @@ class _Writer:
 
     def _value(self, service: KnownService, key: str, text: str) -> str:
         calls = self._inferred.applications[service.name].calls or ()
-        return flow([call.to for call in calls]) if key == "calls" else text
+        return flow([one.to or {"any_of": one.any_of} for one in calls]) if key == "calls" else text
 
     def traffic(self) -> Iterator[str]:
         if not self._flows:
@@ -230,7 +230,8 @@ class _Writer:
             callee
             for name, application in self._inferred.applications.items()
             for call in application.calls or ()
-            for callee in self._services.resolved(call.to, self._services.by_name[name])
+            for host in call.names
+            for callee in self._services.resolved(host, self._services.by_name[name])
         ]
         asked = [self._services.by_name[one["to"]] for one in self._flows]
         with_data = self._with_data()

@@ -28,6 +28,8 @@ _OTHER_KEY = re.compile(
     r"|^(APP|DD|LOG|OTEL)_SERVICE$"
 )
 """Names whose value is never something that the container calls, whatever it looks like."""
+_EACH_KEY = re.compile(r"SHARD|WAIT")
+"""Names of lists in which no host can replace another."""
 _CREDENTIALS = re.compile(r"(?<=://)[^/\s]*@")
 _WORDS = re.compile(r"""[^\s;"'`&|()\[\]{}]+""")
 _SETTING = re.compile(r"-*([\w.-]+)=(.*)")
@@ -49,6 +51,8 @@ class Mention(NamedTuple):
     """The name of the variable, or `command`."""
     address: str
     """The host with its scheme and port, and without user, password and path."""
+    setting: str
+    """Equal for the hosts of one list: those of one variable, or of one word of a command."""
 
     @property
     def evidence(self) -> str:
@@ -78,8 +82,8 @@ def _in_text(text: str, place: str, own_key: str) -> Iterator[Mention]:
     words = [word for word in _WORDS.findall(text) if len(word) <= _LONGEST]
     for index, word in enumerate(words):
         key, before = own_key, words[index - 1] if index else ""
-        if setting := _SETTING.fullmatch(word):
-            key, word = _key(setting[1]), setting[2]
+        if assigned := _SETTING.fullmatch(word):
+            key, word = _key(assigned[1]), assigned[2]
         elif before.startswith("-") and "=" not in before:
             key = _key(before)
         if _OTHER_KEY.search(key):
@@ -91,7 +95,14 @@ def _in_text(text: str, place: str, own_key: str) -> Iterator[Mention]:
             found = _ADDRESS.fullmatch(item.rpartition("=")[2] if "?" not in item else item)
             if found and (is_probed or _is_host(found, key)):
                 address = f"{found['scheme'] or ''}{found['host']}{found['port'] or ''}"
-                yield Mention(found["host"], place, address)
+                setting = _list_name(place, key, index, address)
+                yield Mention(found["host"], place, address, setting)
+
+
+def _list_name(place: str, key: str, word_index: int, address: str) -> str:
+    if _EACH_KEY.search(key):
+        return f"{place} {key} {address}"
+    return f"{place} {word_index if place == 'command' else key}"
 
 
 def _is_host(address: re.Match[str], key: str) -> bool:

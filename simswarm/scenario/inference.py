@@ -7,7 +7,8 @@
 Invariants:
     I1. What is written is never changed, and a locked scenario gives the same result.
     I2. Inferred calls close no circle.
-    I3. Without `traffic` and `applications` nothing is called, so only `state` is inferred.
+    I3. Hosts become one `any_of` only if they are in one list, and are members of one cluster.
+    I4. Without `traffic` and `applications` nothing is called, so only `state` is inferred.
 
 Not here: errors and warnings (`loading/applications.py`).
 """
@@ -89,7 +90,7 @@ def named_hosts(spec: ServiceSpec, services: Services) -> Iterator[Mention]:
         # of the values in an `env_file`, a simulation has only the fingerprints
         hidden = hidden or {fingerprint(name.encode()): name for name in services.aliases}
         if name := hidden.get(mention.host):
-            yield Mention(name, mention.place, name)
+            yield mention._replace(host=name, address=name)
 
 
 def path_between(graph: Mapping[str, Sequence[str]], start: str, end: str) -> list[str]:
@@ -103,6 +104,23 @@ def path_between(graph: Mapping[str, Sequence[str]], start: str, end: str) -> li
                 paths[other] = [*paths[here], other]
                 queue.append(other)
     return []
+
+
+def _host_lists(caller: KnownService, services: Services) -> Iterator[set[str]]:
+    """Yield the hosts of each variable or flag, in each version of a service."""
+    for spec in caller.versions:
+        lists: dict[str, set[str]] = {}
+        for mention in named_hosts(spec, services):
+            lists.setdefault(mention.setting, set()).add(mention.host)
+        yield from lists.values()
+
+
+def _without_numbers(name: str) -> str:
+    return re.sub("[0-9]+", "", name)
+
+
+def _call_text(call: Call) -> str:
+    return call.to or f"{{any_of: [{', '.join(call.names)}]}}"
 
 
 class _Inference:
@@ -189,7 +207,8 @@ class _Inference:
         called = [
             one
             for call in application.calls or ()
-            for one in self._services.resolved(call.to, service)
+            for name in call.names
+            for one in self._services.resolved(name, service)
         ]
         routed = [one for one in (*behind, *called) if proxies.routing_label(service, one)]
         if routed and proxies.program(service) == "traefik":
@@ -228,8 +247,8 @@ class _Inference:
             written = self._application(service).calls
             if written is None and service.name not in self._behind:
                 suggested[service.name] = self._suggested_calls(service)
-            for call in written or ():
-                graph.setdefault(service.name, []).extend(self._callees(call.to, service))
+            for name in (name for call in written or () for name in call.names):
+                graph.setdefault(service.name, []).extend(self._callees(name, service))
         for service in self._from_the_outside_in(graph, suggested):
             kept = []
             for one in suggested.get(service.name, ()):
@@ -238,18 +257,47 @@ class _Inference:
                     graph.setdefault(service.name, []).extend(callees)
                     kept.append(one)
             if kept:
-                calls = tuple(Call(to=one.name) for one in kept)
-                text = f"[{', '.join(one.name for one in kept)}]"
-                self._set(service, "calls", calls, text, self._reason(service, kept))
+                calls = self._as_calls(service, [one.name for one in kept])
+                text = f"[{', '.join(map(_call_text, calls))}]"
+                self._set(service, "calls", calls, text, self._reason(service, kept, calls))
 
-    def _reason(self, caller: KnownService, evidence: Sequence[_Evidence]) -> str:
-        """Join the evidence for calls. Add a doubt if they go to several members of a cluster."""
+    def _as_calls(self, caller: KnownService, names: Sequence[str]) -> tuple[Call, ...]:
+        """Return a call for each name, but only one for the members of a cluster in a list."""
+        lists = list(_host_lists(caller, self._services))
+
+        def can_replace(one: str, other: str) -> bool:
+            is_listed = any({one, other} <= hosts for hosts in lists)
+            is_named_alone = {one} in lists or {other} in lists
+            return is_listed and not is_named_alone and self._are_alike(one, other, caller)
+
+        groups: list[list[str]] = []
+        for name in names:
+            if group := next((one for one in groups if can_replace(one[0], name)), None):
+                group.append(name)
+            else:
+                groups.append([name])
+        return tuple(Call(any_of=tuple(one)) if one[1:] else Call(to=one[0]) for one in groups)
+
+    def _are_alike(self, one: str, other: str, caller: KnownService) -> bool:
+        """Return True for names such as `zk1` and `zk2`, and for those of members of one quorum."""
+        return _without_numbers(one) == _without_numbers(other) or any(
+            self._are_peers(first, second)
+            for first in self._services.resolved(one, caller)
+            for second in self._services.resolved(other, caller)
+        )
+
+    def _reason(
+        self, caller: KnownService, evidence: Sequence[_Evidence], calls: Sequence[Call]
+    ) -> str:
+        """Join the evidence for calls. Add a doubt if several go to members of one cluster."""
         reason = ", ".join(dict.fromkeys(one.reason for one in evidence))
         callees = [
-            callee for one in evidence for callee in self._services.resolved(one.name, caller)[:1]
+            callee
+            for call in calls
+            for callee in self._services.resolved(call.names[0], caller)[:1]
         ]
         if any(self._are_peers(*pair) for pair in combinations(dict.fromkeys(callees), 2)):
-            return f"{reason}; if any member will do, give them one alias and call that"
+            return f"{reason}; if any member will do, list them under any_of"
         return reason
 
     def _callees(self, name: str, caller: KnownService) -> list[str]:
@@ -339,7 +387,7 @@ class _Inference:
             return True
         if isinstance(state := self._application(one).state, Quorum) and other.name in state.quorum:
             return True
-        return re.sub("[0-9]+", "", one.name) == re.sub("[0-9]+", "", other.name) and any(
+        return _without_numbers(one.name) == _without_numbers(other.name) and any(
             one in self._services.named(mention.host)
             for mention in named_hosts(other.spec, self._services)
         )

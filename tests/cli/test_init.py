@@ -42,6 +42,15 @@ def test_nothing_is_left_to_infer_or_to_warn_of():
     assert "# DB_HOST=db" in SCENARIO.read_text()
 
 
+def test_a_list_of_hosts_is_written_as_one_call():
+    web = '{image: "web:1", ports: ["80:80"], environment: {ZK: "zk1:2181,zk2:2181"}}'
+    services = f"{{web: {web}, zk1: {{image: 'zk:1'}}, zk2: {{image: 'zk:1'}}}}"
+    Path("stack.yml").write_text(f'version: "3.9"\nservices: {services}')
+    assert run(["init", "stack.yml"]) == 0
+    assert "calls: [{any_of: [zk1, zk2]}]" in SCENARIO.read_text()
+    assert check(SCENARIO) == []
+
+
 @pytest.mark.slow
 def test_the_scenario_shows_that_the_shop_loses_its_data():
     shutil.copy(SHOP, "shop.yml")

@@ -179,6 +179,26 @@ def test_a_request_fails_with_what_it_calls_and_the_story_says_so_once():
     assert flow_of(done)["reached"] == ["db", "web"]
 
 
+ENSEMBLE = {
+    "web": on("m1", ports=["80:80"], environment={"ZK": "zk1:2181,zk2:2181"}),
+    "zk1": on("w1"),
+    "zk2": on("w2"),
+}
+
+
+@pytest.mark.parametrize(("lost", "fails"), [("w1", False), ("w2", False), ("workers", True)])
+def test_a_client_of_a_list_of_hosts_needs_any_one(lost, fails):
+    flow = flow_of(run(ENSEMBLE, events=[{"at": "1050ms", "crash": lost}]))
+    assert bool(flow["failed"]) == fails
+    assert fails or flow["latency"]["p50"] < 0.1, "it stays with the host that answers"
+
+
+def test_a_host_of_a_list_that_has_accepted_gets_all_the_time_that_is_left():
+    slow = {name: {"takes": "700ms"} for name in ("zk1", "zk2")}
+    flow = flow_of(run(ENSEMBLE, {"timeout": "1s"}, applications=slow, until="2s"))
+    assert (flow["failed"], flow["reached"]) == (0, ["web", "zk1"])
+
+
 def test_an_optional_call_may_fail():
     call = {"to": "db", "optional": True, "timeout": "100ms"}
     flow = flow_of(run(SHOP, applications={"web": {"calls": [call]}}, events=DB_DIES))

@@ -243,6 +243,7 @@ stack:
     web: {image: "web:1", deploy: {placement: {constraints: [node.role == manager]}}}
     api: {image: "api:1", deploy: {placement: {constraints: [node.role == manager]}}}
     db: {image: "db:1", deploy: {mode: global, placement: {constraints: [node.role == worker]}}}
+    cache: {image: "db:1", deploy: {placement: {constraints: [node.role == manager]}}}
 applications: {web: {calls: [api]}, api: {calls: [%s]}, db: {state: %s}}
 events: [{at: 1s, %s}]
 expect: [availability: {service: web, max_downtime: 0s}]
@@ -255,6 +256,8 @@ until: 6s
     [
         ("db", "none", "crash: workers", "db is down"),
         ("{to: db, optional: true}", "none", "crash: workers", ""),
+        ("{any_of: [db, cache]}", "none", "crash: workers", ""),
+        ("{any_of: [db, tasks.db]}", "none", "crash: workers", "db is down"),
         ("tasks.db", "none", "crash: [w1, w2]", ""),
         ("db", "quorum", "crash: w1", ""),
         ("db", "quorum", "crash: [w1, w2]", "db has no quorum"),

@@ -197,13 +197,32 @@ def test_members_of_a_cluster_do_not_call_each_other() -> None:
 
 
 @pytest.mark.parametrize(
-    ("hosts", "has_doubt"), [("zk1:2181,zk2:2181", True), ("zk1:2181,db:5432", False)]
+    ("keys", "expected"),
+    [
+        ({"environment": ["X=zk1:2181,zk2:2181/app"]}, "[{any_of: [zk1, zk2]}]"),
+        ({"environment": ['X=["http://zk1", "http://zk2"]']}, "[{any_of: [zk1, zk2]}]"),
+        ({"environment": ["X=zk1:2181,db:5432,zk2:2181"]}, "[{any_of: [zk1, zk2]}, db]"),
+        ({"command": "--zk zk1:2181,zk2:2181", "depends_on": ["zk2"]}, "[{any_of: [zk1, zk2]}]"),
+        ({"environment": ["X=zk1:2181,db:2181"]}, "[zk1, db]"),
+        ({"environment": ["X=zk1:2181", "Y=zk2:2181"]}, "[zk1, zk2]"),
+        ({"environment": ["X=zk1:2181,zk2:2181", "Y=zk2:2181"]}, "[zk1, zk2]"),
+        ({"environment": ["X=-Da=zk1:2181 -Db=zk2:2181"]}, "[zk1, zk2]"),
+        ({"environment": ["SHARDS=zk1:2181,zk2:2181"]}, "[zk1, zk2]"),
+        ({"command": "copy -h zk1 -h zk2"}, "[zk1, zk2]"),
+    ],
 )
-def test_calls_to_several_members_of_a_cluster_are_doubted(hosts: str, has_doubt: bool) -> None:
+def test_any_member_in_a_list_of_hosts_will_do(keys: dict[str, Any], expected: str) -> None:
     member = DB | {"environment": {"PEERS": "zk1:2888,zk2:2888"}}
-    services = {"web": WEB | {"environment": {"X": hosts}}, "zk1": member, "zk2": member, "db": DB}
-    (guess,) = infer(scenario_of(services)).guesses
-    assert ("if any member will do" in guess.reason) == has_doubt
+    scenario = scenario_of({"web": WEB | keys, "zk1": member, "zk2": member, "db": DB})
+    (guess,) = infer(scenario).guesses
+    assert guess.value == expected
+    assert ("if any member will do" in guess.reason) == (expected == "[zk1, zk2]")
+
+
+def test_members_of_a_quorum_replace_each_other_whatever_their_names() -> None:
+    services = {"web": WEB | {"environment": ["X=a:2181,b:2181"]}, "a": DB, "b": DB}
+    scenario = scenario_of(services, applications={"a": {"state": {"quorum": ["b"]}}})
+    assert guessed(scenario) == {"applications.web.calls": "[{any_of: [a, b]}]"}
 
 
 @pytest.mark.parametrize("name", ["shop", "blog"])

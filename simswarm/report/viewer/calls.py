@@ -112,7 +112,7 @@ def _edges(scenario: Scenario) -> Iterator[Edge]:
     for name, application in inferred.applications.items():
         is_inferred = f"applications.{name}.calls" in guessed
         for call in application.calls or ():
-            for callee in services.meant(call.to):
+            for callee in (one for host in call.names for one in services.meant(host)):
                 kind: Literal["optional", "call"] = "optional" if call.optional else "call"
                 yield Edge(Box(name), Box(callee.name), kind, is_inferred)
     for name, application in inferred.applications.items():

@@ -35,7 +35,7 @@ def broken_dependency(view: ClusterView, service: str, callers: tuple[str, ...] 
             continue
         reasons = list(_reasons(view, _callees(view, service, call), callers))
         if all(reasons):
-            return reasons[0] if reasons else f"{service} can't find {call.to}"
+            return reasons[0] if reasons else f"{service} can't find {' or '.join(call.names)}"
     return ""
 
 
@@ -54,12 +54,12 @@ def _calls(view: ClusterView, service: str) -> tuple[Call, ...]:
 
 
 def _callees(view: ClusterView, caller: str, call: Call) -> list[str]:
-    """Return the services that have the name or alias of a call, on a network of the caller."""
+    """Return the services that the names of a call mean on the networks of the caller."""
     known = view.committed.services_by_name
     if caller not in known:
         return []
     own = [network.target for network in known[caller].service.spec.task.networks]
-    return view.committed.services_named(call.to, own)
+    return [one for name in call.names for one in view.committed.services_named(name, own)]
 
 
 def _answering_nodes(view: ClusterView, service: str) -> set[str]:

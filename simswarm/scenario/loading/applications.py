@@ -86,7 +86,10 @@ def _uses(applications: Mapping[str, Application], services: Services) -> Iterat
         if caller := services.by_name.get(name):
             path: Path = ("applications", name)
             for index, call in enumerate(application.calls or ()):
-                yield _Use(caller, call.to, (*path, "calls", index))
+                if call.to is not None:
+                    yield _Use(caller, call.to, (*path, "calls", index))
+                for number, one in enumerate(call.any_of or ()):
+                    yield _Use(caller, one, (*path, "calls", index, "any_of", number))
             for need in application.needs:
                 yield _Use(caller, need, (*path, "needs", need))
 
@@ -228,7 +231,7 @@ def _hosts_apart(reading: Reading, inferred: Inferred, services: Services) -> It
                 if caller not in services.named(host) and not services.resolved(host, caller):
                     message = f"'{host}' is on no network of '{spec.name}' ({mention.evidence})"
                     hint = f"no call is inferred; {_COMMON_NETWORK}"
-                    if any(call.to == host for call in calls):
+                    if any(host in call.names for call in calls):
                         hint = f"its requests will fail; {_COMMON_NETWORK}, or write its calls"
                     key = "command" if mention.place == "command" else "environment"
                     path = stack.path(spec.name, key)
@@ -279,17 +282,17 @@ def _calls_to_each_member(
     for name, application in inferred.applications.items():
         if name in scenario.applications and scenario.applications[name].calls is not None:
             continue
-        called: dict[tuple[str, ...], list[str]] = {}
+        called: dict[tuple[str, ...], list[tuple[str, ...]]] = {}
         for call in application.calls or ():
-            callees = services.resolved(call.to, services.by_name[name])
+            callees = services.resolved(call.names[0], services.by_name[name])
             if callees and (quorum := _quorum(inferred, callees[0].name)):
-                called.setdefault(quorum, []).append(call.to)
-        for names in called.values():
-            if len(names) > 1:
-                message = f"'{name}' is taken to need each of {', '.join(names)}"
-                hint = (
-                    f"if any of them will do, give them one alias, and write it in {name}'s calls"
-                )
+                called.setdefault(quorum, []).append(call.names)
+        for groups in called.values():
+            if len(groups) > 1:
+                each = ", ".join(" or ".join(names) for names in groups)
+                listed = ", ".join(one for names in groups for one in names)
+                message = f"'{name}' is taken to need each of {each}"
+                hint = f"if any of them will do, write {{any_of: [{listed}]}} in {name}'s calls"
                 yield _Finding("W233", message, ("applications",), hint, is_key=True)
 
 

@@ -6,12 +6,19 @@ Not here: inference (`scenario/inference.py`), one version of a program (`images
 """
 
 from collections.abc import Mapping
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal, Self
 
-from pydantic import Field
+from pydantic import Field, model_validator
 
 from simswarm.scenario.grammar.durations import Fixed, Span, SpanOr, Spread
-from simswarm.scenario.grammar.forms import FrozenModel, Many, ManyOrNone, ShorthandModel, word_or
+from simswarm.scenario.grammar.forms import (
+    FrozenModel,
+    Many,
+    ManyOrNone,
+    ShorthandModel,
+    invalid,
+    word_or,
+)
 from simswarm.scenario.grammar.quantities import Flag, Integer, Positive, Text
 from simswarm.swarm.base.time import MILLISECOND
 
@@ -30,13 +37,26 @@ class Call(ShorthandModel):
     """A request that a service sends for each request that it gets."""
 
     short: ClassVar[str] = "to"
-    to: Text
+    to: Text | None = None
     """A name as the container resolves it: a service, an alias, or `tasks.NAME`."""
+    any_of: Many[Text] | None = None
+    """In place of `to`: names that it tries in turn, until one answers."""
     timeout: Annotated[Span, Field(gt=0)] | None = None
     """Default: the time that the caller has left."""
     connections: Literal["new", "kept"] = "new"
     optional: Flag = False
     """The caller answers even if this call fails."""
+
+    @model_validator(mode="after")
+    def _has_one_destination(self) -> Self:
+        if (self.to is None) == (self.any_of is None):
+            raise invalid("E102", "a call needs either to or any_of")
+        return self
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of which one must answer."""
+        return (self.any_of or ()) if self.to is None else (self.to,)
 
 
 class Quorum(FrozenModel):

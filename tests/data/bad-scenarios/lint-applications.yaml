@@ -1,5 +1,5 @@
 # expect: W230 14:32 its requests will fail; give both a network in common, or write its calls
-# expect: W233 21:1 if any of them will do, give them one alias, and write it in queue's calls
+# expect: W233 21:1 if any of them will do, write {any_of: [zk1, zk2]} in queue's calls
 # expect: W230 23:17 give both a network in common
 # expect: W231 23:25 requests can reach any of them; if that isn't meant, use a service's name
 # expect: W232 23:39 none of them may ever come up; leave out one of the needs
@@ -16,7 +16,7 @@ stack:
     db: {image: "shop/db:1"}
     zk1: {image: "zk:1", networks: {back: {aliases: [zk]}}}
     zk2: {image: "zk:1", networks: {back: {aliases: [zk]}}}
-    queue: {image: "queue:1", environment: {ZK: "zk1:2181,zk2:2181"}, networks: {back: {aliases: [app]}}}
+    queue: {image: "queue:1", environment: {A: "zk1:2181", B: "zk2:2181"}, networks: {back: {aliases: [app]}}}
   networks: {front: {}, back: {}}
 applications:
   web: {needs: {api: exit}}

@@ -18,8 +18,9 @@ from simswarm.worlds.sim.traffic.routing import Address
 class Call(Value, frozen=True):
     """A request that a task sends for each request that it gets."""
 
-    to: str
-    """A name as containers resolve it; for a proxy's upstream also a selector."""
+    names: tuple[str, ...]
+    """Names as containers resolve them, of which one must answer; for a proxy's upstream one name
+    or selector."""
     timeout: Duration | None = None
     """None: the time that the caller has left."""
     is_kept: bool = False

@@ -192,6 +192,8 @@ class Order(NamedTuple):
     upstream: str = ""
     """The name or selector to which a proxy passes it on."""
     is_handshake_only: bool = False
+    connect_timeout: Duration | None = None
+    """The time after which the caller gives up unless it has a connection."""
 
 
 @dataclass(slots=True, eq=False)
@@ -227,6 +229,7 @@ class Exchange:
         """The call for which the server waits."""
         self._script: Script | None = None
         self._alarm = _Alarm(self._watch_deadline)
+        self._connect_alarm: _Alarm | None = None
         self._route = Route()
         self._connection: Connection | None = None
         self._cause, self._was_callee_down, self._stuck_since = "", False, self._sent
@@ -237,6 +240,9 @@ class Exchange:
         self._script = self._exchange()
         self.resume()
         self._env.call_in(min(self.order.timeout, DEADLINE_STEP), _Alarm.ring, self._alarm)
+        if self.order.connect_timeout is not None:
+            self._connect_alarm = _Alarm(self._give_up_connecting)
+            self._env.call_in(self.order.connect_timeout, _Alarm.ring, self._connect_alarm)
 
     def resume(self) -> None:
         """Take the script's next step at this instant."""
@@ -307,6 +313,11 @@ class Exchange:
             self._stop()
         self._report(TIMED_OUT)
 
+    def _give_up_connecting(self) -> None:
+        if self._connection is None:
+            self._stop()
+            self._report(TIMED_OUT)
+
     def _stop(self) -> None:
         if self._script is not None:
             self._script = None
@@ -317,6 +328,8 @@ class Exchange:
     def _report(self, error: str) -> None:
         if not self.is_over:
             self.is_over, self._alarm.action = True, None
+            if self._connect_alarm is not None:
+                self._connect_alarm.action = None
             outcome = self.outcome(error)
             self.order.origin.reached.add(outcome.callee)
             self._on_outcome(outcome)

@@ -19,7 +19,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
 
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.model.networks import plain_name
 from simswarm.swarm.node.networks import INGRESS, NodeNetworks
 from simswarm.worlds.sim.distributions import Draws, sampler
@@ -227,6 +227,8 @@ class Server:
         """By name: the addresses from its start or its last poll."""
         self._turns: Counter[str] = Counter()
         """By name: the number of calls so far, for round robin."""
+        self._failed_at: dict[str, Instant] = {}
+        """By name: the time at which a call to it last failed."""
 
     # ── the container's life ─────────────────────────────────────────────────────────────────
 
@@ -294,7 +296,8 @@ class Server:
     # ── finding what it calls ────────────────────────────────────────────────────────────────
 
     def _called_names(self) -> Iterator[str]:
-        return (call.to for call in (*self._application.calls, *self._application.upstreams))
+        calls = (*self._application.calls, *self._application.upstreams)
+        return (name for call in calls for name in call.names)
 
     def _resolve_once(self) -> str:
         """Look up all that it calls, and keep the answers. Return a name that is unknown."""
@@ -384,9 +387,9 @@ class Server:
         calls = application.calls
         if upstream:
             # A proxy's own `calls` may list its upstreams; this request is for one of them.
-            others = {call.to for call in application.upstreams}
-            own = [call for call in calls if call.to not in others]
-            calls = (*own, *(call for call in application.upstreams if call.to == upstream))
+            others = {name for call in application.upstreams for name in call.names}
+            own = [call for call in calls if others.isdisjoint(call.names)]
+            calls = (*own, *(call for call in application.upstreams if upstream in call.names))
         for call in calls:
             succeeded = yield from self._call(exchange, call)
             if not succeeded and not call.is_optional:
@@ -400,21 +403,43 @@ class Server:
             left = exchange.deadline - servers.world.now
             if left <= 0 or (attempt and (origin.calls >= MOST_CALLS or not servers.take_retry())):
                 break
-            origin.calls += 1
-            exchange.waits_because("")
-            to = self._destination(call.to)
-            if to is None:
-                exchange.calls.append(self._no_destination(call.to))
+            # A client of several hosts stays with one until it fails, and then tries that one last.
+            names = sorted(call.names, key=lambda name: self._failed_at.get(name, -1))
+            has_sent = False
+            for index, name in enumerate(names):
+                if servers.world.now >= exchange.deadline:
+                    break
+                if self._send(exchange, call, name, len(names) - index):
+                    has_sent = True
+                    yield None
+                    if not exchange.calls[-1].error:
+                        return True
+                self._failed_at[name] = servers.world.now
+            if not has_sent:
                 break
-            depth, kept = exchange.order.depth + 1, self._kept if call.is_kept else None
-            order = Order(self.node, to, call.timeout or left, origin, self.service, depth, kept)
-            on_outcome = partial(self._on_call_ended, exchange)
-            exchange.open_call = Exchange(servers, order, self._entropy, on_outcome)
-            exchange.open_call.start()
-            yield None
-            if not exchange.calls[-1].error:
-                return True
         return False
+
+    def _send(self, exchange: Exchange, call: Call, name: str, untried: int) -> bool:
+        """Start a call to one of its names; return False if it knows no task of that name.
+
+        The `untried` names, this one included, get equal shares of the time to accept a connection.
+        """
+        servers, origin = self._servers, exchange.order.origin
+        origin.calls += 1
+        exchange.waits_because("")
+        to = self._destination(name)
+        if to is None:
+            exchange.calls.append(self._no_destination(name))
+            return False
+        left = exchange.deadline - servers.world.now
+        depth, kept = exchange.order.depth + 1, self._kept if call.is_kept else None
+        order = Order(self.node, to, call.timeout or left, origin, self.service, depth, kept)
+        if untried > 1:
+            order = order._replace(connect_timeout=left // untried)
+        on_outcome = partial(self._on_call_ended, exchange)
+        exchange.open_call = Exchange(servers, order, self._entropy, on_outcome)
+        exchange.open_call.start()
+        return True
 
     def _on_call_ended(self, exchange: Exchange, outcome: Outcome) -> None:
         if self.container.running:
