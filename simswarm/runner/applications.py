@@ -40,6 +40,7 @@ class ServiceDirectory:
         needs = written.needs
         return Application(
             takes=written.takes or model.TAKES,
+            needs_timeout=written.needs_timeout or model.NEEDS_TIMEOUT,
             calls=tuple(calls[call.names] for call in written.calls or ()),
             upstreams=tuple(calls.get((name,), Call((name,))) for name in upstreams),
             needs_to_start=tuple(name for name in needs if needs[name] == "exit"),

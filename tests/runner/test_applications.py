@@ -323,6 +323,14 @@ def test_a_container_exits_until_what_it_needs_answers():
     assert errors == ["task: non-zero exit (1)"] * 2 + [""]
 
 
+@pytest.mark.parametrize(("keys", "gives_up"), [({}, False), ({"needs_timeout": "1s"}, True)])
+def test_a_starting_container_waits_for_an_answer_until_its_timeout(keys, gives_up):
+    applications = {"web": {"needs": {"db": "exit"}, **keys}, "db": {"takes": "2s"}}
+    done = run(SHOP, {"rate": "1/s"}, applications=applications, begin=None, until="20s")
+    errors = {one.get("error") for one in done.trace.records("application.needs")}
+    assert ("timed out" in errors) == gives_up
+
+
 def test_a_container_turns_unhealthy_without_what_it_needs():
     checked = WEB | {"healthcheck": {"test": ["CMD", "check"], "interval": "1s", "timeout": "1s"}}
     needs = {"web": {"needs": {"db": "unhealthy"}, "calls": []}}

@@ -125,6 +125,19 @@ def test_dependencies_are_declared_inferred_or_said_to_be_unknown(settings, call
     assert found == [f"applications.web.calls={text}" for text in calls]
 
 
+@pytest.mark.parametrize(
+    ("web", "is_guessed"),
+    [
+        ({"needs": {"db": "exit"}}, True),
+        ({"needs": {"db": "exit"}, "needs_timeout": "5s"}, False),
+        ({"needs": {"db": "unhealthy"}}, False),
+    ],
+)
+def test_the_wait_for_what_a_container_needs_at_its_start_is_a_guess(web, is_guessed):
+    run = simswarm.run(PLAIN + CONVERGES, set={"applications.web": web})
+    assert ("applications.web.needs_timeout=5s" in run.guess_lines()) == is_guessed
+
+
 def test_what_is_assumed_about_nodes_is_shown_without_any_expectation():
     reserves = {"stack.services.db.deploy.resources.reservations.memory": "1g"}
     lines = simswarm.run(PLAIN, set=reserves).guess_lines()

@@ -183,6 +183,9 @@ def _of_applications(scenario: Scenario, usage: Usage) -> Iterator[Input | Skipp
                 yield Skipped(path, NOT_REACHED)
         elif application is not None and application.takes is not None:
             yield Time(path, application.takes, False)
+        if application is not None and application.needs_timeout is not None:
+            key = f"applications.{name}.needs_timeout"
+            yield Time(key, Fixed(application.needs_timeout), False)
 
 
 def _of_guess(guess: Guess, scenario: Scenario, usage: Usage) -> Input | Skipped:
@@ -190,7 +193,7 @@ def _of_guess(guess: Guess, scenario: Scenario, usage: Usage) -> Input | Skipped
     if key.startswith("cluster.") and not key.startswith("cluster.node."):
         return Skipped(key, "the stack can't run without it")
     match guess.field:
-        case "takes" | "boot":
+        case "takes" | "boot" | "needs_timeout":
             return Time(key, distribution(value), True)
         case "cpus":
             sizes = cpus(value) // 2, cpus(value) * 2

@@ -19,8 +19,10 @@ from simswarm.scenario.guesses import Guess
 from simswarm.scenario.inference import Inferred
 from simswarm.scenario.loading.write import flow as one_line
 from simswarm.scenario.model import Expectation, Flow, ImageBehaviour, Scenario
-from simswarm.scenario.model.applications import TAKES, Application
+from simswarm.scenario.model.applications import NEEDS_TIMEOUT, TAKES, Application
 from simswarm.scenario.model.traffic import CheckingBalancer
+from simswarm.scenario.services import Services
+from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.machine.images import LISTEN, entry_name
 from simswarm.worlds.sim.machine.images import ImageBehaviour as SimulatedImage
@@ -101,6 +103,7 @@ def run_guesses(scenario: Scenario, inferred: Inferred, usage: Usage) -> list[Gu
         *inferred.guesses,
         *_unknown_calls(scenario, inferred, usage),
         *_of_images(scenario, usage),
+        *_of_needs(scenario, usage),
         *_of_requests(inferred, usage),
         *cluster_guesses(scenario),
     ]
@@ -129,6 +132,20 @@ def _of_images(scenario: Scenario, usage: Usage) -> Iterator[Guess]:
             yield Guess(image_key(name, "sigterm"), SimulatedImage().sigterm)
         for field in image.guessed_times:
             yield Guess(image_key(name, field), str(write_distribution(getattr(image, field))))
+
+
+def _of_needs(scenario: Scenario, usage: Usage) -> Iterator[Guess]:
+    """Yield the timeout of each service whose containers have waited for others at their start."""
+    waiting = [
+        name
+        for name, application in scenario.applications.items()
+        if application.needs_timeout is None and "exit" in application.needs.values()
+    ]
+    for service in Services(scenario) if waiting else ():
+        images = (spec.task.container.image for spec in service.versions)
+        if service.name in waiting and usage.started.intersection(image_entries(images, scenario)):
+            key = f"applications.{service.name}.needs_timeout"
+            yield Guess(key, format_duration(NEEDS_TIMEOUT))
 
 
 def _of_requests(inferred: Inferred, usage: Usage) -> Iterator[Guess]:

@@ -20,10 +20,12 @@ from simswarm.scenario.grammar.forms import (
     word_or,
 )
 from simswarm.scenario.grammar.quantities import Flag, Integer, Positive, Text
-from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base.time import MILLISECOND, SECOND
 
 TAKES = Fixed(10 * MILLISECOND)
 """The guess for `takes`."""
+NEEDS_TIMEOUT = 5 * SECOND
+"""The guess for `needs_timeout`."""
 SHORTEST_PERIOD = 10 * MILLISECOND
 """Of a proxy's polls and a load balancer's checks. With shorter ones a run would hardly advance."""
 
@@ -77,6 +79,8 @@ class Application(FrozenModel):
     """Called in turn for each request; default: inferred from the stack."""
     needs: Mapping[Text, Literal["exit", "unhealthy"]] = Field(default_factory=dict)
     """By name: unless it answers, the container exits at its start, or its health check fails."""
+    needs_timeout: Annotated[Span, Field(gt=0)] | None = None
+    """The time that a starting container waits for all `exit` needs; default: 5 s, a guess."""
     takes: Spread | None = None
     """Its own time for a request; default: 10 ms, a guess."""
     capacity: Positive | None = None

@@ -31,6 +31,8 @@ class Application(Value, frozen=True):
     """The behaviour of a service's tasks."""
 
     takes: Distribution
+    needs_timeout: Duration
+    """The time for which a starting container waits for `needs_to_start`."""
     calls: tuple[Call, ...] = ()
     upstreams: tuple[Call, ...] = ()
     """For a proxy: the destinations of the flows through it. A request goes to one of them."""

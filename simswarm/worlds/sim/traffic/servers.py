@@ -46,8 +46,6 @@ MOST_RETRIES = 50_000
 """The number of retries that all services together can make in a second."""
 DEEPEST_CALL = 32
 """The longest chain of calls. Only a circle is longer."""
-NEED_TIMEOUT: Duration = 5 * SECOND
-"""The time for which a starting container waits for what it needs; a guess."""
 
 
 class Servers:
@@ -251,7 +249,8 @@ class Server:
             return
         if isinstance(resolve, int):
             self._poll(resolve)
-        self._ask(self._application.needs_to_start, "exit", NEED_TIMEOUT, on_result)
+        application = self._application
+        self._ask(application.needs_to_start, "exit", application.needs_timeout, on_result)
 
     def check_health(self, timeout: Duration, on_result: Callable[[bool], None]) -> None:
         """Ask what it needs to be healthy; report within `timeout` True if all of it answers."""
