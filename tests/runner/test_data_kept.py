@@ -77,7 +77,7 @@ def test_a_return_to_an_old_copy_is_a_loss_in_its_own_window(during, losses):
     ("crash", "verdict"),
     [
         ("crash: w1, for: 5s", "pass"),
-        ("crash: w1", "pass"),
+        ("crash: w1", "undecided"),
         ("crash: {target: w1, lose: disk}, for: 5s", "fail"),
         ("crash: {target: w1, lose: disk}", "fail"),
     ],
@@ -86,6 +86,25 @@ def test_a_pinned_task_loses_its_data_only_with_the_disk(mode, crash, verdict):
     found = judged(f"{{at: 10s, {crash}}}", mode=mode, where=PINNED)
     assert found.verdict == verdict
     assert ("the disk of w1" in found.message) is (verdict == "fail")
+
+
+@pytest.mark.parametrize(
+    ("event", "during", "message"),
+    [
+        ("crash: w1", "0s..end", "db.1 has no new task: its data is on w1, which is down"),
+        ("crash: w1", "5s..20s", "db.1 has no new task: its data is on w1, which is down"),
+        (
+            "drain: w1",
+            "0s..end",
+            "db.1 has no new task: its data is on w1, and no node is suitable",
+        ),
+        ("crash: w1", "0s..8s", "no new task has replaced an earlier one"),
+    ],
+)
+def test_a_task_that_waits_for_its_node_for_good_is_undecided(event, during, message):
+    found = judged(f"{{at: 10s, {event}}}", "until: 1m", during=during, where=PINNED)
+    assert found.message == message
+    assert found.verdict == ("pass" if during == "0s..8s" else "undecided")
 
 
 def test_a_run_that_ends_before_the_successor_starts_is_undecided():

@@ -53,6 +53,11 @@ class Writer(NamedTuple):
     """Empty if it has no mount that holds data."""
 
 
+def _is_stuck(task: Task) -> bool:
+    """True if the scheduler has found no suitable node for a task."""
+    return task.status.state is TaskState.PENDING and task.status.error != ""
+
+
 class DataKept(AlwaysChecker):
     """Each task of a service that starts in a window has the data of its predecessor."""
 
@@ -66,6 +71,8 @@ class DataKept(AlwaysChecker):
         """By slot, such as `db.1` or `agent.w1`."""
         self._running: set[str] = set()
         """The tasks whose containers ran at the last look."""
+        self._absent: set[str] = set()
+        """The writers' tasks that didn't run at some time in the window."""
         self._replaced = 0
         self._losses: list[str] = []
         application = view.applications.get(self.check.service)
@@ -86,8 +93,9 @@ class DataKept(AlwaysChecker):
         super().observe(now)
 
     def evaluate(self, now: Instant) -> None:
-        """Note that the window has begun; `observe` finds the losses."""
+        """Note the writers that don't run; `observe` finds the losses."""
         self.has_evaluated = True
+        self._absent |= {one.task for one in self._writers.values()} - self._running
 
     def _on_start(self, task: Task, now: Instant) -> None:
         slot, writer = self.view.committed.slot_name(task), self._writer(task)
@@ -168,26 +176,46 @@ class DataKept(AlwaysChecker):
             return []
         if not self.view.event_times.ends_with_run(self.window):
             return []
-        slots = {
-            self.view.committed.slot_name(task): task
-            for task in service.tasks.values()
-            if task.desired_state <= TaskState.RUNNING
-        }
         return [
             slot
-            for slot, task in slots.items()
+            for slot, task in self._wanted(service).items()
             if (before := self._writers.get(slot)) is not None
             and before.task not in self._running
             and self._may_lack(before, task)
         ]
+
+    def _wanted(self, service: ServiceFacts) -> dict[str, Task]:
+        """Return the task that should run in each slot."""
+        return {
+            self.view.committed.slot_name(task): task
+            for task in service.tasks.values()
+            if task.desired_state <= TaskState.RUNNING
+        }
 
     def _may_lack(self, before: Writer, task: Task) -> bool:
         """True unless a slot's next task will have the data, or can't start anywhere."""
         if task.node_id and task.id != before.task:
             return bool(self._lack(before, self._writer(task)))
         is_shared = before.storage and not any(one.node or one.owner for one in before.storage)
-        is_stuck = task.status.state is TaskState.PENDING and task.status.error != ""
-        return bool(task.slot) and not is_shared and not is_stuck
+        return bool(task.slot) and not is_shared and not _is_stuck(task)
+
+    def _stranded(self) -> str:
+        """Describe a slot whose data is on a node where no task can start; empty if none is."""
+        service = self._service
+        if service is None or self._has_no_state:
+            return ""
+        wanted = self._wanted(service)
+        for slot, writer in self._writers.items():
+            is_absent = writer.task in self._absent and writer.task not in self._running
+            if not is_absent or not any(one.node for one in writer.storage):
+                continue
+            words = f"{slot} has no new task: its data is on {writer.node}"
+            # a global service has no task for a node that is down
+            if writer.node in self.view.truth.down and (slot in wanted or service.has_node_tasks):
+                return f"{words}, which is down"
+            if slot in wanted and _is_stuck(wanted[slot]):
+                return f"{words}, and no node is suitable"
+        return ""
 
     def finish(self, now: Instant) -> None:
         """Also count data that was lost with a disk in the window, if no task has started since."""
@@ -211,7 +239,7 @@ class DataKept(AlwaysChecker):
             return f"{service} has no volume, so its next task would start empty: give it one"
         if awaited := self._awaited():
             return f"the run ended before a new task of {awaited[0]} started"
-        return ""
+        return self._stranded()
 
     def describe(self) -> None:
         """Name the first loss, or else the number of tasks that were replaced."""
