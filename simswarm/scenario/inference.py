@@ -2,7 +2,7 @@
 
     depends_on, host names, flows from a service ──> calls
     labels of Traefik and Caddy                  ──> through, via
-    named volumes                                ──> state
+    named volumes, bind mounts for data          ──> state
 
 Invariants:
     I1. What is written is never changed, and a locked scenario gives the same result.
@@ -29,9 +29,13 @@ from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.swarm.model.specs import RestartCondition, RestartPolicy, ServiceSpec
+from simswarm.swarm.model.volumes import node_data
 
 _ONE_SHOT = re.compile(r"migrat|(^|[^a-z])(init|seed|setup|bootstrap)($|[^a-z])")
 """Words in the name or command of a service that does one thing and exits."""
+_DATA_FOLDER = re.compile(r"^/(var/lib/(?!docker|containerd)|var/opt/|bitnami/)|/(data|db)/?$")
+"""The places in a container where programs keep data. Bind mounts elsewhere mostly hold
+configuration or logs."""
 
 Graph = dict[str, list[str]]
 """By service: the services that it calls."""
@@ -406,11 +410,14 @@ class _Inference:
                         self._change(member, "state", state)
 
     def _add_state(self, service: KnownService) -> None:
-        volumes = [
-            mount.source
+        mounts = [
+            mount
             for spec in service.versions
             for mount in spec.task.container.mounts
-            if mount.kind in ("volume", "cluster") and mount.source and not mount.read_only
+            if mount.source and not mount.read_only
         ]
-        if volumes and self._application(service).state is None:
-            self._set(service, "state", "volume", "volume", f"it writes to the volume {volumes[0]}")
+        places = [f"volume {one.source}" for one in mounts if one.kind in ("volume", "cluster")]
+        for_data = [one for one in mounts if _DATA_FOLDER.search(one.target)]
+        places += [f"folder {folder}" for folder in node_data(for_data).folders]
+        if places and self._application(service).state is None:
+            self._set(service, "state", "volume", "volume", f"it writes to the {places[0]}")

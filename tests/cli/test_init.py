@@ -51,6 +51,13 @@ def test_a_list_of_hosts_is_written_as_one_call():
     assert check(SCENARIO) == []
 
 
+def test_a_database_on_a_bind_mount_is_expected_to_keep_its_data():
+    db = '{image: "mysql:8", volumes: ["/srv/db:/var/lib/mysql"]}'
+    Path("stack.yml").write_text(f'version: "3.9"\nservices: {{db: {db}}}')
+    assert run(["init", "stack.yml"]) == 0
+    assert "data_kept: {service: db}" in SCENARIO.read_text()
+
+
 @pytest.mark.slow
 def test_the_scenario_shows_that_the_shop_loses_its_data():
     shutil.copy(SHOP, "shop.yml")

@@ -311,6 +311,24 @@ def test_writing_to_a_named_volume_is_state() -> None:
 
 
 @pytest.mark.parametrize(
+    ("mount", "is_state"),
+    [
+        ("/srv/pg:/var/lib/postgresql/data", True),
+        ("/srv/my:/var/lib/mysql", True),
+        ("/srv/mongo:/data/db", True),
+        ("/srv/pg:/var/lib/postgresql/data:ro", False),
+        ("/srv/nginx.conf:/etc/nginx/nginx.conf", False),
+        ("/srv/logs:/var/log/app", False),
+        ("/var/lib/docker/volumes:/var/lib/docker/volumes", False),
+        ("/proc:/data", False),
+    ],
+)
+def test_a_bind_mount_is_state_where_programs_keep_data(mount: str, is_state: bool) -> None:
+    found = guessed(scenario_of({"db": DB | {"volumes": [mount]}}, traffic=[]))
+    assert found == ({"applications.db.state": "volume"} if is_state else {})
+
+
+@pytest.mark.parametrize(
     ("keys", "are_connected"),
     [
         ({}, True),

@@ -91,4 +91,4 @@ class Application(FrozenModel):
     retries: Retries = 0
     """Further attempts after a failed call, if there is time."""
     state: State | None = None
-    """Default: `volume` if it writes to a named volume."""
+    """Default: `volume` if it writes to a named volume, or to a bind mount for data."""
