@@ -31,6 +31,7 @@ from simswarm.experiments.compare.sides import sample
 from simswarm.experiments.executor import process_pool
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
+from simswarm.swarm.base.edition import ENGINE
 from tools.origin import written_by
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -57,10 +58,13 @@ the rules of `simswarm compare`: states, messages and counts must be equal or wi
 range, orders must be possible, and times that managers wait must lie between the 0.5 % and the
 99.5 % quantile, within half a second. `shown` are times that containers and engines took: they
 depend on the machine and are not compared.
+
+A command with `--only` compares only the recordings with that text in their names. The others keep
+their earlier results, so `engine` names the engine that each recording was compared with.
 """
 TABLE = """\
-| recording | seeds | facts | equal | by chance | shown | different |
-|---|---|---|---|---|---|---|"""
+| recording | engine | seeds | facts | equal | by chance | shown | different |
+|---|---|---|---|---|---|---|---|"""
 
 
 def judge(name: str, seeds: int, pool: Executor) -> Comparison:
@@ -82,7 +86,8 @@ def row(name: str, found: Comparison, seeds: int) -> str:
     """Return a recording's row in the table at the top."""
     verdicts = [row.verdict for row in found.rows]
     counts = [verdicts.count(verdict) for verdict in ("equal", "inside", "shown", "different")]
-    return "| " + " | ".join(str(cell) for cell in (name, seeds, len(verdicts), *counts)) + " |"
+    cells = (name, ENGINE, seeds, len(verdicts), *counts)
+    return "| " + " | ".join(map(str, cells)) + " |"
 
 
 def earlier(page: Path) -> dict[str, tuple[str, str]]:
