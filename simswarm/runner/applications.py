@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.quorum import members, quorum_of
+from simswarm.runner.state.quorum import has_quorum, quorum_of
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import write_target
 from simswarm.scenario.inference import Inferred
@@ -32,7 +32,7 @@ class ServiceDirectory:
         """Return the behaviour of a service's tasks."""
         written = self._inferred.applications.get(service, model.Application())
         calls = {
-            call.to: Call(call.to, call.timeout, call.connections == "kept", call.optional)
+            call.names: Call(call.names, call.timeout, call.connections == "kept", call.optional)
             for call in written.calls or ()
         }
         flows = [flow for flow in self._inferred.flows if flow.through == service]
@@ -40,8 +40,9 @@ class ServiceDirectory:
         needs = written.needs
         return Application(
             takes=written.takes or model.TAKES,
-            calls=tuple(calls[call.to] for call in written.calls or ()),
-            upstreams=tuple(calls.get(name, Call(name)) for name in upstreams),
+            needs_timeout=written.needs_timeout or model.NEEDS_TIMEOUT,
+            calls=tuple(calls[call.names] for call in written.calls or ()),
+            upstreams=tuple(calls.get((name,), Call((name,))) for name in upstreams),
             needs_to_start=tuple(name for name in needs if needs[name] == "exit"),
             needs_for_health=tuple(name for name in needs if needs[name] == "unhealthy"),
             capacity=written.capacity,
@@ -78,15 +79,7 @@ class ServiceDirectory:
         name = name.removeprefix("tasks.")
         if name in self._view.committed.services_by_name:
             return name
-        return next((facts.name for facts in self._with_alias(name, networks)), name)
-
-    def _with_alias(self, alias: str, networks: Sequence[str] | None) -> Iterator[ServiceFacts]:
-        for facts in self._view.committed.services_by_name.values():
-            for network in facts.service.spec.task.networks:
-                is_shared = networks is None or network.target in networks
-                if is_shared and alias.lower() in map(str.lower, network.aliases):
-                    yield facts
-                    break
+        return next(iter(self._view.committed.services_named(name, networks)), name)
 
     def running_tasks(self, name: str, node: str, networks: Sequence[str]) -> list[Address] | None:
         """Ask the managers from a node for the tasks behind a name or selector.
@@ -107,9 +100,9 @@ class ServiceDirectory:
             for address in _addresses(known[service], networks)
         ]
 
-    def members(self, services: Sequence[str]) -> int:
-        """Count the members of a quorum, those that are down included."""
-        return members(self._view, services)
+    def has_quorum(self, node: str, services: Sequence[str]) -> bool:
+        """True if a node reaches a majority of the members of these services."""
+        return has_quorum(self._view, node, services)
 
     def mtu(self, network: str) -> int:
         """Return the size of the largest packet that a network sends between nodes."""

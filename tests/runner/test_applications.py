@@ -179,6 +179,26 @@ def test_a_request_fails_with_what_it_calls_and_the_story_says_so_once():
     assert flow_of(done)["reached"] == ["db", "web"]
 
 
+ENSEMBLE = {
+    "web": on("m1", ports=["80:80"], environment={"ZK": "zk1:2181,zk2:2181"}),
+    "zk1": on("w1"),
+    "zk2": on("w2"),
+}
+
+
+@pytest.mark.parametrize(("lost", "fails"), [("w1", False), ("w2", False), ("workers", True)])
+def test_a_client_of_a_list_of_hosts_needs_any_one(lost, fails):
+    flow = flow_of(run(ENSEMBLE, events=[{"at": "1050ms", "crash": lost}]))
+    assert bool(flow["failed"]) == fails
+    assert fails or flow["latency"]["p50"] < 0.1, "it stays with the host that answers"
+
+
+def test_a_host_of_a_list_that_has_accepted_gets_all_the_time_that_is_left():
+    slow = {name: {"takes": "700ms"} for name in ("zk1", "zk2")}
+    flow = flow_of(run(ENSEMBLE, {"timeout": "1s"}, applications=slow, until="2s"))
+    assert (flow["failed"], flow["reached"]) == (0, ["web", "zk1"])
+
+
 def test_an_optional_call_may_fail():
     call = {"to": "db", "optional": True, "timeout": "100ms"}
     flow = flow_of(run(SHOP, applications={"web": {"calls": [call]}}, events=DB_DIES))
@@ -208,6 +228,12 @@ def test_requests_beyond_the_capacity_wait_and_time_out():
 def test_a_name_can_be_an_alias():
     services = {"web": WEB, "db": on("w2", networks={"default": {"aliases": ["store"]}})}
     flow = flow_of(run(services, applications={"web": {"calls": ["store", "tasks.store"]}}))
+    assert (flow["failed"], flow["reached"]) == (0, ["db", "web"])
+
+
+def test_a_polling_caller_finds_a_name_in_any_case():
+    calls = {"web": {"calls": ["Tasks.DB"], "resolve": "1s"}}
+    flow = flow_of(run(SHOP, applications=calls, until="1s"))
     assert (flow["failed"], flow["reached"]) == (0, ["db", "web"])
 
 
@@ -275,6 +301,17 @@ def test_a_quorum_counts_members_that_are_down(lost, expected):
     assert {one["cause"] for one in failures(done) if one["sent"] > 20} == expected
 
 
+def test_a_member_that_is_not_healthy_yet_does_not_count_for_a_quorum():
+    services = {"web": WEB, "one": on("w1"), "two": on("w2", image="checked:1")}
+    keys = {
+        "applications": {"web": {"calls": ["one"]}, "one": {"state": {"quorum": ["two"]}}},
+        "images": {"checked:1": {"listen": "0s", "healthy": "20s"}},
+        "events": [{"at": "0s", "docker": "service update --force two"}],
+    }
+    late = [one for one in failures(run(services, {"rate": "2/s"}, **keys)) if one["sent"] > 8]
+    assert {one["cause"] for one in late} == {"one has no quorum"}
+
+
 def test_a_container_exits_until_what_it_needs_answers():
     services = {"web": WEB, "db": on("w2", image="slow:1")}
     keys = {
@@ -284,6 +321,14 @@ def test_a_container_exits_until_what_it_needs_answers():
     done = run(services, **keys)
     errors = [task["error"] for task in done.result["services"]["web"]["tasks"]]
     assert errors == ["task: non-zero exit (1)"] * 2 + [""]
+
+
+@pytest.mark.parametrize(("keys", "gives_up"), [({}, False), ({"needs_timeout": "1s"}, True)])
+def test_a_starting_container_waits_for_an_answer_until_its_timeout(keys, gives_up):
+    applications = {"web": {"needs": {"db": "exit"}, **keys}, "db": {"takes": "2s"}}
+    done = run(SHOP, {"rate": "1/s"}, applications=applications, begin=None, until="20s")
+    errors = {one.get("error") for one in done.trace.records("application.needs")}
+    assert ("timed out" in errors) == gives_up
 
 
 def test_a_container_turns_unhealthy_without_what_it_needs():

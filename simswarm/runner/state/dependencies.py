@@ -7,10 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from simswarm.runner.state.quorum import members, quorum_of
+from simswarm.runner.state.quorum import has_quorum, quorum_of
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.applications import Call
-from simswarm.swarm.model.specs import ServiceSpec
 
 
 def called_services(view: ClusterView, services: Iterable[str]) -> list[str]:
@@ -27,7 +26,8 @@ def broken_dependency(view: ClusterView, service: str, callers: tuple[str, ...] 
 
     It can't without its quorum, or without a service that it must call. Empty if it can.
     """
-    if (joined := quorum_of(view, service)) and not _has_majority(view, service, joined):
+    joined = quorum_of(view, service)
+    if joined and not any(has_quorum(view, one, joined) for one in _answering_nodes(view, service)):
         return f"{service} has no quorum"
     callers = (*callers, service)
     for call in _calls(view, service):
@@ -35,7 +35,7 @@ def broken_dependency(view: ClusterView, service: str, callers: tuple[str, ...] 
             continue
         reasons = list(_reasons(view, _callees(view, service, call), callers))
         if all(reasons):
-            return reasons[0] if reasons else f"{service} can't find {call.to}"
+            return reasons[0] if reasons else f"{service} can't find {' or '.join(call.names)}"
     return ""
 
 
@@ -54,32 +54,16 @@ def _calls(view: ClusterView, service: str) -> tuple[Call, ...]:
 
 
 def _callees(view: ClusterView, caller: str, call: Call) -> list[str]:
-    """Return the services that have the name or alias of a call, on a network of the caller."""
+    """Return the services that the names of a call mean on the networks of the caller."""
     known = view.committed.services_by_name
     if caller not in known:
         return []
-    own = {network.target for network in known[caller].service.spec.task.networks}
-    name = call.to.lower().removeprefix("tasks.")
-    return [one.name for one in known.values() if name in _names(one.service.spec, own)]
+    own = [network.target for network in known[caller].service.spec.task.networks]
+    return [one for name in call.names for one in view.committed.services_named(name, own)]
 
 
-def _names(spec: ServiceSpec, networks: set[str]) -> list[str]:
-    """Return a service's names on some networks, in lower case."""
-    shared = [network for network in spec.task.networks if network.target in networks]
-    return [name.lower() for network in shared for name in (spec.name, *network.aliases)]
-
-
-def _has_majority(view: ClusterView, service: str, joined: tuple[str, ...]) -> bool:
-    """True if a container of the service reaches a majority of the quorum's members."""
-    answering = [
-        one
-        for one in view.truth.containers.values()
-        if one.service in joined and one.healthy and one.listening
-    ]
-    majority = members(view, joined) // 2 + 1
-    for node in dict.fromkeys(one.node for one in answering if one.service == service):
-        reached = [one for one in answering if one.node == node or view.can_talk(node, one.node)]
-        # Two containers of one slot, as in a start-first update, are one member.
-        if len({(one.service, one.slot or one.node) for one in reached}) >= majority:
-            return True
-    return False
+def _answering_nodes(view: ClusterView, service: str) -> set[str]:
+    containers = view.truth.containers.values()
+    return {
+        one.node for one in containers if one.service == service and one.healthy and one.listening
+    }

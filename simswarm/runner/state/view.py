@@ -14,8 +14,8 @@ from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.node.networks import NodeNetworks
-from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
+from simswarm.worlds.sim.traffic.tcp import is_blocked, tables_of
 from simswarm.worlds.sim.world import World
 
 
@@ -67,8 +67,7 @@ class ClusterView:
     def gossip_tables(self, name: str) -> NodeNetworks | None:
         """Return the tables of a simulated node; None if it is down or doesn't gossip."""
         host = self._world.hosts.get(name)
-        node = None if host is None else host.node
-        return node.lifecycle.networks if isinstance(node, Node) else None
+        return None if host is None else tables_of(host)
 
     def is_server(self, image: str) -> bool:
         """True if the containers of a simulated image ever accept connections."""
@@ -82,6 +81,11 @@ class ClusterView:
     def can_talk(self, a: str, b: str) -> bool:
         """True if no partition separates two nodes."""
         return not self._world.is_cut(a, b) and not self._world.is_cut(b, a)
+
+    def can_containers_talk(self, a: str, b: str) -> bool:
+        """True if packets of overlay networks pass both ways between two simulated nodes."""
+        link = self._world.overlay_link
+        return not is_blocked(link(a, b)) and not is_blocked(link(b, a))
 
     @property
     def members(self) -> tuple[str, ...]:

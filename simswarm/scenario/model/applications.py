@@ -6,17 +6,26 @@ Not here: inference (`scenario/inference.py`), one version of a program (`images
 """
 
 from collections.abc import Mapping
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal, Self
 
-from pydantic import Field
+from pydantic import Field, model_validator
 
 from simswarm.scenario.grammar.durations import Fixed, Span, SpanOr, Spread
-from simswarm.scenario.grammar.forms import FrozenModel, Many, ManyOrNone, ShorthandModel, word_or
+from simswarm.scenario.grammar.forms import (
+    FrozenModel,
+    Many,
+    ManyOrNone,
+    ShorthandModel,
+    invalid,
+    word_or,
+)
 from simswarm.scenario.grammar.quantities import Flag, Integer, Positive, Text
-from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base.time import MILLISECOND, SECOND
 
 TAKES = Fixed(10 * MILLISECOND)
 """The guess for `takes`."""
+NEEDS_TIMEOUT = 5 * SECOND
+"""The guess for `needs_timeout`."""
 SHORTEST_PERIOD = 10 * MILLISECOND
 """Of a proxy's polls and a load balancer's checks. With shorter ones a run would hardly advance."""
 
@@ -30,13 +39,26 @@ class Call(ShorthandModel):
     """A request that a service sends for each request that it gets."""
 
     short: ClassVar[str] = "to"
-    to: Text
+    to: Text | None = None
     """A name as the container resolves it: a service, an alias, or `tasks.NAME`."""
+    any_of: Many[Text] | None = None
+    """In place of `to`: names that it tries in turn, until one answers."""
     timeout: Annotated[Span, Field(gt=0)] | None = None
     """Default: the time that the caller has left."""
     connections: Literal["new", "kept"] = "new"
     optional: Flag = False
     """The caller answers even if this call fails."""
+
+    @model_validator(mode="after")
+    def _has_one_destination(self) -> Self:
+        if (self.to is None) == (self.any_of is None):
+            raise invalid("E102", "a call needs either to or any_of")
+        return self
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of which one must answer."""
+        return (self.any_of or ()) if self.to is None else (self.to,)
 
 
 class Quorum(FrozenModel):
@@ -57,6 +79,8 @@ class Application(FrozenModel):
     """Called in turn for each request; default: inferred from the stack."""
     needs: Mapping[Text, Literal["exit", "unhealthy"]] = Field(default_factory=dict)
     """By name: unless it answers, the container exits at its start, or its health check fails."""
+    needs_timeout: Annotated[Span, Field(gt=0)] | None = None
+    """The time that a starting container waits for all `exit` needs; default: 5 s, a guess."""
     takes: Spread | None = None
     """Its own time for a request; default: 10 ms, a guess."""
     capacity: Positive | None = None
@@ -67,4 +91,4 @@ class Application(FrozenModel):
     retries: Retries = 0
     """Further attempts after a failed call, if there is time."""
     state: State | None = None
-    """Default: `volume` if it writes to a named volume."""
+    """Default: `volume` if it writes to a named volume, or to a bind mount for data."""

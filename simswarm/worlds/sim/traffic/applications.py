@@ -18,8 +18,9 @@ from simswarm.worlds.sim.traffic.routing import Address
 class Call(Value, frozen=True):
     """A request that a task sends for each request that it gets."""
 
-    to: str
-    """A name as containers resolve it; for a proxy's upstream also a selector."""
+    names: tuple[str, ...]
+    """Names as containers resolve them, of which one must answer; for a proxy's upstream one name
+    or selector."""
     timeout: Duration | None = None
     """None: the time that the caller has left."""
     is_kept: bool = False
@@ -30,6 +31,8 @@ class Application(Value, frozen=True):
     """The behaviour of a service's tasks."""
 
     takes: Distribution
+    needs_timeout: Duration
+    """The time for which a starting container waits for `needs_to_start`."""
     calls: tuple[Call, ...] = ()
     upstreams: tuple[Call, ...] = ()
     """For a proxy: the destinations of the flows through it. A request goes to one of them."""
@@ -74,8 +77,8 @@ class Directory(Protocol):
         """
         ...
 
-    def members(self, services: Sequence[str]) -> int:
-        """Count the members of a quorum, those that are down included."""
+    def has_quorum(self, node: str, services: Sequence[str]) -> bool:
+        """True if a node reaches a majority of the members of these services."""
         ...
 
     def mtu(self, network: str) -> int:

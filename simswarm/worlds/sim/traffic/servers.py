@@ -19,7 +19,8 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
 
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.model.networks import plain_name
 from simswarm.swarm.node.networks import INGRESS, NodeNetworks
 from simswarm.worlds.sim.distributions import Draws, sampler
 from simswarm.worlds.sim.machine.containers import Container
@@ -34,7 +35,7 @@ from simswarm.worlds.sim.traffic.exchange import (
 )
 from simswarm.worlds.sim.traffic.requests import REFUSED, SERVER_ERROR, UNKNOWN_HOST, Outcome, Route
 from simswarm.worlds.sim.traffic.routing import Address, Destination, Name, PublishedPort, look_up
-from simswarm.worlds.sim.traffic.tcp import Path, is_blocked, tables_of
+from simswarm.worlds.sim.traffic.tcp import Path, tables_of
 from simswarm.worlds.sim.world import World
 
 MOST_EXCHANGES = 50_000
@@ -45,8 +46,6 @@ MOST_RETRIES = 50_000
 """The number of retries that all services together can make in a second."""
 DEEPEST_CALL = 32
 """The longest chain of calls. Only a circle is longer."""
-NEED_TIMEOUT: Duration = 5 * SECOND
-"""The time for which a starting container waits for what it needs; a guess."""
 
 
 class Servers:
@@ -145,7 +144,7 @@ class Servers:
     def _is_meant(self, server: Server, to: Destination, path: Path) -> bool:
         """False if the address has gone to a task of another service, which has other ports."""
         if not isinstance(to, PublishedPort):
-            return to.name.lower().removeprefix("tasks.") in server.names
+            return plain_name(to.name) in server.names
         route = path.route
         tasks = path.tables.discovery.endpoints_at(route.network, route.address)
         return server.service == to.name or server.container.config.task in tasks
@@ -182,18 +181,6 @@ class Servers:
             return any(one.node == node and one.container.listening for one in servers)
         has_server = any(one.container.answers for one in servers)
         return has_server and tables.discovery.balancer_of_port(port.number) is not None
-
-    def has_quorum(self, node: str, services: Sequence[str]) -> bool:
-        """True if a node reaches a majority of the members of these services."""
-        link = self.world.overlay_link
-        together = {
-            server.task  # the old and the new task of a slot are one member
-            for service in services
-            for server in self._by_service[service]
-            if server.container.listening
-            and not (is_blocked(link(node, server.node)) or is_blocked(link(server.node, node)))
-        }
-        return 2 * len(together) > self.directory.members(services)
 
     def mtu(self, network: str) -> int:
         """Return the size of the largest packet that a network sends between nodes."""
@@ -238,6 +225,8 @@ class Server:
         """By name: the addresses from its start or its last poll."""
         self._turns: Counter[str] = Counter()
         """By name: the number of calls so far, for round robin."""
+        self._failed_at: dict[str, Instant] = {}
+        """By name: the time at which a call to it last failed."""
 
     # ── the container's life ─────────────────────────────────────────────────────────────────
 
@@ -260,7 +249,8 @@ class Server:
             return
         if isinstance(resolve, int):
             self._poll(resolve)
-        self._ask(self._application.needs_to_start, "exit", NEED_TIMEOUT, on_result)
+        application = self._application
+        self._ask(application.needs_to_start, "exit", application.needs_timeout, on_result)
 
     def check_health(self, timeout: Duration, on_result: Callable[[bool], None]) -> None:
         """Ask what it needs to be healthy; report within `timeout` True if all of it answers."""
@@ -305,7 +295,8 @@ class Server:
     # ── finding what it calls ────────────────────────────────────────────────────────────────
 
     def _called_names(self) -> Iterator[str]:
-        return (call.to for call in (*self._application.calls, *self._application.upstreams))
+        calls = (*self._application.calls, *self._application.upstreams)
+        return (name for call in calls for name in call.names)
 
     def _resolve_once(self) -> str:
         """Look up all that it calls, and keep the answers. Return a name that is unknown."""
@@ -387,16 +378,17 @@ class Server:
     def _answer(self, exchange: Exchange) -> Generator[Duration | None, None, RequestFailed | None]:
         application, upstream = self._application, exchange.order.upstream
         yield self._draws.duration(self._takes)
-        if application.quorum and not self._servers.has_quorum(self.node, application.quorum):
+        quorum = application.quorum
+        if quorum and not self._servers.directory.has_quorum(self.node, quorum):
             return RequestFailed(SERVER_ERROR, f"{self.service} has no quorum")
         if exchange.order.depth >= DEEPEST_CALL:
             return RequestFailed(SERVER_ERROR, f"the calls of {self.service} form a circle")
         calls = application.calls
         if upstream:
             # A proxy's own `calls` may list its upstreams; this request is for one of them.
-            others = {call.to for call in application.upstreams}
-            own = [call for call in calls if call.to not in others]
-            calls = (*own, *(call for call in application.upstreams if call.to == upstream))
+            others = {name for call in application.upstreams for name in call.names}
+            own = [call for call in calls if others.isdisjoint(call.names)]
+            calls = (*own, *(call for call in application.upstreams if upstream in call.names))
         for call in calls:
             succeeded = yield from self._call(exchange, call)
             if not succeeded and not call.is_optional:
@@ -410,21 +402,43 @@ class Server:
             left = exchange.deadline - servers.world.now
             if left <= 0 or (attempt and (origin.calls >= MOST_CALLS or not servers.take_retry())):
                 break
-            origin.calls += 1
-            exchange.waits_because("")
-            to = self._destination(call.to)
-            if to is None:
-                exchange.calls.append(self._no_destination(call.to))
+            # A client of several hosts stays with one until it fails, and then tries that one last.
+            names = sorted(call.names, key=lambda name: self._failed_at.get(name, -1))
+            has_sent = False
+            for index, name in enumerate(names):
+                if servers.world.now >= exchange.deadline:
+                    break
+                if self._send(exchange, call, name, len(names) - index):
+                    has_sent = True
+                    yield None
+                    if not exchange.calls[-1].error:
+                        return True
+                self._failed_at[name] = servers.world.now
+            if not has_sent:
                 break
-            depth, kept = exchange.order.depth + 1, self._kept if call.is_kept else None
-            order = Order(self.node, to, call.timeout or left, origin, self.service, depth, kept)
-            on_outcome = partial(self._on_call_ended, exchange)
-            exchange.open_call = Exchange(servers, order, self._entropy, on_outcome)
-            exchange.open_call.start()
-            yield None
-            if not exchange.calls[-1].error:
-                return True
         return False
+
+    def _send(self, exchange: Exchange, call: Call, name: str, untried: int) -> bool:
+        """Start a call to one of its names; return False if it knows no task of that name.
+
+        The `untried` names, this one included, get equal shares of the time to accept a connection.
+        """
+        servers, origin = self._servers, exchange.order.origin
+        origin.calls += 1
+        exchange.waits_because("")
+        to = self._destination(name)
+        if to is None:
+            exchange.calls.append(self._no_destination(name))
+            return False
+        left = exchange.deadline - servers.world.now
+        depth, kept = exchange.order.depth + 1, self._kept if call.is_kept else None
+        order = Order(self.node, to, call.timeout or left, origin, self.service, depth, kept)
+        if untried > 1:
+            order = order._replace(connect_timeout=left // untried)
+        on_outcome = partial(self._on_call_ended, exchange)
+        exchange.open_call = Exchange(servers, order, self._entropy, on_outcome)
+        exchange.open_call.start()
+        return True
 
     def _on_call_ended(self, exchange: Exchange, outcome: Outcome) -> None:
         if self.container.running:
