@@ -3,16 +3,27 @@
 #
 #     sh import-base.sh [RELEASE [MIRROR]]
 #
-# It needs debootstrap. DOCKER_HOST or DOCKER_CONTEXT chooses another engine.
+# RELEASE is bookworm, trixie or forky. It needs debootstrap. DOCKER_HOST or DOCKER_CONTEXT chooses
+# another engine.
 set -eu
 release=${1:-bookworm}
 root=$(mktemp -d)
 trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
 
-debootstrap --variant=minbase "$release" "$root" ${2:+"$2"} >/dev/null
-rm -rf "$root"/var/cache/apt/archives/*.deb "$root"/var/lib/apt/lists/*
+# The debootstrap of bookworm doesn't know forky, so that is reached by an upgrade. Either way, all
+# packages are checked against Debian's keys.
+first=$release
+if [ "$release" = forky ]; then first=trixie; fi
+debootstrap --force-check-gpg --variant=minbase "$first" "$root" ${2:+"$2"} >/dev/null
 # Packages must not start their services while an image is built.
 printf '#!/bin/sh\nexit 101\n' >"$root/usr/sbin/policy-rc.d"
 chmod +x "$root/usr/sbin/policy-rc.d"
+if [ "$first" != "$release" ]; then
+  sed -i "s/ $first / $release /" "$root/etc/apt/sources.list"
+  DEBIAN_FRONTEND=noninteractive LC_ALL=C chroot "$root" sh -ec \
+    'apt-get update --error-on=any; apt-get -y --no-install-recommends --autoremove dist-upgrade' \
+    >/dev/null
+fi
+rm -rf "$root"/var/cache/apt/archives/*.deb "$root"/var/cache/apt/*.bin "$root"/var/lib/apt/lists/*
 tar -C "$root" -c . | docker import - "debian:$release"
