@@ -2,6 +2,8 @@
 # `image.py` builds this. The Debian release of the base chooses the version of Docker.
 ARG BASE=debian:bookworm
 FROM $BASE
+# First, so that the layers of an interrupted build have it too.
+LABEL simswarm.built=hosts
 
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \

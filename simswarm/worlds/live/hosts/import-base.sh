@@ -4,7 +4,8 @@
 #     sh import-base.sh [RELEASE [MIRROR]]
 #
 # RELEASE is bookworm, trixie or forky. It needs debootstrap. DOCKER_HOST or DOCKER_CONTEXT chooses
-# another engine.
+# another engine. Set FROZEN_MIRROR=1 if the mirror is a snapshot, whose list of forky has expired:
+# apt in the image then still checks signatures, but not their age.
 set -eu
 release=${1:-bookworm}
 root=$(mktemp -d)
@@ -19,6 +20,9 @@ debootstrap --force-check-gpg --variant=minbase "$first" "$root" ${2:+"$2"} >/de
 # Packages must not start their services while an image is built.
 printf '#!/bin/sh\nexit 101\n' >"$root/usr/sbin/policy-rc.d"
 chmod +x "$root/usr/sbin/policy-rc.d"
+if [ "${FROZEN_MIRROR:-}" = 1 ]; then
+  echo 'Acquire::Check-Valid-Until "false";' >"$root/etc/apt/apt.conf.d/frozen-mirror"
+fi
 if [ "$first" != "$release" ]; then
   sed -i "s/ $first / $release /" "$root/etc/apt/sources.list"
   DEBIAN_FRONTEND=noninteractive LC_ALL=C chroot "$root" sh -ec \

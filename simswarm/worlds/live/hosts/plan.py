@@ -3,6 +3,30 @@
 from __future__ import annotations
 
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.base.words import plural
+from simswarm.swarm.model.versions import OLDEST, Version, version
+
+FIRST_PORT = 14801
+"""With several machines, the first host's tunnel is published on this UDP port, and so on."""
+
+
+def release_for(engine: str) -> str:
+    """Return the release of Debian whose Docker is closest to `cluster.engine`."""
+    major = (version(engine) or OLDEST)[0]
+    if major <= OLDEST[0]:
+        return "bookworm"
+    return "trixie" if major <= 27 else "forky"
+
+
+def version_note(asked: str, running: str) -> str:
+    """Say that the hosts run another version of Docker than `cluster.engine`; else return ""."""
+    wanted: Version = version(asked) or OLDEST
+    if (version(running) or ())[: len(wanted)] == wanted:
+        return ""
+    return (
+        f"cluster.engine is {asked}, but the hosts run Docker Engine {running}, "
+        f"which Debian {release_for(asked)} has"
+    )
 
 
 class MachineRecord(Value, frozen=True, array_like=False):
@@ -10,9 +34,21 @@ class MachineRecord(Value, frozen=True, array_like=False):
 
     context: str
     """The Docker context; empty for the local engine."""
-    url: str
-    """As in `DOCKER_HOST`."""
-    engine_id: str
+    variables: tuple[tuple[str, str], ...]
+    """`DOCKER_HOST`, and the variables for TLS."""
+    engine_id: str = ""
+    address: str = ""
+    """The IPv4 address at which other machines reach its hosts; unused with one machine."""
+
+    @property
+    def name(self) -> str:
+        """The name in messages."""
+        return self.context or "the local engine"
+
+    @property
+    def url(self) -> str:
+        """The value of `DOCKER_HOST`."""
+        return dict(self.variables)["DOCKER_HOST"]
 
 
 class HostPlan(Value, frozen=True, array_like=False):
@@ -31,3 +67,28 @@ class HostPlan(Value, frozen=True, array_like=False):
     def machine_of(self, name: str) -> MachineRecord:
         """Return the machine that has a host."""
         return self.machines[self.names.index(name) % len(self.machines)]
+
+    def hosts_on(self, machine: MachineRecord) -> tuple[str, ...]:
+        """Return the names of a machine's hosts."""
+        return self.names[self.machines.index(machine) :: len(self.machines)]
+
+    def published(self, name: str) -> tuple[str, int] | None:
+        """Return the address and UDP port of a host on its machine; None with one machine."""
+        if len(self.machines) == 1:
+            return None
+        return self.machine_of(name).address, FIRST_PORT + self.names.index(name)
+
+    def describe(self) -> list[str]:
+        """Return the lines that tell the user what will be started, and where."""
+        lines = [f"plan: {plural(len(self.names), 'host')}, each a container with root's powers"]
+        for machine in self.machines:
+            hosts = ", ".join(map(self._describe_host, self.hosts_on(machine)))
+            lines.append(f"  {machine.name} ({machine.url}): {hosts}")
+        ports = "no port is published"
+        if len(self.machines) > 1:
+            ports = "these ports bypass firewalls such as ufw, and accept only the peers' addresses"
+        return [*lines, f"  the hosts' LAN is neither encrypted nor authenticated; {ports}"]
+
+    def _describe_host(self, name: str) -> str:
+        published = self.published(name)
+        return name if published is None else "{} at {}:{}/udp".format(name, *published)
