@@ -24,7 +24,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import Literal, cast
+from typing import Any, Literal, cast
 
 from simswarm.check.invariant import Invariant, stop
 from simswarm.check.raft.safety import WAL, FollowedLog, record_heads
@@ -46,6 +46,7 @@ from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
 from simswarm.worlds.live.supervisor.following import Unobserved
+from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
 from simswarm.worlds.live.supervisor.state import StateFolder
 from simswarm.worlds.live.supervisor.world import LiveWorld
 from simswarm.worlds.live.transport import LOOPBACK
@@ -60,13 +61,13 @@ TAKE_OVER_SECONDS = 30.0
 """The timeout for taking over a swarm whose keeper is restarting a node."""
 
 
-class LiveRunner(ScenarioRunner):
-    """Runs a scenario on a live swarm."""
+class RealTimeRunner(ScenarioRunner):
+    """Runs a scenario on a live swarm of either kind."""
 
     def __init__(
         self,
         scenario: Scenario,
-        world: LiveWorld,
+        world: RealTimeWorld[Any],
         *,
         until: Duration | None = None,
         allow_privileges: bool = False,
@@ -77,11 +78,6 @@ class LiveRunner(ScenarioRunner):
         self._live = world
         engine: Literal["docker", "none"] = "none" if world.fleet is None else "docker"
         self._options = LiveOptions(world.record.kind, engine, allow_privileges=allow_privileges)
-        self._names: dict[str, str] = {}
-        """The name of each manager in the invariants."""
-        self._logs: dict[str, FollowedLog] = {}
-        self._leader: str = ""
-        """The manager that was elected last, while it leads."""
         self.undecided_reason = ""
         """The reason why there is no verdict; empty if there is one."""
         self._last_host_fault = ""
@@ -98,19 +94,6 @@ class LiveRunner(ScenarioRunner):
             self.simulation.traffic = LiveTraffic(world, view, inferred, names, entropy)
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
-        world.on_applied = self.simulation.monitor.stream.applied
-        world.on_raft = self._on_raft
-        world.configure_containers(scenario.x_live.images, allow_privileges=allow_privileges)
-        for invariant in self.simulation.monitor.timed:
-            invariant.stopped = "not watched live"
-
-    @property
-    def invariants(self) -> Sequence[Invariant]:
-        """The invariants that can be watched in a live swarm."""
-        monitor = self.simulation.monitor
-        return tuple(
-            invariant for invariant in monitor.invariants if invariant not in monitor.inside
-        )
 
     def form(self, progress: Progress | None = None) -> None:
         """Bring the swarm up, or take it over, and begin: t = 0.
@@ -134,15 +117,8 @@ class LiveRunner(ScenarioRunner):
             super().form(progress)
 
     def _take_over(self) -> None:
-        live = self._live
-        for name in live.attach():
-            if live.state.is_stopped(name):
-                raise FailedPrecondition(
-                    f"{name} of the live swarm '{live.state.name}' was stopped: begin with a new "
-                    f"one (simswarm live down --name {live.state.name})"
-                )
-            live.boot(name)
-        live.wait_booted()
+        """Follow the nodes of a swarm that is up already."""
+        raise NotImplementedError
 
     def play(self, progress: Progress | None = None) -> None:
         """Run to the end, or until something can't be observed any more."""
@@ -212,6 +188,80 @@ class LiveRunner(ScenarioRunner):
     def _desynchronise_timers(self) -> None:
         """Do nothing: real timers never start at the same time."""
 
+    def guesses(self) -> list[Guess]:
+        """Return only what was made up for the cluster: simulated times have no effect live."""
+        return [Guess(one.key, one.value, one.reason) for one in self.scenario.assumed]
+
+    def _result(self) -> Json:
+        result = super()._result()
+        record = self._live.record
+        result["live"] = {
+            "swarm": record.label,
+            "engine": record.engine,
+            "kind": record.kind,
+            "engine_version": record.engine_version or None,
+        }
+        if self.undecided_reason:
+            result["verdict"] = "undecided"
+            result["live"]["undecided"] = self.undecided_reason
+        return result
+
+    def _warnings(self) -> list[str]:
+        found = super()._warnings()
+        if self._live.record.engine == "docker":  # Real networks and ports do have an effect.
+            found = [text for text in found if text != NO_EFFECT]
+        found += live_differences(self.scenario, self._options)
+        found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
+        for reason, (first, *others) in self._closed_ports.items():
+            ports = f"port {first} and {len(others)} more" if others else f"port {first}"
+            found.append(f"{ports} can't be opened on {LOOPBACK}: {reason}")
+        return found
+
+
+class LiveRunner(RealTimeRunner):
+    """Runs a scenario on a live swarm of simswarm's nodes."""
+
+    _live: LiveWorld
+
+    def __init__(
+        self,
+        scenario: Scenario,
+        world: LiveWorld,
+        *,
+        until: Duration | None = None,
+        allow_privileges: bool = False,
+    ) -> None:
+        super().__init__(scenario, world, until=until, allow_privileges=allow_privileges)
+        self._names: dict[str, str] = {}
+        """The name of each manager in the invariants."""
+        self._logs: dict[str, FollowedLog] = {}
+        self._leader: str = ""
+        """The manager that was elected last, while it leads."""
+        world.on_applied = self.simulation.monitor.stream.applied
+        world.on_raft = self._on_raft
+        world.configure_containers(scenario.x_live.images, allow_privileges=allow_privileges)
+        for invariant in self.simulation.monitor.timed:
+            invariant.stopped = "not watched live"
+
+    @property
+    def invariants(self) -> Sequence[Invariant]:
+        """The invariants that can be watched in a live swarm."""
+        monitor = self.simulation.monitor
+        return tuple(
+            invariant for invariant in monitor.invariants if invariant not in monitor.inside
+        )
+
+    def _take_over(self) -> None:
+        live = self._live
+        for name in live.attach():
+            if live.state.is_stopped(name):
+                raise FailedPrecondition(
+                    f"{name} of the live swarm '{live.state.name}' was stopped: begin with a new "
+                    f"one (simswarm live down --name {live.state.name})"
+                )
+            live.boot(name)
+        live.wait_booted()
+
     def advance(self, to: Instant) -> None:
         """Run up to a time, and check the deadlines that have passed."""
         super().advance(to)
@@ -246,27 +296,8 @@ class LiveRunner(ScenarioRunner):
         except Exception as error:  # as in `check/monitor.py`: the run goes on and says so
             stop(raft.invariants, error)
 
-    def guesses(self) -> list[Guess]:
-        """Return only what was made up for the cluster: simulated times have no effect live."""
-        return [Guess(one.key, one.value, one.reason) for one in self.scenario.assumed]
-
-    def _result(self) -> Json:
-        result = super()._result()
-        result["live"] = {"swarm": self._live.record.label, "engine": self._live.record.engine}
-        if self.undecided_reason:
-            result["verdict"] = "undecided"
-            result["live"]["undecided"] = self.undecided_reason
-        return result
-
     def _warnings(self) -> list[str]:
         found = super()._warnings()
-        if self._live.record.engine == "docker":  # Real networks and ports do have an effect.
-            found = [text for text in found if text != NO_EFFECT]
-        found += live_differences(self.scenario, self._options)
-        found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
-        for reason, (first, *others) in self._closed_ports.items():
-            ports = f"port {first} and {len(others)} more" if others else f"port {first}"
-            found.append(f"{ports} can't be opened on {LOOPBACK}: {reason}")
         unwatched = [invariant.name for invariant in self.simulation.monitor.inside]
         return [*found, f"invariants not watched in live runs: {', '.join(unwatched)}"]
 
@@ -329,7 +360,7 @@ def form_swarm(world: LiveWorld, cluster: Cluster) -> float:
 
 
 @contextmanager
-def naming_host_faults(world: LiveWorld) -> Iterator[None]:
+def naming_host_faults(world: RealTimeWorld[Any]) -> Iterator[None]:
     """Add the last fault of this machine to the error of a swarm that fails to form."""
     try:
         yield

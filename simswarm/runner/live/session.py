@@ -93,7 +93,7 @@ def start_swarm(
     try:
         world.supervise()
         if world.fleet is not None:
-            say(f"the hosts run Docker Engine {world.fleet.start_engines()}")
+            say(f"the hosts run Docker Engine {world.start_engines()}")
         for config in node_configs(scenario.cluster):
             world.add(config)
     except BaseException:

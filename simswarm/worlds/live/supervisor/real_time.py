@@ -107,6 +107,20 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Handle a program of a host that has ended by itself."""
         raise NotImplementedError
 
+    def missing(self) -> list[str]:
+        """Return the nodes that should run but don't."""
+        raise NotImplementedError
+
+    def start_engines(self) -> str:
+        """Start the engines of new hosts, and return their version of Docker.
+
+        Raises:
+            Unavailable: an engine doesn't start.
+        """
+        assert self.fleet is not None, "only hosts have engines"
+        self._save(engine_version=self.fleet.start_engines())
+        return self.record.engine_version
+
     def _save(self, **changes: Any) -> None:
         self.record = replace(self.record, **changes)
         self.state.save(self.record)

@@ -82,6 +82,8 @@ class SwarmRecord(Value, frozen=True, array_like=False):
     nodes: tuple[NodeRecord, ...] = ()
     origin: Instant = 0
     """CLOCK_MONOTONIC when the swarm was up; 0 before."""
+    engine_version: str = ""
+    """The version of Docker that the hosts run; empty without hosts."""
 
 
 _encode = msgspec.json.Encoder().encode
