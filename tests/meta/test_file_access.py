@@ -64,7 +64,6 @@ OTHER_READERS = {
     "runner/results/bundle.py": {"open_file", "open"},  # bundles
     "experiments/plan/stack_plan.py": {"open_file"},  # checks that arguments are files
     "runner/live/keeper.py": {"open"},  # os.devnull
-    "runner/serve/from_swarm.py": {"read_bytes"},  # docker's contexts
     "runner/serve/server.py": {"read_bytes"},  # --tls-cert
 }
 

@@ -4,7 +4,7 @@ FROM $BASE
 
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-      apparmor dbus docker.io e2fsprogs iproute2 kmod systemd-sysv tiny-initramfs udev \
+      apparmor dbus docker.io e2fsprogs initramfs-tools iproute2 kmod systemd-sysv udev \
       linux-image-cloud-amd64 \
  && rm -rf /var/lib/apt/lists/*
 

@@ -7,14 +7,11 @@ Services keep their full names, because a scenario's own stack is deployed witho
 from __future__ import annotations
 
 import base64
-import json
 import os
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
-from hashlib import sha256
 from ipaddress import ip_address, ip_network
-from pathlib import Path
 from typing import Any, NamedTuple
 
 from docker.context.config import get_current_context_name
@@ -27,6 +24,7 @@ from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.defaults import ADDRESS_POOL
 from simswarm.swarm.model.networks import VXLAN_IDS
 from simswarm.swarm.model.versions import OLDEST, version
+from simswarm.worlds.live.contexts import DEFAULT_CONTEXT, context_variables
 from simswarm.worlds.live.docker import connect
 
 SCENARIO_FILE, STACK_FILE = "scenario.yaml", "stack.yml"
@@ -84,26 +82,9 @@ def read_swarm(context: str | None) -> Snapshot:
 
 
 def _environment(context: str | None) -> Mapping[str, str]:
-    """Express a context as `DOCKER_HOST` and so on. docker-py finds none without `config.json`."""
     if context is None and not os.environ.get("DOCKER_HOST"):
         context = os.environ.get("DOCKER_CONTEXT") or get_current_context_name()
-    if not context or context == "default":
-        return os.environ
-    folder = Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker") / "contexts"
-    id = sha256(context.encode()).hexdigest()
-    try:
-        endpoint = json.loads((folder / "meta" / id / "meta.json").read_bytes())["Endpoints"][
-            "docker"
-        ]
-    except (OSError, ValueError, KeyError):
-        raise Unavailable(
-            f"no Docker context '{context}': 'docker context ls' lists them"
-        ) from None
-    environment = {"DOCKER_HOST": endpoint["Host"]}
-    if (certificates := folder / "tls" / id / "docker").is_dir():
-        environment["DOCKER_CERT_PATH"] = str(certificates)
-        environment["DOCKER_TLS_VERIFY"] = "" if endpoint.get("SkipTLSVerify") else "1"
-    return environment
+    return context_variables(context or DEFAULT_CONTEXT)
 
 
 def _predefined(client: Any) -> Json:

@@ -32,6 +32,8 @@ from typing import Any
 import docker
 import requests
 from docker import errors, types, utils
+from docker.constants import MINIMUM_DOCKER_API_VERSION
+from urllib3.exceptions import HTTPError
 
 from simswarm.swarm.base.engine import (
     CallSecretDriver,
@@ -64,6 +66,11 @@ from simswarm.worlds.live.logs import lines_of, read_log
 from simswarm.worlds.live.memoryfiles import MemoryFiles
 from simswarm.worlds.sim.machine.containers import EngineSink
 
+try:
+    from paramiko import SSHException
+except ImportError:  # A host has no client for ssh.
+    SSHException = ConnectionError
+
 MAX_CALLS = 8
 """Maximum number of concurrent calls of one node to the engine."""
 CALL_TIMEOUT_SECONDS = 100
@@ -74,22 +81,31 @@ deadline.
 SWARM, NODE, TASK = "simswarm.swarm", "simswarm.swarm.node", "simswarm.task"
 SERVICE, SLOT, IMAGE = "simswarm.service", "simswarm.slot", "simswarm.image"
 CHECKED = "simswarm.checked"
+_CONNECTION_ERRORS = (requests.RequestException, HTTPError, ConnectionError, SSHException, EOFError)
 _ACTIONS = {"create": "create", "start": "start", "die": "die", "stop": "stop", "destroy": "remove"}
 
 
-def connect(environment: Mapping[str, str] | None = None) -> Any:
+def connect(
+    environment: Mapping[str, str] | None = None, first_seconds: float = CALL_TIMEOUT_SECONDS
+) -> Any:
     """Connect to the engine of `DOCKER_HOST`, or to the local socket.
 
     Raises:
-        Unavailable: there is no engine, or it doesn't answer.
+        Unavailable: there is no engine, or its first answer takes longer than `first_seconds`.
     """
-    settings = utils.kwargs_from_env(environment=environment)
     try:
+        settings = utils.kwargs_from_env(environment=environment)
         _probe(utils.parse_host(settings.get("base_url")))
-        client = docker.APIClient(version="auto", timeout=CALL_TIMEOUT_SECONDS, **settings)
-        client.ping()
-    except (errors.DockerException, requests.RequestException, OSError) as error:
+        with contextlib.closing(_client(MINIMUM_DOCKER_API_VERSION, first_seconds, settings)) as first:
+            version = first.version(api_version=False)["ApiVersion"]
+        return _client(version, CALL_TIMEOUT_SECONDS, settings)
+    except (errors.DockerException, OSError, *_CONNECTION_ERRORS) as error:
         raise Unavailable(f"no Docker engine: {error}") from None
+
+
+def _client(version: str, seconds: float, settings: Mapping[str, Any]) -> Any:
+    client = docker.APIClient(version=version, timeout=seconds, **settings)
+    client.trust_env = False  # REQUESTS_CA_BUNDLE would replace the engine's own CA.
     return client
 
 
@@ -471,7 +487,7 @@ def engine_errors() -> Iterator[None]:
         yield
     except errors.APIError as error:
         raise Unavailable(f"the engine refuses: {_error_message(error)}") from None
-    except (requests.RequestException, errors.DockerException) as error:
+    except (errors.DockerException, *_CONNECTION_ERRORS) as error:
         raise Unavailable(f"the engine can't be reached: {error}") from None
 
 

@@ -23,7 +23,7 @@ from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import Now
 from simswarm.userfiles import appending
 from simswarm.worlds.live.background import spawn
-from simswarm.worlds.live.guest import container, orders
+from simswarm.worlds.live.guest import container, orders, peers
 from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, log_tail
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 from simswarm.worlds.live.guest.power import NODE_SOCKET, NODE_TRACE, Power
@@ -111,7 +111,10 @@ class Agent:
             case orders.ReadClock():
                 return Now(time.monotonic_ns(), time.time_ns())
             case orders.JoinLAN():
+                await peers.admit(order.peers)
                 await power.join_lan(order)
+            case orders.PingPeers(numbers):
+                return await peers.largest_packets(numbers)
             case orders.UseFaults(faults):
                 await power.use_faults(faults)
             case orders.StartEngine():

@@ -43,6 +43,12 @@ class JoinLAN(Value, frozen=True, tag="lan"):
     peers: tuple[Peer, ...]
 
 
+class PingPeers(Value, frozen=True, tag="ping"):
+    """Return for each of these hosts the size of the largest ping that it answers; 0: none."""
+
+    numbers: tuple[int, ...]
+
+
 class IncomingFault(Value, frozen=True):
     """A fault of one kind of packets from one peer; a loss of a million cuts the link."""
 
@@ -107,6 +113,7 @@ class Keep(Value, frozen=True, tag="keep"):
 Order = (
     ReadClock
     | JoinLAN
+    | PingPeers
     | UseFaults
     | StartEngine
     | StartNode

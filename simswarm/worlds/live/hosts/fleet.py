@@ -1,6 +1,7 @@
-"""All hosts of one live swarm: start them, connect to them, and join them to a LAN.
+"""All hosts of one live swarm: connect to them, and join them to a LAN.
 
-Not here: the nodes on them (`supervisor/hosted_node.py`), removing them (`machine.py`).
+Not here: starting them (`start.py`), the nodes on them (`supervisor/hosted_node.py`), removing them
+(`machine.py`).
 """
 
 from __future__ import annotations
@@ -14,12 +15,11 @@ from types import NoneType
 from typing import TypeVar
 
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.swarm.base.time import SECOND, Instant
-from simswarm.swarm.base.words import plural
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.worlds.live.guest import orders
 from simswarm.worlds.live.guest.lan import TUNNEL_PORT
+from simswarm.worlds.live.guest.peers import FULL_SIZE
 from simswarm.worlds.live.hosts.host import Host
-from simswarm.worlds.live.hosts.image import host_image
 from simswarm.worlds.live.hosts.machine import Machine
 from simswarm.worlds.live.hosts.plan import HostPlan
 from simswarm.worlds.sim.distributions import MILLION
@@ -34,21 +34,6 @@ START_SECONDS = 900.0
 """The time limit for an order while the hosts start; an emulated machine needs minutes."""
 
 
-def start_hosts(label: str, plan: HostPlan, say: Callable[[str], None]) -> None:
-    """Start the containers of a swarm's hosts; `say` is told of steps that take long.
-
-    Raises:
-        Unavailable: a machine doesn't answer, or can't build or start a host.
-    """
-    for record in plan.machines:
-        names = [name for name in plan.names if plan.machine_of(name) == record]
-        with Machine(record) as machine:
-            image = host_image(machine, plan.release, say)
-            say(f"starting {plural(len(names), 'host')} on {record.context or 'the local engine'}")
-            for name in names:
-                machine.start_host(label, name, image)
-
-
 class Fleet:
     """The streams to all hosts of a swarm."""
 
@@ -60,7 +45,9 @@ class Fleet:
         """
         self.plan = plan
         self.hosts: dict[str, Host] = {}
-        self._peers: list[orders.Peer] = []
+        self.clock_precision: Duration = 0
+        """The largest possible error of a host's time, in all checks so far."""
+        self._bridge_addresses: dict[str, str] = {}
         self._told: list[Future[None]] = []
         """Orders for whose answer nobody waits."""
         with contextlib.ExitStack() as resources:
@@ -80,18 +67,39 @@ class Fleet:
             entry = found[record][name]
             self.hosts[name] = Host(name, number, machines[record], entry["Id"], loop)
             resources.callback(self.hosts[name].close)
-            address = entry["NetworkSettings"]["Networks"]["bridge"]["IPAddress"]
-            self._peers.append(orders.Peer(number, address, TUNNEL_PORT))
+            bridge = entry["NetworkSettings"]["Networks"]["bridge"]
+            self._bridge_addresses[name] = bridge["IPAddress"]
+
+    def _peers_of(self, host: Host) -> tuple[orders.Peer, ...]:
+        """Return all hosts, each with the address and port at which this one reaches it."""
+        peers = []
+        for name, peer in self.hosts.items():
+            published = None if peer.machine is host.machine else self.plan.published(name)
+            address, port = published or (self._bridge_addresses[name], TUNNEL_PORT)
+            peers.append(orders.Peer(peer.number, address, port))
+        return tuple(peers)
 
     def start_engines(self) -> str:
         """Join new hosts to their LAN and start their engines; return the version of Docker.
 
         Raises:
-            Unavailable: an engine doesn't start.
+            Unavailable: an engine doesn't start, or two hosts can't reach each other.
         """
-        self.ask_all(lambda host: orders.JoinLAN(host.number, tuple(self._peers)), NoneType)
+        self.ask_all(lambda host: orders.JoinLAN(host.number, self._peers_of(host)), NoneType)
         versions = self.ask_all(lambda host: orders.StartEngine(), str)
+        self._check_lan()
         return versions[self.plan.names[0]]
+
+    def _check_lan(self) -> None:
+        """Let each host ping those after it; an answer shows that both directions work."""
+        last = len(self.hosts)
+        sizes = self.ask_all(
+            lambda host: orders.PingPeers(tuple(range(host.number + 1, last + 1))), list[int]
+        )
+        for name, host in self.hosts.items():
+            for other, size in zip(self.plan.names[host.number :], sizes[name], strict=True):
+                if size < FULL_SIZE:
+                    raise Unavailable(self.plan.explain_cut(name, other, passes_small=size > 0))
 
     def ask_all(self, order: Callable[[Host], orders.Order], result_type: type[T]) -> dict[str, T]:
         """Send each host an order, and return the results by the hosts' names.
@@ -122,6 +130,7 @@ class Fleet:
             Unavailable: a stream is lost or silent, or an order has failed.
         """
         for host in self.hosts.values():
+            self.clock_precision = max(self.clock_precision, host.machine.clock.precision)
             if host.lost:
                 raise Unavailable(f"the stream to host {host.name} was lost: {host.lost}")
             if now - host.last_heard > LONGEST_SILENCE:

@@ -21,7 +21,6 @@ import msgspec
 
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import Instant, Now
-from simswarm.worlds.live.docker import engine_errors
 from simswarm.worlds.live.guest import orders
 from simswarm.worlds.live.guest.lan import lan_address
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
@@ -68,9 +67,7 @@ class Host:
         self._unsent: list[bytes] = []
         self._writer: asyncio.StreamWriter | None = None
         self._channels = Multiplexer(self._send)
-        with engine_errors():
-            run = machine.client.exec_create(container, _RELAY, stdin=True)
-            self._attached = machine.client.exec_start(run, socket=True)
+        self._attached = machine.attach(container, _RELAY)
         # The SDK returns a file for plain sockets, and the connection itself for TLS and ssh.
         self._stream = getattr(self._attached, "_sock", self._attached)
         self.connected: Future[None] = Future()

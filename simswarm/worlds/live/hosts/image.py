@@ -6,10 +6,12 @@ than the supervisor's.
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import io
 import os
 import tarfile
+import time
 from collections.abc import Callable, Iterator
 from importlib import metadata
 from pathlib import Path
@@ -28,6 +30,8 @@ SOURCES = ("__init__.py", "userfiles.py", "swarm/**/*.py", "worlds/**/*.py")
 LIBRARIES = ("cryptography", "dnslib", "docker", "msgspec", "simpy")
 """A host gets the versions that the supervisor has."""
 SHOWN_LINES = 8
+KEPT_SECONDS = 7 * 24 * 3600
+"""The age from which a new image replaces others: another installation may still use those."""
 
 
 def host_image(machine: Machine, release: str, say: Callable[[str], None]) -> str:
@@ -42,9 +46,31 @@ def host_image(machine: Machine, release: str, say: Callable[[str], None]) -> st
     with engine_errors():
         if not has_image(machine.client, name):
             base = _base_image(machine, release, say)
-            say(f"building {name} from {base}; the first time takes a few minutes")
+            place = machine.record.name
+            say(f"building {name} from {base} on {place}; the first time takes a few minutes")
             _build(machine, name, base, {**files, "pip.pem": _pip_certificates()})
+            _remove_superseded(machine, name)
     return name
+
+
+def built_images(machine: Machine) -> dict[str, int]:
+    """Return the names of a machine's images of hosts, each with the Unix time of its build."""
+    with engine_errors():
+        return {
+            name: image["Created"]
+            for image in machine.client.images(REPOSITORY)
+            for name in image["RepoTags"] or ()
+            if name.startswith(f"{REPOSITORY}:")
+        }
+
+
+def _remove_superseded(machine: Machine, newest: str) -> None:
+    same_release = newest.rpartition("-")[0]
+    for name, created in built_images(machine).items():
+        is_old = created < time.time() - KEPT_SECONDS
+        if is_old and name != newest and name.startswith(same_release):
+            with contextlib.suppress(errors.APIError):  # A container uses it.
+                machine.client.remove_image(name)
 
 
 def _build_files() -> Iterator[tuple[str, bytes]]:
@@ -71,8 +97,8 @@ def _base_image(machine: Machine, release: str, say: Callable[[str], None]) -> s
         machine.client.pull(base)
     except errors.APIError as error:
         raise Unavailable(
-            f"the engine has no image {base} and can't pull it ({error.explanation}). Without a "
-            f"registry, run this once as root: sh {HERE / 'import-base.sh'} {release}"
+            f"{machine.record.name} has no image {base} and can't pull it ({error.explanation}). "
+            f"Without a registry, run this once as root: sh {HERE / 'import-base.sh'} {release}"
         ) from None
     return base
 

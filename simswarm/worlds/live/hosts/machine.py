@@ -6,8 +6,8 @@ Invariant: only containers and volumes with the swarm's label are created and re
 from __future__ import annotations
 
 import contextlib
-import os
 import time
+from collections.abc import Mapping, Sequence
 from typing import Any, Self
 
 import requests
@@ -16,25 +16,36 @@ from docker import errors, types
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.worlds.live.docker import NODE, SWARM, connect, engine_errors, selection
 from simswarm.worlds.live.guest.boot import STATE
+from simswarm.worlds.live.guest.lan import TUNNEL_PORT
+from simswarm.worlds.live.hosts.choice import CONNECT_SECONDS
 from simswarm.worlds.live.hosts.clock import MachineClock
-from simswarm.worlds.live.hosts.plan import MachineRecord
+from simswarm.worlds.live.hosts.plan import HostPlan, MachineRecord
+from simswarm.worlds.live.supervisor.interrupts import deferred_interrupts
 
-LOCAL_SOCKET = "unix:///var/run/docker.sock"
+MEBIBYTE = 1 << 20
+MAX_PIDS = 8192
+"""Processes and threads of one host."""
 REMOVE_SECONDS = 120.0
 """The time limit for the removal of a swarm's hosts."""
 _CAPABILITIES = ("SYS_ADMIN", "NET_ADMIN", "SYS_PTRACE")
 """Enough for a host, where the engine itself lacks a capability and so can't give all."""
+_PORT_IS_TAKEN = ("port is already allocated", "address already in use")
 
 
-def local_machine() -> MachineRecord:
-    """Describe the engine of this machine.
+def host_limits(info: Mapping[str, Any], hosts: int) -> dict[str, int]:
+    """Return the limits of each of a machine's hosts, as far as its kernel can enforce them.
 
-    Raises:
-        Unavailable: there is none.
+    Together they get four fifths of the memory. Each gets its share of the CPUs, but at least two:
+    a host that is throttled on an idle machine would distort the times.
     """
-    url = os.environ.get("DOCKER_HOST") or LOCAL_SOCKET
-    with contextlib.closing(connect({"DOCKER_HOST": url})) as client, engine_errors():
-        return MachineRecord("", url, client.info()["ID"])
+    limits = {}
+    if info.get("MemoryLimit"):
+        limits["mem_limit"] = info["MemTotal"] * 4 // 5 // hosts
+    if info.get("CpuCfsQuota"):
+        limits["nano_cpus"] = min(info["NCPU"], max(2, info["NCPU"] // hosts)) * 10**9
+    if info.get("PidsLimit"):
+        limits["pids_limit"] = MAX_PIDS
+    return limits
 
 
 class Machine:
@@ -47,12 +58,16 @@ class Machine:
             Unavailable: it doesn't answer, or is another engine than that of the record.
         """
         self.record = record
-        self.client = connect({"DOCKER_HOST": record.url})
+        try:
+            self.client = connect(dict(record.variables), CONNECT_SECONDS)
+        except Unavailable as error:
+            raise Unavailable(f"{record.name}: {error.message}") from None
         self.clock = MachineClock()
         self._is_privileged = True
+        self._more_clients: list[Any] = []
         with engine_errors():
-            found = self.client.info()["ID"]
-        if found != record.engine_id:
+            self.info: Mapping[str, Any] = self.client.info()
+        if self.info["ID"] != record.engine_id:
             self.close()
             raise Unavailable(
                 f"the swarm was started on another engine than the one that is at {record.url} "
@@ -66,24 +81,61 @@ class Machine:
         self.close()
 
     def close(self) -> None:
-        self.client.close()
+        for client in (self.client, *self._more_clients):
+            client.close()
 
-    def start_host(self, swarm: str, name: str, image: str) -> str:
-        """Start a host and return the id of its container."""
-        with engine_errors():
-            container = self._create(swarm, name, image)
+    def describe(self) -> str:
+        """Return the engine's version, size and system, in words."""
+        return "Docker Engine {ServerVersion}, {NCPU} CPUs, {OperatingSystem}".format_map(self.info)
+
+    def run_script(self, swarm: str, image: str, script: str, network: str = "none") -> str:
+        """Run a short shell script that may configure its network, and return its output."""
+        settings = self.client.create_host_config(
+            network_mode=network,
+            cap_add=["NET_ADMIN"] if network == "none" else [],
+            device_cgroup_rules=["c 10:237 r"],  # /dev/loop-control
+            log_config=types.LogConfig(type="json-file"),
+        )
+        with deferred_interrupts(), engine_errors():
+            container = self.client.create_container(
+                image,
+                ["sh", "-c", script],
+                labels={SWARM: swarm},
+                use_config_proxy=False,
+                host_config=settings,
+            )
             try:
                 self.client.start(container)
+                code = self.client.wait(container, timeout=self.client.timeout)["StatusCode"]
+                output = self.client.logs(container, stderr=bool(code)).decode(errors="replace")
+            finally:
+                self.client.remove_container(container, force=True)
+        if code:
+            raise Unavailable(f"{self.record.name} can't run {image}: {output.strip()}")
+        return str(output)
+
+    def start_host(self, swarm: str, plan: HostPlan, name: str, image: str) -> None:
+        """Start a host."""
+        # After Ctrl-C the engine would still create it, perhaps later than the search for it.
+        with deferred_interrupts(), engine_errors():
+            try:
+                self.client.start(self._create(swarm, plan, name, image))
             except errors.APIError as error:
+                if any(words in str(error) for words in _PORT_IS_TAKEN):
+                    raise Unavailable(
+                        f"{self.record.name} can't publish the port of {name}, perhaps because "
+                        f"another live swarm spans this machine: {error.explanation}"
+                    ) from None
                 if not self._is_privileged or "unable to apply caps" not in str(error):
                     raise
                 self._is_privileged = False
                 self._remove(selection(swarm, name))
-                return self.start_host(swarm, name, image)
-        return container
+                self.start_host(swarm, plan, name, image)
 
-    def _create(self, swarm: str, name: str, image: str) -> str:
+    def _create(self, swarm: str, plan: HostPlan, name: str, image: str) -> str:
         labels = {SWARM: swarm, NODE: name}
+        published = plan.published(name)
+        ports = {} if published is None else {f"{TUNNEL_PORT}/udp": published}
         settings = self.client.create_host_config(
             privileged=self._is_privileged,
             init=True,
@@ -91,6 +143,8 @@ class Machine:
             network_mode="bridge",
             tmpfs={"/run": "exec"},
             mounts=[types.Mount(str(STATE), None, labels=labels)],
+            port_bindings=ports,
+            **host_limits(self.info, len(plan.hosts_on(self.record))),
         )
         if not self._is_privileged:
             settings["CapAdd"] = list(_CAPABILITIES)
@@ -100,6 +154,7 @@ class Machine:
             image,
             name=f"simswarm-{swarm}-{name}",
             hostname=name,
+            ports=[(TUNNEL_PORT, "udp")] if ports else None,
             labels=labels,
             environment={"DOCKER_SERVICE_PREFER_OFFLINE_IMAGE": "1"},
             use_config_proxy=False,  # The user's proxy settings may contain a password.
@@ -107,11 +162,20 @@ class Machine:
         )
         return str(created["Id"])
 
+    def attach(self, container: str, command: Sequence[str]) -> Any:
+        """Run a command in a container, and return the SDK's connection to its input and output."""
+        client = self.client
+        if self.record.url.startswith("ssh://"):  # sshd allows ten channels in a connection.
+            client = connect(dict(self.record.variables), CONNECT_SECONDS)
+            self._more_clients.append(client)
+        with engine_errors():
+            return client.exec_start(client.exec_create(container, command, stdin=True), socket=True)
+
     def find_hosts(self, swarm: str) -> dict[str, Any]:
         """Return the running hosts of a swarm by name, as the engine lists them."""
         with engine_errors():
             found = self.client.containers(filters=selection(swarm))
-        return {entry["Labels"][NODE]: entry for entry in found}
+        return {entry["Labels"][NODE]: entry for entry in found if NODE in entry["Labels"]}
 
     def remove_hosts(self, swarm: str) -> int:
         """Remove all hosts of a swarm with their volumes, and return their number."""

@@ -89,6 +89,26 @@ class HostPlan(Value, frozen=True, array_like=False):
             ports = "these ports bypass firewalls such as ufw, and accept only the peers' addresses"
         return [*lines, f"  the hosts' LAN is neither encrypted nor authenticated; {ports}"]
 
+    def explain_cut(self, one: str, other: str, *, passes_small: bool) -> str:
+        """Say what to change if two hosts can't exchange packets, or only small ones."""
+        first, second = self.machine_of(one), self.machine_of(other)
+        if passes_small:
+            return (
+                f"only small packets get from {one} on {first.name} to {other} on {second.name} "
+                f"and back: the way needs an MTU of 1500, or must let fragments of UDP pass"
+            )
+        if first == second:
+            return (
+                f"{one} and {other} can't reach each other on {first.name}: let containers on its "
+                f"default bridge talk to each other ('icc' in daemon.json, and its firewall)"
+            )
+        ports = f"{FIRST_PORT}-{FIRST_PORT + len(self.names) - 1}"
+        return (
+            f"{self._describe_host(one)} and {self._describe_host(other)} can't reach each other: "
+            f"open the UDP ports {ports} between {first.name} and {second.name}, both ways and "
+            f"without NAT, or choose other addresses with --on CONTEXT=ADDRESS"
+        )
+
     def _describe_host(self, name: str) -> str:
         published = self.published(name)
         return name if published is None else "{} at {}:{}/udp".format(name, *published)
