@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 
 import typer
 
-from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, guarded, sigterm_interrupts
+from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, guarded
 from simswarm.cli.run import FILE, SET, duration_option, overrides, repeat_arguments
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
@@ -55,7 +55,7 @@ SWARM = Annotated[
 ]
 ON = Annotated[
     str,
-    typer.Option("--on", help="Docker contexts, with commas; default: the local engine."),
+    typer.Option("--on", help="Docker contexts: A,B or A=ADDRESS,B; default: the local engine."),
 ]
 ALLOW_PRIVILEGES = Annotated[
     bool,
@@ -81,11 +81,12 @@ def live(command: Callable[P, None]) -> Callable[P, None]:
     @functools.wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
         from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unavailable
+        from simswarm.worlds.live.supervisor.interrupts import one_interrupt
 
         try:
             if os.name != "posix":
                 raise Unavailable("live swarms need Linux or macOS")
-            with sigterm_interrupts():
+            with one_interrupt():
                 command(*args, **kwargs)
         except ScenarioError:
             raise
@@ -111,18 +112,18 @@ def check(
     engine: ENGINE = "docker",
     allow_privileges: ALLOW_PRIVILEGES = False,
 ) -> None:
-    """List the parts of a scenario that can't run live."""
-    backend, has_image = _backend(engine)
+    """List what the machines lack, and the parts of a scenario that can't run live."""
     settings = overrides(set, env, env_file)
     options = live_options(swarm, engine, on, allow_privileges=allow_privileges)
-    _, problems = load_and_check(file, settings, options, has_image)
+    scenario, problems = load_and_check(file, settings, options, _image_lookup(options))
+    backend = _backend(scenario, options)
     refused = [problem for problem in problems if problem.is_error]
     if state.format == "text":
         _print_check(file, backend, problems, len(refused))
     else:
         found = [problem.to_json() for problem in problems]
         put_json({"file": file, "backend": backend, "refused": len(refused), "problems": found})
-    if refused or not backend["reachable"]:
+    if refused or not backend["usable"]:
         raise typer.Exit(LIVE)
 
 
@@ -130,6 +131,8 @@ def _print_check(file: str, backend: dict[str, Any], problems: list[Problem], re
     from simswarm.runner.live.support import CAN_DO
 
     put(f"backend   {backend['text']}")
+    for lack in backend["lacks"]:
+        put(f"{'lacks' if lack['fatal'] else 'note':<9} {lack['text']}")
     put(f"can do    {CAN_DO}")
     for problem in problems:
         put(problem.text())
@@ -137,27 +140,53 @@ def _print_check(file: str, backend: dict[str, Any], problems: list[Problem], re
         put(f"{file}: {refused} refused")
     elif not backend["reachable"]:
         put(f"{file}: can't be run live without an engine; its images weren't checked")
+    elif not backend["usable"]:
+        put(f"{file}: can't be run live on these machines")
     else:
         put(f"{file}: can be run live{', with the differences above' if problems else ''}")
 
 
-def _backend(engine: EngineName) -> tuple[dict[str, Any], Callable[[str], bool] | None]:
-    """Return the engine's description, and a function that tells whether it has an image."""
-    if engine == "none":
-        return {"engine": "none", "reachable": True, "text": "none: containers in memory"}, None
+def _backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
+    """Check the machines that would run a scenario, and describe them."""
+    from simswarm.runner.live.session import plan_hosts
+    from simswarm.swarm.base.errors import Unavailable
+    from simswarm.swarm.base.extras import MissingExtra
+
+    found = {"engine": options.engine, "reachable": True, "usable": True, "lacks": []}
+    if not options.has_hosts:
+        return found | {"text": "none: containers in memory"}
+    try:
+        plan = plan_hosts(scenario, options)
+        from simswarm.worlds.live.hosts.start import survey
+
+        surveys = list(survey(plan))
+    except (Unavailable, MissingExtra) as error:
+        return found | {"reachable": False, "usable": False, "text": error.message}
+    lacks = [
+        {"text": lack.text(one.machine.name), "fatal": lack.is_fatal}
+        for one in surveys
+        for lack in one.lacks
+    ]
+    text = "; ".join(f"{one.machine.name}: {one.engine}" for one in surveys)
+    return found | {"text": text, "lacks": lacks, "usable": not any(one["fatal"] for one in lacks)}
+
+
+def _image_lookup(options: LiveOptions) -> Callable[[str], bool] | None:
+    """Return a function that tells whether the first machine has an image; None: nobody knows."""
     from simswarm.swarm.base.errors import Unavailable
     from simswarm.swarm.base.extras import MissingExtra, needed_by
 
+    if not options.has_hosts:
+        return None
     try:
         with needed_by("simswarm live"):
-            from simswarm.worlds.live.docker import connect, has_image
-        client = connect()
-    except (Unavailable, MissingExtra) as error:
-        return {"engine": "docker", "reachable": False, "text": error.message}, None
-    info = client.info()
-    text = f"Docker Engine {info['ServerVersion']}, {info['NCPU']} CPUs, {info['OperatingSystem']}"
-    found = {"engine": "docker", "reachable": True, "text": text, "version": info["ServerVersion"]}
-    return found, functools.partial(has_image, client)
+            from simswarm.worlds.live.docker import has_image
+            from simswarm.worlds.live.hosts.choice import find_machines
+            from simswarm.worlds.live.hosts.machine import Machine
+        client = Machine(find_machines(options.on)[0]).client
+    except (Unavailable, MissingExtra):
+        return None
+    return functools.partial(has_image, client)
 
 
 def live_options(
@@ -220,13 +249,12 @@ def up(
     from simswarm.scenario.model.cluster import Cluster, RaftTuning
     from simswarm.swarm.base.time import MILLISECOND
 
-    _require_engine(engine)
     if duration_option(tick, "--tick") < MILLISECOND:
         raise InvalidUsage("--tick: at least 1ms")
     raft = RaftTuning.model_validate({"tick": tick})
     cluster = Cluster(managers=managers, workers=workers, raft=raft)
     folder = _folder(name, dir)
-    with taken_down_on_error(folder):
+    with taken_down_on_error(folder, say):
         scenario = Scenario(simswarm=1, name="up", cluster=cluster)
         world = start_swarm(folder, scenario, live_options(swarm, engine, on), say)
         try:
@@ -356,23 +384,27 @@ def run(
     """
     from simswarm.cli import show
     from simswarm.cli.progress import simulated_time
+    from simswarm.runner.live.runner import InterruptedRun
     from simswarm.runner.live.session import play_live
 
-    backend, has_image = _backend(engine)
-    _require_engine(engine)
     settings = overrides(set, env, env_file)
     options = live_options(swarm, engine, on, allow_privileges=allow_privileges)._replace(keep=keep)
-    scenario, problems = load_and_check(file, settings, options, has_image)
+    scenario, problems = load_and_check(file, settings, options, _image_lookup(options))
     _refuse(problems)
-    say(f"live on {backend['text']}")
     folder = _folder(name, dir)
     end = None if until is None else duration_option(until, "--until")
     show.header(scenario, scenario.seed)
-    with simulated_time("ran") as progress:
-        done = play_live(scenario, folder, options, say, until=end, progress=progress)
     again = [] if engine == "docker" else ["--engine", engine]
+    again += ["--on", on] if on else []
     again += ["--allow-privileges"] if allow_privileges else []
-    _report_run(done, repeat_arguments(file, set, env, env_file), again, out, trace)
+    arguments = repeat_arguments(file, set, env, env_file)
+    try:
+        with simulated_time("ran") as progress:
+            done = play_live(scenario, folder, options, say, until=end, progress=progress)
+    except InterruptedRun as interrupted:
+        _report_run(interrupted.run, arguments, again, out, trace)
+        raise
+    _report_run(done, arguments, again, out, trace)
     raise typer.Exit(VERDICTS[done.verdict])
 
 
@@ -432,18 +464,3 @@ def _folder(name: str, dir: Path | None) -> StateFolder:
         return StateFolder(name, dir or DEFAULT_ROOT)
     except InvalidSpec as error:
         raise InvalidUsage(error.message) from None
-
-
-def _require_engine(engine: EngineName) -> None:
-    """Check that the engine can be reached.
-
-    Raises:
-        Unavailable: it can't.
-    """
-    if engine == "docker":
-        from simswarm.swarm.base.extras import needed_by
-
-        with needed_by("simswarm live"):
-            from simswarm.worlds.live.docker import connect
-
-        connect().close()

@@ -32,6 +32,7 @@ from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_conf
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.support import live_differences
 from simswarm.runner.results.result import Json
+from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.loading.lint import NO_EFFECT
@@ -39,13 +40,13 @@ from simswarm.scenario.model import Cluster, Scenario
 from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.effects import Write
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.errors import FailedPrecondition
+from simswarm.swarm.base.errors import FailedPrecondition, Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
-from simswarm.worlds.live.supervisor.following import Unobserved
+from simswarm.worlds.live.hosts.plan import version_note
 from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
 from simswarm.worlds.live.supervisor.state import StateFolder
 from simswarm.worlds.live.supervisor.world import LiveWorld
@@ -59,6 +60,15 @@ SETTLED: Duration = SECOND
 """The swarm must be settled for this time."""
 TAKE_OVER_SECONDS = 30.0
 """The timeout for taking over a swarm whose keeper is restarting a node."""
+INTERRUPTED = "the run was interrupted"
+
+
+class InterruptedRun(KeyboardInterrupt):
+    """Ctrl-C or SIGTERM has ended a live run; `run` is the part that was observed."""
+
+    def __init__(self, run: Run) -> None:
+        super().__init__("interrupted")
+        self.run = run
 
 
 class RealTimeRunner(ScenarioRunner):
@@ -120,17 +130,29 @@ class RealTimeRunner(ScenarioRunner):
         """Follow the nodes of a swarm that is up already."""
         raise NotImplementedError
 
-    def play(self, progress: Progress | None = None) -> None:
-        """Run to the end, or until something can't be observed any more."""
+    def run(self, progress: Progress | None = None) -> Run:
+        """Form the swarm, and run to the end or until something can't be observed any more.
+
+        Raises:
+            InterruptedRun: Ctrl-C has ended the run after the swarm was up.
+        """
         try:
-            super().play(progress)
-        except Unobserved as error:
+            self.form(progress)
+            self.play(progress)
+        except (Unavailable, KeyboardInterrupt) as error:
+            if not self._live.has_origin:
+                raise
             self.end = max(self.end, self._live.t)
-            self.undecided_reason = error.message
+            self.undecided_reason = error.message if isinstance(error, Unavailable) else INTERRUPTED
         else:
             self.undecided_reason = self.undecided_reason or self._unfinished_work()
         if self.undecided_reason:
             self.interrupt(self.undecided_reason)
+        done = self.finish()
+        if self.undecided_reason == INTERRUPTED:
+            done.result["interrupted"] = True
+            raise InterruptedRun(done)
+        return done
 
     def _unfinished_work(self) -> str:
         """Describe what a fault of this machine kept from happening; empty if nothing."""
@@ -201,6 +223,12 @@ class RealTimeRunner(ScenarioRunner):
             "kind": record.kind,
             "engine_version": record.engine_version or None,
         }
+        if (fleet := self._live.fleet) is not None:
+            plan = fleet.plan
+            result["live"]["machines"] = {
+                one.name: list(plan.hosts_on(one)) for one in plan.machines
+            }
+            result["live"]["clock_precision_seconds"] = fleet.clock_precision / SECOND
         if self.undecided_reason:
             result["verdict"] = "undecided"
             result["live"]["undecided"] = self.undecided_reason
@@ -210,6 +238,9 @@ class RealTimeRunner(ScenarioRunner):
         found = super()._warnings()
         if self._live.record.engine == "docker":  # Real networks and ports do have an effect.
             found = [text for text in found if text != NO_EFFECT]
+        running = self._live.record.engine_version
+        if running and (note := version_note(self.scenario.cluster.engine, running)):
+            found.append(note)
         found += live_differences(self.scenario, self._options)
         found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
         for reason, (first, *others) in self._closed_ports.items():

@@ -13,17 +13,18 @@ from contextlib import contextmanager
 from simswarm.runner.bootstrap import node_configs
 from simswarm.runner.live.keeper import start_keeper
 from simswarm.runner.live.options import LiveOptions
-from simswarm.runner.live.runner import LiveRunner, take_over
+from simswarm.runner.live.runner import InterruptedRun, LiveRunner, take_over
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario
-from simswarm.swarm.base.errors import Unsupported
+from simswarm.swarm.base.errors import FailedPrecondition, Unsupported
 from simswarm.swarm.base.extras import needed_by
 from simswarm.swarm.base.time import Duration
-from simswarm.worlds.live.hosts.plan import HostPlan
+from simswarm.swarm.base.values import replace
+from simswarm.worlds.live.hosts.plan import HostPlan, release_for, version_note
 from simswarm.worlds.live.supervisor.state import StateFolder
-from simswarm.worlds.live.supervisor.takedown import take_down
+from simswarm.worlds.live.supervisor.takedown import TakenDown, take_down
 from simswarm.worlds.live.supervisor.world import LiveWorld
 
 Say = Callable[[str], None]
@@ -46,6 +47,7 @@ def play_live(
     Raises:
         FailedPrecondition: the folder's swarm doesn't match the scenario.
         Unavailable, FormationFailed: the swarm does not come up.
+        InterruptedRun: Ctrl-C; it contains the run so far.
     """
 
     def play(world: LiveWorld) -> Run:
@@ -55,13 +57,14 @@ def play_live(
 
     was_up = folder.exists
     if was_up:
+        _require_same_machines(folder, options)
         world = take_over(folder, scenario.cluster, options.engine)
         try:
             return play(world)
         finally:
             world.undo_faults()
             world.close()
-    with taken_down_on_error(folder):
+    with taken_down_on_error(folder, say):
         world = start_swarm(folder, scenario, options, say)
         try:
             done = play(world)
@@ -69,9 +72,31 @@ def play_live(
             world.close()
         if options.keep and folder.exists:
             start_keeper(folder)
-        elif warning := take_down(folder).warning:
-            say(warning)
+        else:
+            _take_down_after(done, folder, say)
     return done
+
+
+def _require_same_machines(folder: StateFolder, options: LiveOptions) -> None:
+    hosts = folder.load().hosts
+    named = [entry.partition("=")[0] for entry in options.on]
+    if hosts is not None and named and not {one.context for one in hosts.machines} <= set(named):
+        raise FailedPrecondition(
+            f"the live swarm '{folder.name}' is on {', '.join(one.name for one in hosts.machines)}: "
+            f"leave out --on, or choose another --name"
+        )
+
+
+def _take_down_after(done: Run, folder: StateFolder, say: Say) -> None:
+    try:
+        _say_what_is_left(take_down(folder), folder, say)
+    except KeyboardInterrupt:
+        raise InterruptedRun(done) from None
+
+
+def _say_what_is_left(ended: TakenDown, folder: StateFolder, say: Say) -> None:
+    if ended.warning:
+        say(f"not finished: {ended.warning}\ntry again: simswarm live down --name {folder.name}")
 
 
 def start_swarm(
@@ -83,8 +108,8 @@ def start_swarm(
         FailedPrecondition: a swarm of this name is there.
         Unavailable: the hosts don't start.
     """
-    if options.kind != "simswarm" or options.on:
-        raise Unsupported("only simswarm's nodes on the local engine can be run yet")
+    if options.kind != "simswarm":
+        raise Unsupported("only simswarm's nodes can be run yet")
     if options.engine == "none":
         folder.create("none")
     else:
@@ -93,7 +118,9 @@ def start_swarm(
     try:
         world.supervise()
         if world.fleet is not None:
-            say(f"the hosts run Docker Engine {world.start_engines()}")
+            running = world.start_engines()
+            note = version_note(scenario.cluster.engine, running)
+            say(note or f"the hosts run Docker Engine {running}")
         for config in node_configs(scenario.cluster):
             world.add(config)
     except BaseException:
@@ -102,18 +129,34 @@ def start_swarm(
     return world
 
 
+def plan_hosts(scenario: Scenario, options: LiveOptions) -> HostPlan:
+    """Find the machines, and deal the scenario's nodes out to them; change nothing.
+
+    Raises:
+        Unavailable: a machine doesn't answer, or must not be used.
+    """
+    with needed_by("simswarm live"):
+        from simswarm.worlds.live.hosts.choice import find_machines
+
+    names = tuple(names_of(scenario).nodes)
+    machines = find_machines(options.on)[: len(names)]
+    return HostPlan(machines, names, release_for(scenario.cluster.engine))
+
+
 def _start_hosts(folder: StateFolder, scenario: Scenario, options: LiveOptions, say: Say) -> None:
     with needed_by("simswarm live"):
-        from simswarm.worlds.live.hosts.fleet import start_hosts
-        from simswarm.worlds.live.hosts.machine import local_machine
+        from simswarm.worlds.live.hosts.start import check_engines, prepare_machines, start_hosts
 
-    plan = HostPlan((local_machine(),), tuple(names_of(scenario).nodes), "bookworm")
+    plan = plan_hosts(scenario, options)
+    check_engines(plan, say)
     record = folder.create("docker", plan, options.kind)
+    plan = prepare_machines(record.label, plan, say)
+    folder.save(replace(record, hosts=plan))
     start_hosts(record.label, plan, say)
 
 
 @contextmanager
-def taken_down_on_error(folder: StateFolder) -> Iterator[None]:
+def taken_down_on_error(folder: StateFolder, say: Say) -> Iterator[None]:
     """Take a new swarm down if this block raises an exception."""
     try:
         yield
@@ -121,7 +164,7 @@ def taken_down_on_error(folder: StateFolder) -> Iterator[None]:
         if folder.known is not None:  # This block has created it.
             numbers = (signal.SIGINT, signal.SIGTERM)  # A second Ctrl-C must not stop this.
             handlers = [signal.signal(number, signal.SIG_IGN) for number in numbers]
-            take_down(folder, gently=False)
+            _say_what_is_left(take_down(folder, gently=False), folder, say)
             for number, handler in zip(numbers, handlers, strict=True):
                 signal.signal(number, handler)
         raise

@@ -96,7 +96,9 @@ def connect(
     try:
         settings = utils.kwargs_from_env(environment=environment)
         _probe(utils.parse_host(settings.get("base_url")))
-        with contextlib.closing(_client(MINIMUM_DOCKER_API_VERSION, first_seconds, settings)) as first:
+        with contextlib.closing(
+            _client(MINIMUM_DOCKER_API_VERSION, first_seconds, settings)
+        ) as first:
             version = first.version(api_version=False)["ApiVersion"]
         return _client(version, CALL_TIMEOUT_SECONDS, settings)
     except (errors.DockerException, OSError, *_CONNECTION_ERRORS) as error:

@@ -68,10 +68,11 @@ def engine() -> Iterator[Any]:
 @pytest.fixture(scope="session")
 def machine(engine: Any) -> MachineRecord:
     """The local engine, which has the image of hosts."""
+    from simswarm.worlds.live.hosts.choice import find_machines
     from simswarm.worlds.live.hosts.image import host_image
-    from simswarm.worlds.live.hosts.machine import Machine, local_machine
+    from simswarm.worlds.live.hosts.machine import Machine
 
-    record = local_machine()
+    (record,) = find_machines(())
     try:
         with Machine(record) as connected:
             host_image(connected, "bookworm", print)

@@ -18,7 +18,7 @@ import pytest
 
 from simswarm.cli.app import run as simswarm
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.live.hosts.machine import local_machine
+from simswarm.worlds.live.hosts.choice import find_machines
 from simswarm.worlds.live.hosts.plan import HostPlan
 from simswarm.worlds.live.supervisor import takedown
 from simswarm.worlds.live.supervisor.state import StateFolder
@@ -214,7 +214,7 @@ def test_nodes_import_nothing_from_the_project(up: Any) -> None:
 
 @pytest.mark.live
 def test_the_folder_stays_if_the_containers_are_on_another_engine(engine: Any, capsys: Any) -> None:
-    machine = replace(local_machine(), engine_id="another engine's id")
+    machine = replace(find_machines(())[0], engine_id="another engine's id")
     StateFolder("default").create("docker", HostPlan((machine,), ("m1",), "bookworm"))
     assert simswarm(["live", "down"]) == 6
     assert "started on another engine" in capsys.readouterr().err

@@ -99,7 +99,7 @@ def system_lacks(info: Mapping[str, Any], networks: Collection[str], hosts: int)
     if "name=userns" in security:
         yield Lack("remaps users", "hosts need an engine without 'userns-remap'")
     if "bridge" not in networks:
-        yield Lack("has no default bridge", "remove '\"bridge\": \"none\"' from its daemon.json")
+        yield Lack("has no default bridge", 'remove \'"bridge": "none"\' from its daemon.json')
     fewer = "use fewer nodes (--set cluster.workers=2), or more machines (--on)"
     if hosts > MAX_HOSTS:
         yield Lack(f"would get {hosts} hosts, and a machine takes at most {MAX_HOSTS}", fewer)

@@ -169,7 +169,9 @@ class Machine:
             client = connect(dict(self.record.variables), CONNECT_SECONDS)
             self._more_clients.append(client)
         with engine_errors():
-            return client.exec_start(client.exec_create(container, command, stdin=True), socket=True)
+            return client.exec_start(
+                client.exec_create(container, command, stdin=True), socket=True
+            )
 
     def find_hosts(self, swarm: str) -> dict[str, Any]:
         """Return the running hosts of a swarm by name, as the engine lists them."""

@@ -23,10 +23,7 @@ def version_note(asked: str, running: str) -> str:
     wanted: Version = version(asked) or OLDEST
     if (version(running) or ())[: len(wanted)] == wanted:
         return ""
-    return (
-        f"cluster.engine is {asked}, but the hosts run Docker Engine {running}, "
-        f"which Debian {release_for(asked)} has"
-    )
+    return f"cluster.engine is {asked}, but the hosts run Debian's Docker Engine {running}"
 
 
 class MachineRecord(Value, frozen=True, array_like=False):

@@ -30,3 +30,27 @@ def deferred_interrupts() -> Iterator[list[int]]:
             signal.signal(number, handlers[number])
         if arrived:
             signal.raise_signal(arrived[0])
+
+
+@contextlib.contextmanager
+def one_interrupt() -> Iterator[None]:
+    """Raise `KeyboardInterrupt` at the first SIGINT or SIGTERM, and ignore the later ones, so that
+    nothing stops the cleaning up."""
+    is_first = True
+
+    def interrupt(number: int, frame: object) -> None:
+        nonlocal is_first
+        if is_first:
+            is_first = False
+            raise KeyboardInterrupt
+
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    numbers = (signal.SIGINT, signal.SIGTERM)
+    handlers = {number: signal.signal(number, interrupt) for number in numbers}
+    try:
+        yield
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)

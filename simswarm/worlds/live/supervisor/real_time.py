@@ -171,6 +171,11 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """The time of the machine's wall clock at t = 0, in nanoseconds since 1970."""
         return time.time_ns() - (time.monotonic_ns() - self.origin)
 
+    @property
+    def has_origin(self) -> bool:
+        """True once t = 0 is set."""
+        return self._recorder.origin is not None
+
     def mark_origin(self) -> None:
         """Set the current observed time as t = 0, because the swarm is up."""
         super().mark_origin()
