@@ -81,9 +81,9 @@ def _require_same_machines(folder: StateFolder, options: LiveOptions) -> None:
     hosts = folder.load().hosts
     named = [entry.partition("=")[0] for entry in options.on]
     if hosts is not None and named and not {one.context for one in hosts.machines} <= set(named):
+        places = ", ".join(one.name for one in hosts.machines)
         raise FailedPrecondition(
-            f"the live swarm '{folder.name}' is on {', '.join(one.name for one in hosts.machines)}: "
-            f"leave out --on, or choose another --name"
+            f"the live swarm '{folder.name}' is on {places}: leave out --on, or use another --name"
         )
 
 
