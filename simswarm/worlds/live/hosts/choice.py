@@ -33,21 +33,22 @@ def find_machines(on: Sequence[str]) -> tuple[MachineRecord, ...]:
     Raises:
         Unavailable: an entry is wrong, its engine doesn't answer, or two name the same engine.
     """
-    found: dict[str, MachineRecord] = {}
+    found: dict[tuple[str, str], MachineRecord] = {}
     for record in [named_machine(entry) for entry in on] or [named_machine("")]:
         try:
             client = connect(dict(record.variables), CONNECT_SECONDS)
             with contextlib.closing(client), engine_errors():
-                id = client.info()["ID"]
+                info = client.info()
         except Unavailable as error:
             hint = "" if on else ". If yours is elsewhere, name its Docker context with --on"
             raise Unavailable(f"{record.name}: {error.message}{hint}") from None
-        if id in found:
+        identity = info["ID"], info["Name"]  # The clones of a virtual machine have one id.
+        if identity in found:
             raise Unavailable(
-                f"--on: {found[id].name} and {record.name} are the same engine, or clones with "
-                f"the same id; name each machine once"
+                f"--on: {found[identity].name} and {record.name} are the same engine; "
+                f"name each machine once"
             )
-        found[id] = replace(record, engine_id=id)
+        found[identity] = replace(record, engine_id=info["ID"])
     return tuple(found.values())
 
 
