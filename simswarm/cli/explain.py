@@ -64,9 +64,11 @@ def _explain_request(bundle: str, number: str) -> None:
         sent = sum(flow["requests"] for flow in opened.result.get("traffic", ()))
     if not sent:
         raise InvalidUsage("this run has no requests: they need `traffic` in the scenario")
-    if not number.isdecimal() or not 1 <= int(number) <= sent:
+    # A live run also numbers the requests that it then fails to measure.
+    is_live = "live" in opened.result
+    if not number.isdecimal() or int(number) < 1 or (int(number) > sent and not is_live):
         raise InvalidUsage(f"there is no request {number}: this run has the numbers 1 to {sent}")
-    if "live" in opened.result:
+    if is_live:
         with reporting_damage(opened):
             lines = explain_request(list(opened.records()), int(number))
     else:
@@ -74,7 +76,7 @@ def _explain_request(bundle: str, number: str) -> None:
         records = trace_request(load_locked(opened.lock), int(number), end)
         lines = explain_request(records, int(number))
     if lines is None:
-        reason = "it succeeded in a live run, or was under way at the end"
+        reason = "it succeeded in a live run, went unmeasured, or was under way at the end"
         raise InvalidUsage(f"request {number} left no record: {reason}")
     put_result({"request": int(number), "explanation": lines}, lambda: put("\n  ".join(lines)))
 

@@ -65,6 +65,10 @@ class Outages:
         """Note that a request was sent."""
         self._under_way[number] = sent
 
+    def cancel(self, number: int) -> None:
+        """Forget a request that has no outcome."""
+        del self._under_way[number]
+
     def add(self, number: int, service: str, outcome: Outcome) -> None:
         """Note that a request has ended."""
         sent = self._under_way.pop(number)

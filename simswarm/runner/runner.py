@@ -205,8 +205,8 @@ class ScenarioRunner:
         if scenario.cluster.formed:
             self._desynchronise_timers()
             has_requests = scenario.traffic or self.simulation.inferred.has_dependencies
-            if has_requests and self._is_simulated:
-                wait_for_gossip(world, self.simulation.view, on_wait)
+            if has_requests:
+                self._wait_for_gossip(on_wait)
         world.use_profile(network_profile(scenario.cluster))
         world.use_topology(scenario.cluster.physical_network)
         for name, image in scenario.images.items():
@@ -223,6 +223,9 @@ class ScenarioRunner:
         if first is not None:
             self.simulation.clients.ask(first)
         self.simulation.on_swarm_up()
+
+    def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> None:
+        wait_for_gossip(self.world, self.simulation.view, on_wait)
 
     def _wait_until_ready(self, progress: Progress | None) -> None:
         """Run until the stacks are ready and move t = 0 there, or set `begin_failure`."""
@@ -507,6 +510,7 @@ class ScenarioRunner:
     def _warnings(self) -> list[str]:
         found = [*self.scenario.warnings, *self.simulation.actions.warnings]
         found += self.simulation.actions.patches.warnings
+        found += self.simulation.traffic.warnings()
         found += unused_image_notes(self.scenario).values()
         for event in [] if self.begin_failure else self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"

@@ -86,7 +86,8 @@ class Simulation:
         self.actions.patches.on_end = self.timeline.on_patch_end
         resolver = Resolver(view, entropy.fork("expect"))
         checkers = build_checkers(scenario.expect, view, resolver)
-        self.expectations = ExpectationMonitor(view, checkers, self._on_verdict)
+        triggers = [event.when for event in scenario.events if event.when is not None]
+        self.expectations = ExpectationMonitor(view, checkers, self._on_verdict, triggers)
         self.convergence = StableSpan(view, None)
         names = flow_names(scenario.traffic)
         self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)

@@ -9,7 +9,7 @@ Not here: the way of a request and the servers (`sim/traffic/`), outages (`outag
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -24,6 +24,7 @@ from simswarm.scenario.model.traffic import OUTSIDE, CheckingBalancer, Flow
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.objects import Service
 from simswarm.worlds.sim.traffic.balancer import Balancer, Checks
 from simswarm.worlds.sim.traffic.client import SimulatedClient
@@ -101,7 +102,7 @@ class FlowState:
 
 
 @dataclass(slots=True, eq=False)
-class _Sent:
+class Sent:
     """A request that is under way."""
 
     state: FlowState
@@ -158,6 +159,12 @@ class TrafficRunner:
             first = self._entropy.fork(f"traffic/{number}/first")
             self._world.env.call_in(first.integer(1, state.flow.rate.interval), self._send, state)
 
+    def warnings(self) -> Iterator[str]:
+        """Yield notes for the result."""
+        for state in self.flows:
+            for reason, count in self._view.requests.log(state.name).reasons_of_missed.items():
+                yield f"{plural(count, 'request')} of '{state.name}' went unmeasured: {reason}"
+
     def finish(self) -> None:
         """Record the outages that have ended shortly before the end of the run."""
         for state in self.flows:
@@ -191,20 +198,24 @@ class TrafficRunner:
         client = SimulatedClient(
             self._servers, entropy, flow.timeout, flow.size, kept, state.reached
         )
+        client.balancer = self._new_balancer(state, entropy)
+        return client
+
+    def _new_balancer(self, state: FlowState, entropy: Entropy) -> Balancer | None:
+        flow = state.flow
         if not flow.is_from_outside or flow.balancer == "perfect":
-            return client
+            return None
         checks = None
         if flow.balancer != "dns":
             settings = flow.balancer or CheckingBalancer()
 
             def check(node: str, on_result: Callable[[bool], None]) -> None:
                 assert state.request is not None, "a request has named the node"
-                client.check(state.request, node, settings.check, on_result)
+                state.client.check(state.request, node, settings.check, on_result)
 
             on_change = partial(self._on_balancer_change, state)
             checks = Checks(settings.check, settings.failures, check, on_change)
-        client.balancer = Balancer(self._world.env, entropy.fork("balancer"), checks)
-        return client
+        return Balancer(self._world.env, entropy.fork("balancer"), checks)
 
     def _warm_up(self, state: FlowState) -> None:
         """Attach a client to its networks and start its load balancer, while t = 0 is to come."""
@@ -212,7 +223,10 @@ class TrafficRunner:
             self._world.env.call_in(WARM_UP_PERIOD, self._warm_up, state)
             self._choose_services(state)
             if (request := self._request(state)) is not None:
-                state.client.expect(request)
+                self._expect(state, request)
+
+    def _expect(self, state: FlowState, request: Request) -> None:
+        state.client.expect(request)
 
     def _on_balancer_change(self, state: FlowState, node: str, is_up: bool) -> None:
         action = "restore" if is_up else "drop"
@@ -231,6 +245,9 @@ class TrafficRunner:
         service = state.service.spec.name
         counts_for = tuple(filter(None, (service if is_matched else None, flow.through)))
         request = self._request(state)
+        if reason := self._why_unmeasurable(state, request):
+            self._view.requests.miss(state.name, counts_for, now, reason)
+            return
         if request is None or self._servers.is_full:
             self._view.requests.skip(state.name, counts_for, now, _why_not_sent(state, request))
             return
@@ -239,13 +256,17 @@ class TrafficRunner:
         self._view.requests.begin(state.name, counts_for, now)
         state.outages.begin(self._sent, now)
         request = request._replace(is_traced=self._sent == self.traced)
-        sent = _Sent(state, self._sent, now, request, service, counts_for)
+        sent = Sent(state, self._sent, now, request, service, counts_for)
         if not is_matched and flow.through is None:
             self._end(sent, Outcome(error=NO_MATCH, sent=self._world.now))
         elif flow.via not in BY_PORT and not request.networks:
             self._end(sent, Outcome(error=NO_NETWORK, sent=self._world.now))
         else:
             state.client.send(request, partial(self._on_attempt, sent))
+
+    def _why_unmeasurable(self, state: FlowState, request: Request | None) -> str:
+        """Return why this world can't send a request that a real client would; else empty."""
+        return ""
 
     def _choose_services(self, state: FlowState) -> bool:
         """Choose the service for the next request, and its proxy; False if `to` selects none."""
@@ -306,14 +327,14 @@ class TrafficRunner:
 
     # ── outcomes ─────────────────────────────────────────────────────────────────────────────
 
-    def _on_attempt(self, sent: _Sent, outcome: Outcome) -> None:
+    def _on_attempt(self, sent: Sent, outcome: Outcome) -> None:
         if outcome.error and len(sent.attempts) < sent.state.flow.retries:
             sent.attempts.append(outcome)
             sent.state.client.send(sent.request, partial(self._on_attempt, sent))
         else:
             self._end(sent, outcome)
 
-    def _end(self, sent: _Sent, outcome: Outcome) -> None:
+    def _end(self, sent: Sent, outcome: Outcome) -> None:
         """Count a request with the outcome of its last attempt."""
         state = sent.state
         sent.attempts.append(outcome)
@@ -406,11 +427,17 @@ def _networks(service: Service) -> tuple[str, ...]:
     return tuple(network.target for network in service.spec.task.networks)
 
 
+def container_port(service: Service) -> int:
+    """Return the port on which a service's containers are taken to listen."""
+    ports = () if service.endpoint is None else service.endpoint.ports
+    return ports[0].target if ports else HTTP_PORT
+
+
 def _port(flow: Flow, service: Service) -> int:
     """Return the port of a flow's requests; 0 if the service doesn't publish it."""
-    ports = () if service.endpoint is None else service.endpoint.ports
     if flow.via not in BY_PORT:
-        return flow.port or (ports[0].target if ports else HTTP_PORT)
+        return flow.port or container_port(service)
+    ports = () if service.endpoint is None else service.endpoint.ports
     published = [port.published or port.target for port in ports if port.mode == flow.via]
     if flow.port is None:
         return next(iter(published), 0)

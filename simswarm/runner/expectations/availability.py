@@ -9,6 +9,7 @@ Invariants:
     I1. Each flow is judged by itself, and the worst one decides.
     I2. A limit that is exceeded fails. One that the requests can't confirm is undecided.
     I3. Shares and percentiles can fall again, so they are judged only on a whole window.
+    I4. If a live run has missed requests, a verdict must hold whether they failed or succeeded.
 """
 
 from __future__ import annotations
@@ -105,7 +106,7 @@ class Available(AlwaysChecker):
         return [
             one
             for one in self._watched
-            if one.is_certain or one.log.sent(period) or one.log.skipped(*period)
+            if one.is_certain or one.log.sent(period) or one.log.missed(period) or one.log.skipped(*period)
         ]
 
     # ── measuring ────────────────────────────────────────────────────────────────────────────
@@ -209,6 +210,9 @@ class Available(AlwaysChecker):
 
     def _missing_in(self, watched: WatchedFlow) -> str:
         check, interval = self.check, watched.flow.rate.interval
+        if (missed := watched.log.missed(self._period)) and self._may_be_broken(watched):
+            reason = watched.log.why_missed(self._period)
+            return f"{plural(missed, 'request')} of '{watched.name}' went unmeasured: {reason}"
         counts = check.failed_requests is not None or check.latency is not None
         counts |= check.broken_connections is not None and watched.flow.connections == "kept"
         resolution = RESOLUTION_OF_ZERO if check.max_downtime == 0 else check.max_downtime
@@ -234,6 +238,26 @@ class Available(AlwaysChecker):
             to = "" if check.service is None else f" to '{check.service}'"
             return f"no request{self._of(watched)} was sent{to} in the window"
         return ""
+
+    def _may_be_broken(self, watched: WatchedFlow) -> bool:
+        """True if a limit is exceeded in case all missed requests have failed."""
+        check, period, interval = self.check, self._period, watched.flow.rate.interval
+        log = watched.log.at_worst()
+        counts_breaks = check.broken_connections is not None and watched.flow.connections == "kept"
+        if counts_breaks or not watched.log.sent(period):
+            return True
+        if check.max_downtime is not None:
+            series = FailureSeries(log, interval, check.max_downtime)
+            series.read(period, is_final=True)
+            if series.longest and series.longest + interval > check.max_downtime:
+                return True
+        match check.failed_requests:
+            case int(limit) if log.failed(period) > limit:
+                return True
+            case Portion(millionths) if log.failed(period) * WHOLE > millionths * log.sent(period):
+                return True
+        limits = check.latency.limits.items() if check.latency else ()
+        return any(_percentile(log.latencies(period), percent) > most for percent, most in limits)
 
     def describe(self) -> None:
         """Name each limit with its worst value; `measured` and `margin` are those of the last."""
@@ -315,14 +339,15 @@ class Available(AlwaysChecker):
         percent = 100 * failed / sent
         words = f"{failed} of {plural(sent, 'request')}{self._of(worst) if failed else ''} failed"
         words += f" ({percent:.3g}%, at most {write_share(limit)})"
-        is_broken = not self.partial and failed * WHOLE > limit * sent
+        is_broken = not self.partial and failed * WHOLE > limit * (sent + worst.log.missed(period))
         return Reading(is_broken, percent, limit / 1e4 - percent, words)
 
     def _highest_latency(self, percent: int, limit: Duration, flows: list[WatchedFlow]) -> Reading:
         worst = max(flows, key=lambda one: _percentile(self._latencies[one.name], percent))
         latencies = self._latencies[worst.name]
         value = _percentile(latencies, percent)
-        is_broken = not self.partial and value > limit
+        at_best = [0] * worst.log.missed(self._period) + latencies
+        is_broken = not self.partial and _percentile(at_best, percent) > limit
         name, bound = f"p{percent} of latencies{self._of(worst)}", f"at most {format_limit(limit)}"
         if value == FAILED:
             failed = f"{latencies.count(FAILED)} of {plural(len(latencies), 'request')} failed"

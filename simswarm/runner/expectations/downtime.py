@@ -65,7 +65,8 @@ class FailureSeries:
             self._last = sent
 
     def _on_failure(self, sent: Instant) -> None:
-        if self.since is None or sent - self._last > PAUSE_INTERVALS * self._interval:
+        has_paused = sent - self._last > PAUSE_INTERVALS * self._interval
+        if self.since is None or has_paused or self._log.missed((self._last, sent)):
             self.since, self._length = sent, 0
         self._length += 1
         lasted = sent - self.since

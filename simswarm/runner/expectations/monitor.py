@@ -6,6 +6,7 @@ At the end, a verdict is replaced if what the expectation takes for granted didn
     its event had no effect             undecided
     its patch didn't come to its end    undecided, unless it has failed
     its event's command was refused     undecided, unless an expectation is about the answer
+    requests weren't measured           undecided, if its condition or an event's counts them
 
 A run can go on after its end, until the requests of all windows have ended. Checkers see nothing
 else of that time.
@@ -20,8 +21,10 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from simswarm.runner.expectations.checker import ExpectationChecker, ExpectationResult, Verdict
+from simswarm.runner.expectations.missed_requests import why_unknown
 from simswarm.runner.state.events import Deployment
 from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.moments import AfterEvent, Between, Moment, Throughout, Window
 from simswarm.scenario.model import expect as model
 from simswarm.swarm.base.time import Duration, Instant
@@ -37,6 +40,8 @@ class ExpectationMonitor:
     checkers: Sequence[ExpectationChecker]
     _announce: Announce
     """Called with every verdict at once."""
+    _triggers: Sequence[Condition] = ()
+    """The conditions of the scenario's events."""
     _waiting: list[ExpectationChecker] = field(default_factory=list)
     """The checkers that wait for requests after the end of the run."""
 
@@ -95,6 +100,8 @@ class ExpectationMonitor:
         found = _corrected_verdict(checker.check, self._view, self._may_fail)
         if found is not None:
             checker.overrule(*found)
+        elif unknown := why_unknown(self._view, checker, self._triggers):
+            checker.overrule("undecided", unknown)
         elif checker.verdict != "fail":
             unfinished = self._view.action_results.unfinished
             for id in filter(unfinished.__contains__, _events_of(checker.check)):

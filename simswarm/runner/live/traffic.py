@@ -1,123 +1,52 @@
-"""The `traffic` of a live run: real HTTP requests from this process.
+"""The `traffic` of a live run, on simswarm's nodes or on Docker's: real requests from the hosts.
 
-ingress, host   to the entry node's own address, which passes them on (`live/published_ports.py`)
-vip, dnsrr      straight to the container of a task that the entry node's tables list
+Flows, retries, load balancers and counting are those of a simulation. This adds:
 
-A flow is one entry of `traffic`. The entry node is the node at which a request enters the swarm.
+    requests that are not measured   they were late, or need IPVS and the machine has none
+    probes before t = 0              a stack is ready when requests on each flow's way succeed
+
+Not here: one request (`client.py`), verdicts on what wasn't measured (`expectations/`).
 """
 
 from __future__ import annotations
 
-import time
-from collections import defaultdict
-from collections.abc import Callable, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import cast
+from typing import Any, cast
 
+from simswarm.runner.live.client import NOT_MEASURED, LiveClient, Upstream
+from simswarm.runner.live.tables import KnownTasks
+from simswarm.runner.state.dependencies import called_virtual_ip, has_virtual_ip
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.traffic import FlowState, TrafficRunner
+from simswarm.runner.traffic import FlowState, Sent, TrafficRunner, container_port
+from simswarm.runner.waiting import GOSSIP_PATIENCE, POLL_INTERVAL, is_ready
+from simswarm.scenario.grammar.targets import write_target
 from simswarm.scenario.inference import Inferred
+from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.trace import TraceRecord
-from simswarm.swarm.node.networks import INGRESS
-from simswarm.worlds.live.docker import SwarmContainers, connect
-from simswarm.worlds.live.published_ports import node_address
-from simswarm.worlds.live.supervisor.http_client import HTTPClient, Response
-from simswarm.worlds.live.supervisor.world import LiveWorld
-from simswarm.worlds.sim.traffic.requests import (
-    BY_PORT,
-    NO_ENTRY,
-    TIMED_OUT,
-    UNKNOWN_HOST,
-    Break,
-    Client,
-    Outcome,
-    Request,
-    Route,
-)
+from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.worlds.live.guest.orders import CountGossipPeers, HasIPVS
+from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
+from simswarm.worlds.sim.traffic.balancer import GOOD_CHECKS
+from simswarm.worlds.sim.traffic.requests import BY_PORT, Break, Client, Outcome, Request
 from simswarm.worlds.sim.world import World
 
-
-class KnownTasks:
-    """Rebuilds each node's service discovery table from trace records."""
-
-    def __init__(self) -> None:
-        self._tables: defaultdict[str, dict[str, str]] = defaultdict(dict)
-        """By node: the service of each task that gets requests."""
-        self.nodes: dict[str, str] = {}
-        """The node of each task."""
-
-    def on_record(self, record: TraceRecord) -> None:
-        """Apply a record."""
-        match record.kind:
-            case "overlay.record" if record.get("action") != "add":
-                self._tables[record.node].pop(record.get("task"), None)
-            case "overlay.record" if record.get("network") != INGRESS:
-                self._tables[record.node][record.get("task")] = record.get("service")
-            case "engine.container":
-                self.nodes[record.get("task")] = record.node
-            case "process.crash":
-                self._tables.pop(record.node, None)
-
-    def tasks_of(self, node: str, service: str) -> list[str]:
-        """Return the tasks of a service to which a node sends requests."""
-        return [task for task, name in self._tables[node].items() if name == service]
+PROBE_PATIENCE: Duration = 40 * SECOND
+"""A flow may be meant to fail. Its probes are given up after this time, in which gossip has synced
+all tables once."""
+NO_IPVS = "Docker needs IPVS for {}, and the kernel of this machine has none"
 
 
-@dataclass(eq=False, repr=False)
-class LiveClient:
-    """The client of one flow."""
+@dataclass(slots=True, eq=False)
+class _Probes:
+    """The probes of one flow. They go out in rounds."""
 
-    world: LiveWorld
-    tasks: KnownTasks
-    containers: SwarmContainers
-    http: HTTPClient
-    entropy: Entropy
-    on_break: Callable[[Break], None] | None
-
-    def send(self, request: Request, on_outcome: Callable[[Outcome], None]) -> None:
-        """Send a request; its outcome is reported when it has ended."""
-        world, swarm, entry = self.world, self.world.record.label, self._entry(request)
-        if not entry:
-            on_outcome(Outcome(error=NO_ENTRY))
-            return
-        find_host: Callable[[], str | None] = partial(node_address, swarm, entry)
-        if request.via not in BY_PORT:
-            tasks = self.tasks.tasks_of(entry, request.service)
-            task = self.entropy.choice(tasks) if tasks else ""
-            node = self.tasks.nodes.get(task, entry)
-            if not task or world.is_cut(entry, node) or world.is_cut(node, entry):
-                on_outcome(Outcome(entry, error=TIMED_OUT if task else UNKNOWN_HOST))
-                return
-            find_host = partial(self.containers.address_of, swarm, task)
-
-        def on_answer(answer: Response) -> None:
-            if answer.broken and self.on_break is not None:
-                self.on_break(Break(request.service, entry, Route(), answer.broken))
-            on_outcome(Outcome(entry, Route(), answer.error, answer.latency))
-
-        key, now = f"{request.service}/{entry}", time.monotonic_ns()
-        world.when_done(
-            self.http.pool.submit(self.http.get, key, find_host, request.port, now), on_answer
-        )
-
-    def expect(self, request: Request) -> None:
-        """Do nothing: there is no load balancer, and the client knows which nodes are up."""
-
-    def misjudged_node(self, request: Request) -> str:
-        """Return an empty text, for the same reason."""
-        return ""
-
-    def _entry(self, request: Request) -> str:
-        """Choose a random running node as the request's entry node; empty if there is none."""
-        hosts = self.world.hosts
-        names = hosts if request.nodes is None else request.nodes
-        live = [name for name in names if hosts[name].booted and not hosts[name].paused]
-        if request.nodes is None and request.via not in BY_PORT:
-            live = [name for name in live if self.tasks.tasks_of(name, request.service)] or live
-        return self.entropy.choice(live) if live else ""
+    open: int = 0
+    error: str = "no probe has ended"
+    """The last error of the last round; empty if it had none."""
+    next_error: str = ""
+    """The same for the round that is under way."""
 
 
 class LiveTraffic(TrafficRunner):
@@ -125,16 +54,37 @@ class LiveTraffic(TrafficRunner):
 
     def __init__(
         self,
-        world: LiveWorld,
+        world: RealTimeWorld[Any],
         view: ClusterView,
         inferred: Inferred,
         names: Sequence[str],
         entropy: Entropy,
     ) -> None:
         super().__init__(cast("World", world), view, inferred, names, entropy)
-        self._live, self._tasks = world, KnownTasks()
-        self._containers = SwarmContainers(world.resources.enter_context(closing(connect())))
+        assert world.fleet is not None, "only hosts send requests"
+        self._live, self._fleet, self._tasks = world, world.fleet, KnownTasks(view)
+        self._clients: dict[FlowState, LiveClient] = {}
+        self._probes = {state: _Probes() for state in self.flows}
+        self._polled: dict[FlowState, tuple[Instant, list[str]]] = {}
+        """For a flow to a selector: when its proxy last looked, and the services that it found."""
+        self._ready_since: Instant | None = None
+        """The world's time since which all tasks have listened, before t = 0."""
+        self._lacks_ipvs = False
+        self._notes: list[str] = []
         world.observers.append(self._tasks)
+
+    def prepare(self) -> None:
+        """Also find out if the swarm can balance connections."""
+        if self.flows and self._live.record.kind == "docker":
+            self._lacks_ipvs = not all(self._fleet.ask_all(lambda host: HasIPVS(), bool).values())
+        super().prepare()
+
+    def warnings(self) -> Iterator[str]:
+        """Yield notes for the result."""
+        yield from self._notes
+        yield from super().warnings()
+
+    # ── clients ──────────────────────────────────────────────────────────────────────────────
 
     def _start_applications(self) -> None:
         """Do nothing: the real containers answer."""
@@ -142,6 +92,159 @@ class LiveTraffic(TrafficRunner):
     def _new_client(
         self, state: FlowState, entropy: Entropy, on_break: Callable[[Break], None] | None
     ) -> Client:
-        http = HTTPClient(state.flow.timeout, keeps_connections=on_break is not None)
-        self._live.resources.callback(http.close)
-        return LiveClient(self._live, self._tasks, self._containers, http, entropy, on_break)
+        upstream = partial(self._upstream, state)
+        client = self._clients[state] = LiveClient(
+            self._live, self._view, state.name, state.flow, entropy, upstream, on_break
+        )
+        client.balancer = self._new_balancer(state, entropy)
+        return client
+
+    def _attach(self, node: str, networks: Sequence[str]) -> bool:
+        """Return True if a container on the node can send: a live client attaches none itself."""
+        known = self._view.committed.services_by_name
+        return any(
+            network.target in networks
+            for one in self._view.truth.containers.values()
+            if one.node == node and one.service in known
+            for network in known[one.service].service.spec.task.networks
+        )
+
+    def _upstream(self, state: FlowState) -> Upstream:
+        """Return the service to which the proxy passes the next request of a flow."""
+        assert state.service is not None, "a request has been made for it"
+        name = state.flow.service
+        if name is None:
+            selected = self._selected_by_proxy(state)
+            name = selected[state.sent % len(selected)] if selected else state.service.spec.name
+        facts = self._view.committed.services_by_name.get(name)
+        return Upstream(name, container_port(state.service if facts is None else facts.service))
+
+    def _selected_by_proxy(self, state: FlowState) -> list[str]:
+        """Follow a selector as the proxy's `resolve` allows: a container can't ask the managers."""
+        resolve, now = self._directory.application(state.flow.through or "").resolve, self._live.now
+        last, selected = self._polled.get(state, (now, []))
+        is_due = resolve == "always" or (isinstance(resolve, int) and now - last >= resolve)
+        if is_due or not selected or not self._has_begun:
+            selected = list(self._directory.selected(write_target(state.flow.to)))
+            self._polled[state] = (now, selected)
+        return selected
+
+    # ── requests that are not measured ───────────────────────────────────────────────────────
+
+    def _why_unmeasurable(self, state: FlowState, request: Request | None) -> str:
+        flow, view = state.flow, self._view
+        if request is None:
+            is_up = flow.source in view.nodes and view.truth.is_up(flow.source)
+            if is_up and flow.via not in BY_PORT:
+                return f"a live client needs a container of the service's network on {flow.source}"
+            return ""
+        if not self._lacks_ipvs:
+            return ""
+        if request.via == "ingress":
+            return NO_IPVS.format("the routing mesh")
+        if request.via == "vip" and has_virtual_ip(view, request.service, request.networks):
+            return NO_IPVS.format(f"the virtual IP of {request.service}")
+        assert state.service is not None, "a request has been made for it"
+        upstream = self._upstream(state).service if flow.through else ""
+        name = called_virtual_ip(view, flow.through or state.service.spec.name, upstream)
+        return NO_IPVS.format(f"the virtual IP of {name}") if name else ""
+
+    def _on_attempt(self, sent: Sent, outcome: Outcome) -> None:
+        if outcome.error != NOT_MEASURED:
+            super()._on_attempt(sent, outcome)
+            return
+        state = sent.state
+        state.sent -= 1
+        state.outages.cancel(sent.number)
+        self._view.requests.cancel(state.name, sent.counts_for, sent.at)
+        self._view.requests.miss(state.name, sent.counts_for, sent.at, outcome.cause)
+
+    # ── before t = 0 ─────────────────────────────────────────────────────────────────────────
+
+    def wait_for_gossip(self) -> None:
+        """Let a new swarm run until each node has all others in its gossip group."""
+        limit = self._live.now + GOSSIP_PATIENCE
+        while min(self._gossip_group_sizes()) < len(self._view.nodes):
+            if self._live.now >= limit:
+                self._notes.append("not all nodes knew each other by gossip when the run began")
+                return
+            self._live.run(self._live.now + POLL_INTERVAL)
+
+    def _gossip_group_sizes(self) -> list[int]:
+        if self._live.record.kind == "docker":
+            return [self._fleet.ask(node, CountGossipPeers(), int) for node in self._view.nodes]
+        return [self._view.truth.gossip_group_size(node) for node in self._view.nodes]
+
+    def begin(self) -> None:
+        """Start to send, and note the flows whose probes were given up."""
+        for state in self.flows if self._ready_since is not None else ():
+            if reason := self._why_unproven(state):
+                self._notes.append(f"the run began although {reason}")
+        super().begin()
+
+    def unsettled_reason(self) -> str:
+        """Return what a node, proxy or load balancer doesn't know yet; empty if nothing."""
+        if stale := self._tasks.stale_tables():
+            return stale
+        if self._has_begun:
+            return next(filter(None, map(self._misjudgement, self.flows)), "")
+        if self._ready_since is None:
+            self._ready_since = self._live.now
+        waited = self._live.now - self._ready_since
+        polls = [one.resolve for one in self._view.applications.values()]
+        poll = max((one for one in polls if isinstance(one, int)), default=0)
+        if waited < poll:
+            return "a proxy hasn't looked for tasks again yet"
+        reasons = (
+            self._why_unproven(state) for state in self.flows if waited < poll + _patience(state)
+        )
+        return next(filter(None, reasons), "")
+
+    def _misjudgement(self, state: FlowState) -> str:
+        if state.request is None or self._why_unmeasurable(state, state.request):
+            return ""
+        node = state.client.misjudged_node(state.request)
+        return f"the load balancer of {state.name} is wrong about {node}" if node else ""
+
+    def _why_unproven(self, state: FlowState) -> str:
+        """Return why a flow's way isn't known to work; empty also if it can't be tried."""
+        self._choose_services(state)
+        request = self._request(state)
+        if request is None or self._why_unmeasurable(state, request):
+            return ""
+        error = self._probes[state].error
+        return f"the probes of {state.name} fail: {error}" if error else self._misjudgement(state)
+
+    def _expect(self, state: FlowState, request: Request) -> None:
+        """Also send a round of probes, if all tasks listen."""
+        if self._why_unmeasurable(state, request):
+            return
+        super()._expect(state, request)
+        probes, client = self._probes[state], self._clients[state]
+        if not is_ready(self._view):
+            self._ready_since, probes.error = None, "not all tasks listen"
+        elif probes.error and not probes.open:
+            entries = client.live_entries(request)
+            if request.via == "host":
+                entries = [one for one in entries if client.should_accept(request, one.node)]
+            assert state.service is not None, "a request has been made for it"
+            entries *= max(1, self._view.truth.answering[state.service.spec.name])
+            probes.open, probes.next_error = len(entries), ""
+            for entry in entries:
+                client.probe(request, entry, partial(_on_probe, probes))
+
+
+def _on_probe(probes: _Probes, outcome: Outcome) -> None:
+    probes.open -= 1
+    if outcome.error:
+        probes.next_error = ": ".join(filter(None, (outcome.error, outcome.cause)))
+    if not probes.open:
+        probes.error = probes.next_error
+
+
+def _patience(state: FlowState) -> Duration:
+    """Return the time for which a flow's probes and its load balancer are waited for."""
+    balancer = state.flow.balancer or CheckingBalancer()
+    if not isinstance(balancer, CheckingBalancer):
+        return PROBE_PATIENCE
+    return PROBE_PATIENCE + balancer.check * (max(balancer.failures, GOOD_CHECKS) + 1)

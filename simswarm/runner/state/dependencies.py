@@ -5,11 +5,12 @@ Not here: what a request really meets on its way (`worlds/sim/traffic/`).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from simswarm.runner.state.quorum import has_quorum, quorum_of
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.applications import Call
+from simswarm.swarm.model.specs import EndpointMode
 
 
 def called_services(view: ClusterView, services: Iterable[str]) -> list[str]:
@@ -19,6 +20,34 @@ def called_services(view: ClusterView, services: Iterable[str]) -> list[str]:
         for call in _calls(view, caller):
             found += [name for name in _callees(view, caller, call) if name not in found]
     return found
+
+
+def has_virtual_ip(view: ClusterView, name: str, networks: Sequence[str]) -> bool:
+    """True if DNS answers a name with a virtual IP on these networks."""
+    known = view.committed.services_by_name
+    endpoints = (known[one].service.spec.endpoint for one in view.committed.services_named(name, networks))
+    is_plain = not name.lower().startswith("tasks.")
+    return is_plain and any(one is None or one.mode is EndpointMode.VIP for one in endpoints)
+
+
+def called_virtual_ip(view: ClusterView, service: str, upstream: str = "") -> str:
+    """Return a name whose virtual IP a request to a service passes later; empty if there is none.
+
+    If the service is a proxy, it passes the request on to the name `upstream`.
+    """
+    known = view.committed.services_by_name
+    passed_on = (Call(to=upstream),) if upstream else ()
+    behind = [name for call in passed_on for name in _callees(view, service, call)]
+    for caller in filter(known.__contains__, called_services(view, [service, *behind])):
+        application = view.applications.get(caller)
+        if application is not None and isinstance(application.resolve, int):
+            continue  # It calls the tasks themselves.
+        own = [network.target for network in known[caller].service.spec.task.networks]
+        for call in (*_calls(view, caller), *(passed_on if caller == service else ())):
+            for name in call.names:
+                if has_virtual_ip(view, name, own):
+                    return name
+    return ""
 
 
 def broken_dependency(view: ClusterView, service: str, callers: tuple[str, ...] = ()) -> str:

@@ -2,6 +2,7 @@
 
 Invariants:
     I1. A request counts at the time at which it was sent, whenever it ends.
+    I2. A missed request, which a live run couldn't measure, counts neither as sent nor as failed.
 
 Not here: judging them (`runner/expectations/availability.py`).
 """
@@ -12,6 +13,7 @@ from array import array
 from bisect import bisect_left, insort
 from collections import Counter, defaultdict
 from collections.abc import Iterator
+from heapq import merge
 from typing import NamedTuple, TypeAlias
 
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -70,6 +72,16 @@ class Requests:
         for log in self._logs_of(flow, services):
             log.skip(now, reason)
 
+    def cancel(self, flow: str, services: tuple[str, ...], sent: Instant) -> None:
+        """Forget a request that is under way."""
+        for log in self._logs_of(flow, services):
+            log.cancel(sent)
+
+    def miss(self, flow: str, services: tuple[str, ...], due: Instant, reason: str) -> None:
+        """Note a request that a real client would have sent, and whose outcome isn't known."""
+        for log in self._logs_of(flow, services):
+            log.miss(due, reason)
+
     def log(self, flow: str, service: str | None = None) -> RequestLog:
         """Return a flow's requests: all of them, or those that count for a service."""
         return self._logs[flow][service]
@@ -98,6 +110,8 @@ class RequestLog:
         self._under_way: Counter[Instant] = Counter()
         self._skipped: dict[str, list[Skipped]] = {}
         """By reason."""
+        self._missed = array("q")
+        self._why_missed: dict[Instant, str] = {}
         self._slowest: Duration = 0
         """The highest latency of a successful request."""
         self.has_last_failed = False
@@ -111,16 +125,52 @@ class RequestLog:
 
     def add(self, sent: Instant, latency: Duration | None) -> None:
         """End a request, perhaps after later ones; without latency if it failed."""
-        index = self._latencies.index(UNDER_WAY, bisect_left(self._sent, sent))
-        self._latencies[index] = FAILED if latency is None else latency
-        self._under_way[sent] -= 1
-        if not self._under_way[sent]:
-            del self._under_way[sent]
+        self._latencies[self._end(sent)] = FAILED if latency is None else latency
         self.has_last_failed = latency is None
         if latency is None:
             insort(self._failed, sent)
         else:
             self._slowest = max(self._slowest, latency)
+
+    def cancel(self, sent: Instant) -> None:
+        """Forget a request that is under way."""
+        index = self._end(sent)
+        del self._sent[index], self._latencies[index]
+
+    def _end(self, sent: Instant) -> int:
+        """Stop counting a request as under way, and return its index."""
+        self._under_way[sent] -= 1
+        if not self._under_way[sent]:
+            del self._under_way[sent]
+        return self._latencies.index(UNDER_WAY, bisect_left(self._sent, sent))
+
+    def miss(self, due: Instant, reason: str) -> None:
+        """Note a request whose outcome isn't known, perhaps after later ones."""
+        insort(self._missed, due)
+        self._why_missed[due] = reason
+
+    def missed(self, span: Span) -> int:
+        """Count the requests whose outcome isn't known."""
+        return len(_indices(self._missed, span))
+
+    def why_missed(self, span: Span) -> str:
+        """Return the reason for the first of them, which must exist."""
+        return self._why_missed[self._missed[_indices(self._missed, span)[0]]]
+
+    @property
+    def reasons_of_missed(self) -> Counter[str]:
+        """The number of missed requests by reason."""
+        return Counter(self._why_missed.values())
+
+    def at_worst(self) -> RequestLog:
+        """Return the requests that have ended, with each missed one as a failure."""
+        worst = RequestLog()
+        missed = ((due, FAILED) for due in self._missed)
+        for sent, latency in merge(self.outcomes(WHOLE_RUN), missed):
+            if latency != UNDER_WAY:
+                worst.begin(sent)
+                worst.add(sent, None if latency == FAILED else latency)
+        return worst
 
     def add_break(self, now: Instant) -> None:
         """Add a kept connection that was found broken now."""

@@ -14,8 +14,9 @@ from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.node.networks import NodeNetworks
+from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
-from simswarm.worlds.sim.traffic.tcp import is_blocked, tables_of
+from simswarm.worlds.sim.traffic.tcp import tables_of
 from simswarm.worlds.sim.world import World
 
 
@@ -65,9 +66,9 @@ class ClusterView:
         return self._monitor.committed_lost
 
     def gossip_tables(self, name: str) -> NodeNetworks | None:
-        """Return the tables of a simulated node; None if it is down or doesn't gossip."""
+        """Return the tables of a simulated node; None if it is down, live or doesn't gossip."""
         host = self._world.hosts.get(name)
-        return None if host is None else tables_of(host)
+        return tables_of(host) if isinstance(host, Host) else None
 
     def is_server(self, image: str) -> bool:
         """True if the containers of a simulated image ever accept connections."""
@@ -83,9 +84,9 @@ class ClusterView:
         return not self._world.is_cut(a, b) and not self._world.is_cut(b, a)
 
     def can_containers_talk(self, a: str, b: str) -> bool:
-        """True if packets of overlay networks pass both ways between two simulated nodes."""
-        link = self._world.overlay_link
-        return not is_blocked(link(a, b)) and not is_blocked(link(b, a))
+        """True if packets of overlay networks pass both ways between two nodes."""
+        is_blocked = self._world.is_overlay_blocked
+        return not is_blocked(a, b) and not is_blocked(b, a)
 
     @property
     def members(self) -> tuple[str, ...]:

@@ -14,7 +14,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Duration
 from simswarm.worlds.sim.traffic.balancer import Balancer
 from simswarm.worlds.sim.traffic.exchange import Exchange, KeptConnections, Order, Origin
-from simswarm.worlds.sim.traffic.requests import BY_PORT, NO_ENTRY, Outcome, Request, Route
+from simswarm.worlds.sim.traffic.requests import ALL_DROPPED, BY_PORT, NO_ENTRY, Outcome, Request, Route
 from simswarm.worlds.sim.traffic.routing import Destination, Name, PublishedPort
 from simswarm.worlds.sim.traffic.servers import Servers
 from simswarm.worlds.sim.traffic.tcp import tables_of
@@ -98,7 +98,7 @@ class SimulatedClient:
         callee = self.servers.service_of(_destination(request))
         return Outcome(
             error=NO_ENTRY,
-            cause=NO_ENTRY if self.balancer is None else "the load balancer has dropped all nodes",
+            cause=NO_ENTRY if self.balancer is None else ALL_DROPPED,
             callee=callee,
             is_callee_down=self.servers.is_down(callee, Route()),
             sent=self.servers.world.now,
@@ -117,5 +117,4 @@ class SimulatedClient:
 def _destination(request: Request) -> Destination:
     if request.via in BY_PORT:
         return PublishedPort(request.service, request.via, request.port)
-    is_plain = request.via == "vip" or request.service.startswith("tasks.")
-    return Name(request.service if is_plain else f"tasks.{request.service}", request.networks)
+    return Name(request.dns_name, request.networks)

@@ -22,6 +22,8 @@ SERVER_ERROR = "server error"
 NO_ENTRY = "no node is up where the request could enter"
 NO_MATCH = "no service matches the selector"
 NO_NETWORK = "client and service have no network in common"
+ALL_DROPPED = "the load balancer has dropped all nodes"
+"""A cause of `NO_ENTRY`."""
 ERRORS = (
     *(REFUSED, RESET, TIMED_OUT, NO_ROUTE, UNKNOWN_HOST, SERVER_ERROR),
     *(NO_ENTRY, NO_MATCH, NO_NETWORK),
@@ -45,6 +47,12 @@ class Request(NamedTuple):
     """If `service` is a proxy: the name or selector to which it passes the request on."""
     is_traced: bool = False
     """True if its outcome must have all calls that it caused."""
+
+    @property
+    def dns_name(self) -> str:
+        """The name that the client looks up, for `vip` and `dnsrr`."""
+        is_plain = self.via == "vip" or self.service.startswith("tasks.")
+        return self.service if is_plain else f"tasks.{self.service}"
 
 
 class Route(NamedTuple):
@@ -114,6 +122,12 @@ class Client(Protocol):
 
     def expect(self, request: Request) -> None:
         """Let the load balancer in front begin to check the nodes for requests like this one."""
+        ...
+
+    def check(
+        self, request: Request, node: str, timeout: Duration, on_result: Callable[[bool], None]
+    ) -> None:
+        """Open a connection to a node's port, and report True if it is accepted in time."""
         ...
 
     def misjudged_node(self, request: Request) -> str:
