@@ -106,7 +106,10 @@ class Available(AlwaysChecker):
         return [
             one
             for one in self._watched
-            if one.is_certain or one.log.sent(period) or one.log.missed(period) or one.log.skipped(*period)
+            if one.is_certain
+            or one.log.sent(period)
+            or one.log.missed(period)
+            or one.log.skipped(*period)
         ]
 
     # ── measuring ────────────────────────────────────────────────────────────────────────────

@@ -22,9 +22,9 @@ Not here: what a live swarm can't do (`live_support.py`), starting and stopping 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, Literal, cast
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 from simswarm.check.invariant import Invariant, stop
 from simswarm.check.raft.safety import WAL, FollowedLog, record_heads
@@ -52,6 +52,9 @@ from simswarm.worlds.live.supervisor.world import LiveWorld
 from simswarm.worlds.live.transport import LOOPBACK
 from simswarm.worlds.live.watch import RaftBooted, RaftSeen, RaftStepped, RaftWrote
 from simswarm.worlds.sim.world import World
+
+if TYPE_CHECKING:
+    from simswarm.runner.live.traffic import LiveTraffic
 
 SETTLING_PERIOD: Duration = 100 * MILLISECOND
 """The period in which a run checks if the swarm has settled after a fault of the host."""
@@ -86,12 +89,15 @@ class RealTimeRunner(ScenarioRunner):
         """Commands whose last try failed during a fault of this machine, with the error."""
         self._closed_ports: dict[str, dict[str, None]] = {}
         """The published ports that couldn't be opened, by reason."""
-        if scenario.traffic:
+        self._origin_moved: Duration = 0
+        self._traffic: LiveTraffic | None = None
+        if world.fleet is not None:
             from simswarm.runner.live.traffic import LiveTraffic  # needs the extra `live`
 
             view, entropy = self.simulation.view, Entropy(self.seed)
             inferred, names = self.simulation.inferred, flow_names(scenario.traffic)
-            self.simulation.traffic = LiveTraffic(world, view, inferred, names, entropy)
+            self._traffic = LiveTraffic(world, view, inferred, names, entropy)
+            self.simulation.traffic = self._traffic
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
 
@@ -119,6 +125,22 @@ class RealTimeRunner(ScenarioRunner):
     def _take_over(self) -> None:
         """Follow the nodes of a swarm that is up already."""
         raise NotImplementedError
+
+    def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> None:
+        if self._traffic is not None:
+            self._traffic.wait_for_gossip()
+
+    def _wait_until_ready(self, progress: Progress | None) -> None:
+        """Also let no fault of this machine from before the new t = 0 excuse a later failure."""
+        origin, view = self._live.origin, self.simulation.view
+        super()._wait_until_ready(progress)
+        if not self.begin_failure:
+            self._origin_moved = self._live.origin - origin
+            self._live.host_faults.move_origin(self._origin_moved)
+            view.host_fault = view.past_host_fault = self._last_host_fault = ""
+            self._disturbed_until = 0
+        elif self._last_host_fault:
+            self.undecided_reason = f"{self.begin_failure}, perhaps because {self._last_host_fault}"
 
     def play(self, progress: Progress | None = None) -> None:
         """Run to the end, or until something can't be observed any more."""
@@ -170,7 +192,7 @@ class RealTimeRunner(ScenarioRunner):
         self._last_host_fault = f"{text} (at {at / SECOND:.1f} s)"
         self._disturbed_until = max(self._disturbed_until, at)
         stalls = self.simulation.monitor.stalls
-        stalls.until = max(stalls.until, at)
+        stalls.until = max(stalls.until, at + self._origin_moved)
         view = self.simulation.view
         if not view.host_fault:
             self._live.env.call_in(SETTLING_PERIOD, self._end_disturbance, None)

@@ -41,12 +41,11 @@ from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, left_out, privileges
 from simswarm.worlds.live.engine import real_image
 from simswarm.worlds.live.supervisor.state import NODE_NAME, NODE_NAME_HINT
-from simswarm.worlds.sim.traffic.requests import BY_PORT
 from simswarm.yamltext import Path
 
 KILLED = 137
 MAX_RATE = 100
-"""Requests per second; each new connection costs a call to the engine."""
+"""Requests per second; each one is an order to a host."""
 CAN_DO = (
     "deploy update scale rollback remove drain pause_node activate label docker · "
     "promote demote join leave · "
@@ -99,7 +98,7 @@ def check_live(
 def live_differences(scenario: Scenario, options: LiveOptions) -> list[str]:
     """Return the warnings of `check_live` as texts, for a run's result."""
     found = [*_actions(scenario, options), *_settings(scenario, options), *_left_out(scenario)]
-    found += _applications(scenario)
+    found += [*_applications(scenario), *_traffic(scenario, has_engine=options.has_hosts)]
     return list(dict.fromkeys(message for code, _, message, _ in found if code.startswith("W")))
 
 
@@ -151,9 +150,6 @@ def _prints_secrets(action: actions.Docker) -> bool:
 
 def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
     cluster = scenario.cluster
-    if scenario.begin is not None:
-        message = "a live run can't tell when every task listens and every node knows it"
-        yield "E402", ("begin",), message, "leave out begin, and let events and windows start later"
     if cluster.network not in (Network(profile="lan"), Network(profile="perfect")):
         message = "a live swarm's network is this machine's loopback"
         yield "E402", ("cluster", "network"), message, "use a link event"
@@ -179,9 +175,9 @@ def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
         if not NODE_NAME.fullmatch(name):
             yield "E402", ("cluster",), f"a live node can't be called '{name}'", NODE_NAME_HINT
     for index, expectation in enumerate(scenario.expect):
-        if expectation.data_kept is not None:
-            message = "'data_kept' can't be judged live: containers don't get their volumes"
-            yield "E402", ("expect", index, "data_kept"), message, "simulate it"
+        if expectation.data_kept is not None and not options.has_hosts:
+            message = "'data_kept' needs real containers"
+            yield "E402", ("expect", index, "data_kept"), message, "use a Docker engine"
     if scenario.images:
         message = "'images' has no effect live: real images behave as they do"
         yield "W401", ("images",), message, ""
@@ -190,18 +186,20 @@ def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
 def _traffic(scenario: Scenario, *, has_engine: bool) -> Iterator[_Finding]:
     if scenario.traffic and not has_engine:
         yield "E402", ("traffic",), "requests need real containers", "use a Docker engine"
-    for index, flow in enumerate(scenario.traffic):
+    for index, flow in enumerate(infer(scenario).flows):
         if flow.rate.interval < SECOND // MAX_RATE:
             message = f"a live flow has at most {MAX_RATE} requests a second"
             yield "E402", ("traffic", index, "rate"), message, ""
-        if flow.via not in BY_PORT and flow.source in names_of(scenario).nodes:
-            message = "a live client on a node can't be attached to a network"
-            yield "E402", ("traffic", index, "from"), message, "name a service, or leave it out"
+        if flow.service is None and flow.through is not None:
+            message = (
+                f"the proxy '{flow.through}' can't ask the managers for labels: simswarm follows "
+                f"the selector as its 'resolve' allows, and names the service in each request"
+            )
+            yield "W401", ("traffic", index, "to"), message, ""
 
 
 def _applications(scenario: Scenario) -> Iterator[_Finding]:
-    """Refuse the written models of applications, proxies and load balancers, and report those that
-    only a simulation would assume."""
+    """Refuse the written models of applications, and report the inferred ones."""
     inferred = infer(scenario)
     if scenario.applications:
         message = "'applications' can't be used live: real containers decide what they call"
@@ -209,19 +207,6 @@ def _applications(scenario: Scenario) -> Iterator[_Finding]:
     elif callers := [name for name, one in inferred.applications.items() if one.calls]:
         message = f"the calls of {', '.join(callers)} aren't modelled live: real containers decide"
         yield "W401", ("traffic",), message, ""
-    for index, flow in enumerate(inferred.flows):
-        path: Path = ("traffic", index)
-        if flow.through is not None:
-            message = f"a live flow can't go through the proxy '{flow.through}'"
-            hint = f"send it to the proxy itself: to: {flow.through}"
-            key = "to" if scenario.traffic[index].through is None else "through"
-            yield "E402", (*path, key), message, hint
-        if flow.balancer not in (None, "perfect"):
-            message = "a live flow has no load balancer: its client avoids dead nodes at once"
-            yield "E402", (*path, "balancer"), message, "balancer: perfect"
-        elif flow.balancer is None and flow.is_from_outside:
-            message = "live clients avoid dead nodes at once, as with balancer: perfect"
-            yield "W401", path, message, "a simulated load balancer needs time to notice"
 
 
 def _missing_images(scenario: Scenario, has_image: Callable[[str], bool]) -> Iterator[_Finding]:

@@ -35,6 +35,8 @@ from simswarm.worlds.sim.world import World
 PROBE_PATIENCE: Duration = 40 * SECOND
 """A flow may be meant to fail. Its probes are given up after this time, in which gossip has synced
 all tables once."""
+PROBES = 3
+"""The number of probes from each entry that must all succeed."""
 NO_IPVS = "Docker needs IPVS for {}, and the kernel of this machine has none"
 
 
@@ -227,8 +229,7 @@ class LiveTraffic(TrafficRunner):
             entries = client.live_entries(request)
             if request.via == "host":
                 entries = [one for one in entries if client.should_accept(request, one.node)]
-            assert state.service is not None, "a request has been made for it"
-            entries *= max(1, self._view.truth.answering[state.service.spec.name])
+            entries *= PROBES
             probes.open, probes.next_error = len(entries), ""
             for entry in entries:
                 client.probe(request, entry, partial(_on_probe, probes))

@@ -25,7 +25,9 @@ def called_services(view: ClusterView, services: Iterable[str]) -> list[str]:
 def has_virtual_ip(view: ClusterView, name: str, networks: Sequence[str]) -> bool:
     """True if DNS answers a name with a virtual IP on these networks."""
     known = view.committed.services_by_name
-    endpoints = (known[one].service.spec.endpoint for one in view.committed.services_named(name, networks))
+    endpoints = (
+        known[one].service.spec.endpoint for one in view.committed.services_named(name, networks)
+    )
     is_plain = not name.lower().startswith("tasks.")
     return is_plain and any(one is None or one.mode is EndpointMode.VIP for one in endpoints)
 

@@ -291,6 +291,12 @@ class BaseWorld(Generic[AnyMachine]):
         """True if no message can get from one node to another."""
         return self._faults.condition(source, target).cut
 
+    def is_overlay_blocked(self, source: str, target: str) -> bool:
+        """True if no packet of containers gets from one node to another."""
+        condition = self._faults.condition(source, target, "overlay")
+        fault = condition.fault
+        return source != target and (condition.cut or fault.hold or fault.loss >= MILLION)
+
     def _existing_names(self, *groups: Sequence[str]) -> tuple[str, ...]:
         """Return the names in all groups.
 

@@ -35,7 +35,7 @@ from simswarm.swarm.wire import codec
 from simswarm.worlds.sim.base_world import BaseWorld
 from simswarm.worlds.sim.calls import Calls, ReadAnswer
 from simswarm.worlds.sim.digest import Digest, StepRecord
-from simswarm.worlds.sim.distributions import Distribution, in_words, sampler
+from simswarm.worlds.sim.distributions import MILLION, Distribution, in_words, sampler
 from simswarm.worlds.sim.driver import Boot, Host, Observer, WorldServices
 from simswarm.worlds.sim.external_cas import SimulatedCAs
 from simswarm.worlds.sim.kernel import SimEnvironment
@@ -301,6 +301,11 @@ class World(BaseWorld[Host]):
         """Return the link from one node to another for the requests of containers."""
         ports = self.host(source).port, self.host(target).port
         return self._shared.network.link(*ports, "overlay")
+
+    def is_overlay_blocked(self, source: str, target: str) -> bool:
+        """Also count a network whose profile loses every packet."""
+        is_lossy = self.overlay_link(source, target).loss >= MILLION
+        return is_lossy or super().is_overlay_blocked(source, target)
 
     # ── disks and clocks ─────────────────────────────────────────────────────────────────────
 

@@ -10,6 +10,7 @@ from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
+from simswarm.worlds.live.supervisor.http_client import HTTPClient
 
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.runner import LiveRunner
@@ -17,7 +18,6 @@ from simswarm.runner.live.session import start_swarm
 from simswarm.runner.live.support import check_live, live_differences
 from simswarm.scenario.loading.load import load_scenario, read
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from simswarm.worlds.live.supervisor.http_client import HTTPClient
 from simswarm.worlds.live.supervisor.state import StateFolder
 from simswarm.worlds.live.supervisor.takedown import take_down
 

@@ -24,9 +24,11 @@ from simswarm.swarm.base.time import Now
 from simswarm.userfiles import appending
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.guest import container, orders
-from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, log_tail
+from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, count_gossip_peers, log_tail
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 from simswarm.worlds.live.guest.power import NODE_SOCKET, NODE_TRACE, Power
+from simswarm.worlds.live.guest.requests import Requests
+from simswarm.worlds.live.guest.sockets import has_ipvs
 
 ORPHAN_SECONDS = 600.0
 
@@ -36,6 +38,7 @@ class Agent:
 
     def __init__(self) -> None:
         self._power = Power(self._on_exit)
+        self._requests = Requests(lambda task: None)
         self._supervisors: list[asyncio.StreamWriter] = []
         self._last_heard = time.monotonic()
         self._is_kept = False
@@ -130,6 +133,12 @@ class Agent:
                 return [] if power.boot is None else power.boot.programs
             case orders.ReadLog(program):
                 return log_tail(program)
+            case orders.SendRequest():
+                return await self._requests.send(order)
+            case orders.HasIPVS():
+                return has_ipvs()
+            case orders.CountGossipPeers():
+                return await asyncio.to_thread(count_gossip_peers)
             case orders.Keep():
                 self._is_kept = True
             case _:

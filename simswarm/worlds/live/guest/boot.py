@@ -16,7 +16,7 @@ import socket
 from asyncio.subprocess import DEVNULL, PIPE, STDOUT, Process
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.userfiles import appending, make_folder, remove_file
@@ -202,9 +202,18 @@ def _signal_child(nsenter: Process, number: signal.Signals) -> None:
             os.kill(nsenter.pid, signal.SIGCONT)
 
 
+def count_gossip_peers() -> int:
+    """Count the nodes that dockerd knows on the network `ingress`, with itself."""
+    return len(_ask_engine("/networks/ingress").get("Peers") or ())
+
+
 def _engine_version() -> str:
+    return str(_ask_engine("/version")["Version"])
+
+
+def _ask_engine(path: str) -> Any:
     with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
         connection.sock = socket.socket(socket.AF_UNIX)
         connection.sock.connect(str(ENGINE_SOCKET))
-        connection.request("GET", "/version")
-        return str(json.load(connection.getresponse())["Version"])
+        connection.request("GET", path)
+        return json.load(connection.getresponse())

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from ipaddress import IPv4Network
 
+from simswarm.worlds.live.guest import outside
 from simswarm.worlds.live.guest.commands import ip, run
 from simswarm.worlds.live.guest.orders import JoinLAN
 
@@ -35,7 +36,7 @@ def mac_address(number: int) -> str:
 
 
 async def connect(lan: JoinLAN) -> None:
-    """Create a network namespace for a boot, with the LAN as its only link."""
+    """Create a network namespace for a boot, with links to the LAN and to the outside client."""
     await ip(
         f"netns add {NAMESPACE}",
         f"link add {DEVICE} address {mac_address(lan.number)} mtu {MTU} "
@@ -49,6 +50,7 @@ async def connect(lan: JoinLAN) -> None:
         namespace=NAMESPACE,
     )
     await use_peers(lan)
+    await outside.connect(NAMESPACE, lan_address(lan.number))
 
 
 async def use_peers(lan: JoinLAN) -> None:
@@ -69,10 +71,11 @@ async def use_peers(lan: JoinLAN) -> None:
 
 async def go_silent() -> None:
     """Stop sending, so that peers don't hear of the connections that a power loss ends."""
-    await ip(f"link set {DEVICE} down", namespace=NAMESPACE)
+    await ip(f"link set {DEVICE} down", f"link set {outside.DEVICE} down", namespace=NAMESPACE)
 
 
 async def disconnect() -> None:
     """Delete the boot's network namespace."""
     await ip(f"link delete {DEVICE}", namespace=NAMESPACE)
+    await outside.disconnect(NAMESPACE)
     await ip(f"netns delete {NAMESPACE}")

@@ -11,7 +11,7 @@ from typing import Literal
 import msgspec
 
 from simswarm.swarm.base.effects import Field
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.network.faults import LinkFault, LinkKind
 
@@ -100,6 +100,51 @@ class ReadLog(Value, frozen=True, tag="log"):
     program: Program
 
 
+class SendRequest(Value, frozen=True, tag="request"):
+    """Send an HTTP request, and return its `RequestResult` when it has ended."""
+
+    host: str
+    """A name if a task sends it, otherwise this host's address on the LAN."""
+    port: int
+    timeout: Duration
+    head: str = ""
+    """The text of the request; empty: only open a connection."""
+    task: str = ""
+    """The id of the task whose container sends it; empty: a client outside the swarm."""
+    keep: str = ""
+    """Requests with the same key share a kept connection; empty: it has one of its own."""
+
+
+class RequestResult(Value, frozen=True):
+    """The end of a request; `sent` is on the host's monotonic clock."""
+
+    sent: Instant
+    latency: Duration = 0
+    error: str = ""
+    """In the simulator's words; empty if it succeeded."""
+    unmeasured: str = ""
+    """The reason why the result says nothing about the swarm; empty if it does."""
+    address: str = ""
+    status: int = 0
+    task: str = ""
+    cause: str = ""
+    """Both are from the headers of a stand-in's answer."""
+    age: Duration = 0
+    """The age of its connection; 0 for a new one."""
+    broken: str = ""
+    """The error with which the kept connection broke."""
+    is_kept: bool = False
+    """True if a connection with its key is open now."""
+
+
+class HasIPVS(Value, frozen=True, tag="ipvs"):
+    """Return True if the kernel has IPVS, with which Docker balances connections."""
+
+
+class CountGossipPeers(Value, frozen=True, tag="peers"):
+    """Return the number of nodes that Docker's node knows on `ingress`, with itself."""
+
+
 class Keep(Value, frozen=True, tag="keep"):
     """Keep running when no supervisor is connected."""
 
@@ -115,6 +160,9 @@ Order = (
     | Signal
     | ListPrograms
     | ReadLog
+    | SendRequest
+    | HasIPVS
+    | CountGossipPeers
     | Keep
 )
 

@@ -57,6 +57,8 @@ _ERRORS = {
 
 @dataclass(slots=True, eq=False)
 class Connection:
+    """An open connection."""
+
     reader: asyncio.StreamReader
     writer: asyncio.StreamWriter
     address: str
@@ -65,6 +67,7 @@ class Connection:
 
     @property
     def is_closed(self) -> bool:
+        """True if the server has closed or reset it."""
         return self.reader.at_eof() or self.writer.is_closing()
 
 
@@ -115,6 +118,8 @@ class Requests:
 
 @dataclass(frozen=True, slots=True)
 class Sender:
+    """The container that sends a request, or the client outside the swarm."""
+
     namespace: Namespace
     resolv_conf: Path | None = None
     """None: it is given addresses, not names."""
@@ -145,7 +150,11 @@ class Exchange:
         except OSError as failure:
             error = _ERRORS.get(failure.errno or errno.ECONNRESET, "")
             unmeasured = "" if error else f"the client failed: {failure.strerror}"
-        latency, answer, connection = time.monotonic_ns() - self._sent, self._answer, self._connection
+        latency, answer, connection = (
+            time.monotonic_ns() - self._sent,
+            self._answer,
+            self._connection,
+        )
         self._release(error if answer is None else "")
         headers = {} if answer is None else answer.headers
         return RequestResult(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 
 _SECONDS = re.compile(r"\b[0-9]+\.[0-9] s\b")
 """Notes that differ only in a measured time are the same note."""
@@ -30,6 +30,11 @@ class RepeatedNotes:
         note = self._notes.get(key, _Note(text, at, at, 0))
         self._notes[key] = note._replace(last=at, times=note.times + 1)
         return note.times == 0
+
+    def move_origin(self, delay: Duration) -> None:
+        """Count the times so far from a later t = 0."""
+        for key, note in self._notes.items():
+            self._notes[key] = note._replace(first=note.first - delay, last=note.last - delay)
 
     def lines(self) -> list[str]:
         """Return each note as it was first written, with its times."""

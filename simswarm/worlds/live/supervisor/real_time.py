@@ -36,6 +36,7 @@ from simswarm.worlds.sim.base_world import AnyMachine, BaseWorld
 from simswarm.worlds.sim.calls import Calls
 from simswarm.worlds.sim.digest import Digest
 from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
 from simswarm.worlds.sim.network.faults import NetworkFaults
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.recorder import Recorder, RecordSink
@@ -87,6 +88,8 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """The last fault that this machine has caused."""
         self.host_faults = RepeatedNotes()
         """All faults that this machine has caused since the swarm was up."""
+        self.images = Images()
+        """The images as the scenario describes them."""
         self.resources = contextlib.ExitStack()
         """Closed with this world."""
         self._without_power: set[str] = set()
@@ -143,8 +146,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Raise `Unsupported`: a real container's health is up to its program."""
         raise Unsupported("a real container can't be told to fail its health check")
 
-    def set_image(self, name: str, behaviour: object) -> None:
-        """Do nothing: the behaviour of real images can't be changed."""
+    def set_image(self, name: str, behaviour: ImageBehaviour) -> None:
+        """Note what the scenario says of an image, such as that it never listens."""
+        self.images.set(name, behaviour)
 
     def use_profile(self, profile: object) -> None:
         """Do nothing: the network is this machine's."""

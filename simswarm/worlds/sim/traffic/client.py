@@ -14,7 +14,14 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Duration
 from simswarm.worlds.sim.traffic.balancer import Balancer
 from simswarm.worlds.sim.traffic.exchange import Exchange, KeptConnections, Order, Origin
-from simswarm.worlds.sim.traffic.requests import ALL_DROPPED, BY_PORT, NO_ENTRY, Outcome, Request, Route
+from simswarm.worlds.sim.traffic.requests import (
+    ALL_DROPPED,
+    BY_PORT,
+    NO_ENTRY,
+    Outcome,
+    Request,
+    Route,
+)
 from simswarm.worlds.sim.traffic.routing import Destination, Name, PublishedPort
 from simswarm.worlds.sim.traffic.servers import Servers
 from simswarm.worlds.sim.traffic.tcp import tables_of
