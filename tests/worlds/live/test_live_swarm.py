@@ -6,6 +6,8 @@ hundreds of simulated seeds needs: how long things take is judged there, not on 
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import json
 import os
 import signal
@@ -13,7 +15,9 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from types import NoneType
 from typing import Any
+from uuid import uuid4
 
 import pytest
 
@@ -22,7 +26,14 @@ from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.support import check_live
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario, read
+from simswarm.worlds.live.guest.lan import lan_address
+from simswarm.worlds.live.guest.orders import Keep
+from simswarm.worlds.live.hosts.fleet import Fleet
+from simswarm.worlds.live.hosts.image import host_image
+from simswarm.worlds.live.hosts.machine import Machine
+from simswarm.worlds.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.worlds.live.supervisor.state import StateFolder
+from tests.worlds.live.supervisors import Supervisor
 
 FAST = "{managers: 3, workers: 2, raft: {tick: 100ms}, dispatcher_heartbeat: 1s}"
 KILLS = """
@@ -72,10 +83,8 @@ def assert_nothing_left(folder: Path) -> None:
     assert str(folder) not in found.stdout
 
 
-def write(folder: Path, text: str, **images: str) -> str:
+def write(folder: Path, text: str) -> str:
     path = folder / "scenario.yaml"
-    if images:
-        text += f"x-live: {{images: {json.dumps({'shop/web:1': images['web']})}}}\n"
     path.write_text(text)
     return str(path)
 
@@ -224,10 +233,11 @@ def test_the_last_manager_goes_on_alone(here: Path, capsys: Any) -> None:
 
 @pytest.mark.slow
 @pytest.mark.live
+@pytest.mark.soak
 def test_six_replicas_survive_the_leader_and_a_worker_with_the_verdicts_of_the_simulation(
-    here: Path, engine: Any, images: dict[str, str], capsys: Any
+    here: Path, engine: Any, machine: MachineRecord, capsys: Any
 ) -> None:
-    file = write(here, KILLS, web=images["web"])
+    file = write(here, KILLS)
     simulated = play(load_scenario(file))
     trace = here / "trace.ndjson"
     words = ["live", "run", file, "--format", "json", "--trace", str(trace)]
@@ -273,26 +283,149 @@ def test_what_a_killed_supervisor_left_goes_away_with_down(here: Path, capsys: A
     assert_nothing_left(here)
 
 
+ENDLESS = """
+simswarm: 1
+name: endless
+stack: {services: {web: {image: "shop/web:1", deploy: {mode: global}}}}
+cluster: {managers: 1, workers: 1, raft: {tick: 200ms}}
+expect: [{always: "raft.leaders_in_same_term <= 1"}]
+until: 1h
+"""
+
+
+def assert_undecided(supervisor: Supervisor, reason: str) -> None:
+    result = supervisor.result
+    assert result["verdict"] == "undecided"
+    assert [one["verdict"] for one in result["expectations"]] == ["undecided"]
+    assert reason in result["live"]["undecided"]
+    assert Path(result["bundle"]).is_file()
+
+
+def assert_no_hosts_left(engine: Any, label: str, hosts: list[str]) -> None:
+    """`hosts`: the ids of their containers, after which the engine names their cgroups."""
+    chosen = {"label": f"simswarm.swarm={label}"}
+    assert engine.containers(all=True, filters=chosen) == []
+    assert not engine.volumes(filters=chosen)["Volumes"]
+    groups = [folder for folder, _, _ in os.walk("/sys/fs/cgroup")]
+    assert [group for group in groups if any(host in group for host in hosts)] == []
+
+
+def hosts_of(engine: Any, label: str) -> list[str]:
+    found = engine.containers(all=True, filters={"label": f"simswarm.swarm={label}"})
+    return [one["Id"] for one in found if "simswarm.swarm.node" in one["Labels"]]
+
+
+def inside(engine: Any, host: str, script: str) -> str:
+    return engine.exec_start(engine.exec_create(host, ["sh", "-c", script])).decode().strip()
+
+
+def interrupt_repeatedly(supervisor: Supervisor, number: signal.Signals) -> None:
+    """Send a signal until the swarm is gone, as an impatient user does."""
+    limit = time.monotonic() + 120
+    while supervisor.state.exists and supervisor.process.poll() is None:
+        assert time.monotonic() < limit
+        supervisor.process.send_signal(number)
+        time.sleep(0.02)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-@pytest.mark.live
-def test_an_interrupted_run_leaves_nothing_behind(
-    here: Path, engine: Any, images: dict[str, str], number: signal.Signals
+@pytest.mark.parametrize(
+    "kind", ["none", pytest.param("docker", marks=[pytest.mark.live, pytest.mark.soak])]
+)
+def test_an_interrupted_run_is_undecided_and_leaves_nothing_behind(
+    here: Path, request: pytest.FixtureRequest, kind: str, number: signal.Signals
 ) -> None:
-    file = write(here, KILLS, web=images["web"])
-    state = StateFolder("default")
-    supervisor = start(here, "live", "run", file)
-    wait_for(state, 5)
-    label = state.load().label
-    chosen = {"label": f"simswarm.swarm={label}"}
-    limit = time.monotonic() + 120
-    while not engine.containers(filters=chosen):
-        assert time.monotonic() < limit, (here / "output").read_text()
-        time.sleep(0.05)
-    supervisor.send_signal(number)
-    assert supervisor.wait(120) == 130, (here / "output").read_text()
+    engine = request.getfixturevalue("engine") if kind == "docker" else None
+    with Supervisor(write(here, ENDLESS), "--engine", kind) as supervisor:
+        label = supervisor.wait_until_up()
+        hosts = hosts_of(engine, label) if engine else []
+        interrupt_repeatedly(supervisor, number)
+        assert supervisor.wait() == 130, supervisor.messages
+    assert_undecided(supervisor, "interrupted")
     assert_nothing_left(here)
-    assert engine.containers(all=True, filters=chosen) == []
+    if engine:
+        assert_no_hosts_left(engine, label, hosts)
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.soak
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+@pytest.mark.parametrize("started", [0, 1, 2])
+def test_a_start_that_is_cut_short_leaves_nothing_behind(
+    here: Path, engine: Any, machine: MachineRecord, number: signal.Signals, started: int
+) -> None:
+    with Supervisor(write(here, ENDLESS)) as supervisor:
+        supervisor.wait_for(lambda: supervisor.state.exists)
+        label = supervisor.state.load().label
+        supervisor.wait_for(lambda: len(hosts_of(engine, label)) >= started)
+        hosts = hosts_of(engine, label)
+        interrupt_repeatedly(supervisor, number)
+        assert supervisor.wait() == (130 if number == signal.SIGINT else -number)
+    if number == signal.SIGKILL:
+        assert simswarm(["live", "down"]) == 0
+    assert_nothing_left(here)
+    assert_no_hosts_left(engine, label, hosts)
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_hosts_are_confined_and_a_lost_one_leaves_the_run_undecided(
+    here: Path, engine: Any, machine: MachineRecord
+) -> None:
+    with Supervisor(write(here, ENDLESS)) as supervisor:
+        label = supervisor.wait_until_up()
+        hosts = hosts_of(engine, label)
+        host = engine.inspect_container(f"simswarm-{label}-m1")
+        assert all(host["HostConfig"][limit] for limit in ("Memory", "NanoCpus", "PidsLimit"))
+        assert not host["HostConfig"]["PortBindings"]
+        for mount in host["Mounts"]:
+            assert engine.inspect_volume(mount["Name"])["Labels"]["simswarm.swarm"] == label
+
+        # All packets of tasks pass the host's own network, which has no link but the LAN.
+        outside = host["NetworkSettings"]["Networks"]["bridge"]["IPAddress"]
+        ping = "ip netns exec boot busybox ping -c1 -W10"
+        assert "1 packets received" in inside(engine, host["Id"], f"{ping} {lan_address(2)}")
+        assert "1 packets received" not in inside(engine, host["Id"], f"{ping} -W1 {outside}")
+
+        engine.kill(f"simswarm-{label}-w1")
+        assert supervisor.wait() == 3, supervisor.messages
+    assert_undecided(supervisor, "the stream to host w1 was lost")
+    assert "neither encrypted nor authenticated" in supervisor.messages
+    assert_nothing_left(here)
+    assert_no_hosts_left(engine, label, hosts)
+
+
+IMPATIENT_AGENT = """
+import runpy
+from simswarm.worlds.live.guest import agent
+agent.ORPHAN_SECONDS = 10
+runpy.run_module("simswarm.worlds.live.guest", run_name="__main__")
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.soak
+def test_a_host_ends_itself_without_a_supervisor_unless_it_is_kept(
+    engine: Any, machine: MachineRecord
+) -> None:
+    label, plan = f"test-{uuid4().hex}", HostPlan((machine,), ("kept", "orphan"), "bookworm")
+    with Machine(machine) as connected, contextlib.ExitStack() as cleanup:
+        cleanup.callback(connected.remove_hosts, label)
+        client, command = connected.client, ["/opt/simswarm/bin/python", "-c", IMPATIENT_AGENT]
+        client.create_container = functools.partial(client.create_container, command=command)
+        for name in plan.names:
+            connected.start_host(label, plan, name, host_image(connected, plan.release, print))
+        with contextlib.closing(Fleet(label, plan)) as fleet:
+            fleet.ask("kept", Keep(), NoneType)
+            time.sleep(12)
+            assert len(hosts_of(engine, label)) == 2
+        engine.wait(fleet.hosts["orphan"].container, condition="removed", timeout=120)
+        time.sleep(3)
+        assert hosts_of(engine, label) == [fleet.hosts["kept"].container]
+        assert len(engine.volumes(filters={"label": f"simswarm.swarm={label}"})["Volumes"]) == 1
 
 
 def problems(text: str, has_image: Any = None) -> list[tuple[str, int, int, str]]:

@@ -1,0 +1,100 @@
+"""Show that hosts work on a stock Debian kernel with cgroup v2, AppArmor and IPVS.
+
+It boots such a machine in QEMU, and runs `scenario.yaml` there with both kinds of swarm. It needs
+`qemu-system-x86_64`, and a local engine that has `debian:trixie` and `debian:bookworm` or can pull
+them. The exit code is 0 if every expectation has held.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import Any
+
+from simswarm.worlds.live.hosts.choice import find_machines
+from simswarm.worlds.live.hosts.image import host_image
+from simswarm.worlds.live.hosts.machine import Machine
+from tools.origin import written_by
+from tools.stock_kernel.virtual_machine import HERE, booted, build_disk, copy_image, docker
+
+SWARMS = {"simswarm": "simswarm's nodes", "docker": "Docker's swarm"}
+Json = dict[str, Any]
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--out", type=Path, default=Path("results"), help="the page's folder")
+    out = parser.parse_args().out
+    origin = written_by("python -m tools.stock_kernel")
+    with Machine(find_machines(())[0]) as local:
+        image = host_image(local, "bookworm", _say)
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        _say("building the disk")
+        build_disk(folder)
+        _say("booting")
+        with booted(folder) as url:
+            info = json.loads(docker("--host", url, "info", "--format", "{{json .}}"))
+            _say(f"copying {image}")
+            copy_image(image, url)
+            lacks = _live("check", url, folder)["backend"]["lacks"]
+            results = [_live("run", url, folder, "--swarm", swarm) for swarm in SWARMS]
+            left = docker("--host", url, "ps", "-aq") + docker("--host", url, "volume", "ls", "-q")
+    out.mkdir(parents=True, exist_ok=True)
+    page = _page(info, [lack["text"] for lack in lacks], results, len(left.split()), origin)
+    (out / "stock-kernel.md").write_text(page)
+    print(page)
+    return 0 if not lacks and not left and all(one["verdict"] == "pass" for one in results) else 1
+
+
+def _say(text: str) -> None:
+    print(text, file=sys.stderr, flush=True)
+
+
+def _live(verb: str, url: str, folder: Path, *options: str) -> Json:
+    """Run a command of `simswarm live` on the virtual machine, and return its JSON."""
+    command = [sys.executable, "-m", "simswarm", "live", verb, str(HERE / "scenario.yaml")]
+    command += ["--on", "default", "--format", "json", *options]
+    environment = os.environ | {"DOCKER_HOST": url}
+    done = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE)
+    answer: Json = json.loads(done.stdout or "{}")
+    if not answer or "error" in answer:
+        raise SystemExit(f"simswarm live {verb} {' '.join(options)} ended with {done.returncode}")
+    return answer
+
+
+def _page(info: Json, lacks: list[str], results: list[Json], left: int, origin: str) -> str:
+    security = [one.split(",")[0].removeprefix("name=") for one in info["SecurityOptions"]]
+    verdicts = [{one["name"]: one["verdict"] for one in run["expectations"]} for run in results]
+    rows = [(name, *(one.get(name, "") for one in verdicts)) for name in verdicts[0]]
+    rows.append(("**the run**", *(run["verdict"] for run in results)))
+    lines = [
+        "# Hosts on a stock kernel",
+        "",
+        "[One scenario](../tools/stock_kernel/scenario.yaml) ran on three hosts in an emulated "
+        "machine, once with each kind of swarm.",
+        "Emulation is slow, so this shows that things work, not how long they take.",
+        "",
+        f"| expectation | {' | '.join(SWARMS.values())} |",
+        "| --- | --- | --- |",
+        *(f"| {' | '.join(row)} |" for row in rows),
+        "",
+        f"- The machine: {info['OperatingSystem']}, kernel {info['KernelVersion']}, "
+        f"cgroup v{info['CgroupVersion']} ({info['CgroupDriver']}).",
+        f"- Its engine: {info['ServerVersion']} with {', '.join(security)}. "
+        f"The hosts' engines: {results[0]['live']['engine_version']}.",
+        f"- What `live check` says it lacks (it also tries IPVS): {'; '.join(lacks) or 'nothing'}.",
+        f"- Containers and volumes left on it: {left}.",
+        "",
+        f"{origin}.",
+    ]
+    return "\n".join(lines) + "\n"
+
+
+if __name__ == "__main__":
+    sys.exit(main())
