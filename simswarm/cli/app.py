@@ -33,6 +33,8 @@ COMMANDS = {
     "shrink": "shrink:shrink",
     "diff": "diff:diff",
     "compare": "compare:compare",
+    "validate": "validate:validate",
+    "calibrate": "calibrate:calibrate",
     "explain": "explain:explain",
     "plan": "plan:plan",
     "sensitivity": "sensitivity:sensitivity",

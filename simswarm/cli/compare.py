@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from simswarm.cli.bundles import open_bundle
-from simswarm.cli.exits import FAILED, OK, guarded
+from simswarm.cli.exits import FAILED, OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.state import put, put_result, say, state
 from simswarm.cli.sweep import JOBS, read_seeds
 from simswarm.swarm.base.words import plural
@@ -17,12 +18,13 @@ if TYPE_CHECKING:
     from simswarm.experiments.compare.history import History
     from simswarm.experiments.compare.judging import Comparison
     from simswarm.experiments.compare.sides import ComparedRun
+    from simswarm.runner.results.result import Json
 
 
 @guarded
 def compare(
     reference: Annotated[
-        Path, typer.Argument(help="A recording of a real swarm, or the bundle of a live run.")
+        Path, typer.Argument(help="A recording of a real swarm, or a run bundle of any kind.")
     ],
     bundle: Annotated[
         str, typer.Argument(help="A run bundle, a sweep's folder, or a scenario file.")
@@ -32,45 +34,67 @@ def compare(
     ] = None,
     workers: JOBS = None,
 ) -> None:
-    """Compare a simulated run with a recorded one: states, counts, orders and times.
+    """Compare a simulated run with a real one, or two real ones: states, counts, orders and times.
 
     Random results are compared with those of the run's scenario over many seeds.
     """
     from simswarm.experiments.compare import judging, sides
     from simswarm.experiments.compare.phases import shared_steps
 
-    recorded = sides.open_reference(reference)
+    recorded, result = sides.open_reference(reference)
     path = Path(bundle)
     side = sides.open_compared(path if path.exists() else open_bundle(bundle).path)
     if side.given is not None:
         shared_steps(recorded, [side.given])  # fail early if the runs had different steps
+    real = [one for one in (side.result, result) if one is not None and "live" in one]
+    if real:
+        side = _as_it_ran(side, real[0], recorded)
     simulated = _simulate_seeds(side, read_seeds(seeds), workers)
     comparison = judging.compare(recorded, simulated, side.given)
+    lost = "; ".join(str(one["live"]["undecided"]) for one in real if "undecided" in one["live"])
     answer = {"reference": str(reference), "compared": bundle, **comparison.to_json()}
-    put_result(answer, lambda: _show(reference.name, side, comparison))
-    raise typer.Exit(OK if comparison.same else FAILED)
+    if lost:
+        answer |= {"same": None, "undecided": lost}
+    put_result(answer, lambda: _show(reference.name, side, comparison, lost))
+    raise typer.Exit(UNDECIDED if lost else OK if comparison.same else FAILED)
+
+
+def _as_it_ran(side: ComparedRun, result: Json, recorded: list[History]) -> ComparedRun:
+    """Give a side's scenario the conditions of a real run."""
+    from simswarm.experiments.compare.sides import as_it_ran
+    from simswarm.scenario.loading.load import load_locked
+    from simswarm.scenario.loading.write import lock
+
+    try:
+        return replace(side, lock=lock(as_it_ran(load_locked(side.lock), result, recorded)))
+    except (LookupError, TypeError, ValueError) as error:
+        raise InvalidUsage(f"the result of the real run is damaged ({error!r})") from error
 
 
 def _simulate_seeds(
     side: ComparedRun, seeds: list[int] | None, workers: int | None
 ) -> list[History]:
-    """Simulate the run's scenario once per seed; return nothing for a live run."""
+    """Simulate the run's scenario once per seed."""
     from simswarm.experiments.compare.sides import sample
     from simswarm.experiments.executor import process_pool
 
-    if side.lock is None:
-        return []
     chosen = seeds if seeds is not None else side.seeds
-    say(f"playing {side.name} with {plural(len(chosen), 'seed')}")
+    say(f"simulating {side.name} with {plural(len(chosen), 'seed')}")
     with process_pool(workers) as pool:
         return sample(side.lock, chosen, pool)
 
 
-def _show(reference: str, side: ComparedRun, comparison: Comparison) -> None:
-    from simswarm.experiments.compare.showing import lines, summary
+def _show(reference: str, side: ComparedRun, comparison: Comparison, lost: str) -> None:
+    from simswarm.experiments.compare.showing import headline, lines, summary
 
-    runs, played = plural(comparison.runs, "recorded run"), plural(comparison.seeds, "seed")
+    first, second = comparison.sources
+    runs, played = plural(comparison.runs, f"{first} run"), plural(comparison.seeds, "seed")
+    if second != "simulated":
+        played = f"1 {second} run; the range of chance from {played}"
     put(f"{reference}, {runs}; {side.name}, {played}")
     for line in lines(comparison, everything=state.verbose):
         put(line)
-    put(f"{'SAME' if comparison.same else 'DIFFERENT'}  {summary(comparison)}")
+    if lost:
+        put(f"UNDECIDED  a real run wasn't observed to its end: {lost}")
+    else:
+        put(f"{headline(comparison)}  {summary(comparison)}")

@@ -1,4 +1,4 @@
-"""Compares a simulated swarm with a recorded real one or with a live run.
+"""Compares a simulated swarm with a real one: a recording, a live run, or a run of Docker's swarm.
 
     recording (NDJSON) ──> recorded ──┐
                                       ├──> History ──> phases ──> facts ──> judging ──> Comparison
@@ -6,6 +6,6 @@
 
 `history` holds the events of both sides, `steps` the commands and faults, `phases` aligns the steps
 of both sides, `facts` extracts what is compared, `judging` decides whether two sides differ,
-`sides` opens both sides and runs the seeds. `networks` and `network_facts` add names, gossip and
-requests.
+`tolerances` by how much they may, `sides` opens both sides and runs the seeds. `networks` and
+`network_facts` add names, gossip and requests.
 """

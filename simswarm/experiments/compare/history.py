@@ -10,6 +10,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
+from typing import Literal
 
 from simswarm.experiments.compare.networks import Networks
 from simswarm.experiments.compare.steps import Step
@@ -18,6 +19,8 @@ ENDED = frozenset({"complete", "shutdown", "failed", "rejected", "remove", "orph
 STOPPING = frozenset({"shutdown", "remove"})
 """Desired states of a task that should end."""
 UPDATE_IN_PROGRESS = frozenset({"updating", "rollback_started"})
+Source = Literal["simulated", "recorded", "live", "docker"]
+"""The origin of a run: `live` is simswarm's nodes in real time, `docker` Docker's own swarm."""
 
 
 @dataclass(frozen=True)
@@ -136,6 +139,12 @@ class History:
     networks: Networks = field(default_factory=Networks)
     clients: frozenset[str] = frozenset()
     """Services that may stand for a recording's clients: global ones, and sources of traffic."""
+    source: Source = "simulated"
+
+    @property
+    def is_played(self) -> bool:
+        """True if simswarm has played a scenario in real time for this run."""
+        return self.source in ("live", "docker")
 
     def leader(self, t: float) -> str:
         """Return the leader at a time, as far as known."""

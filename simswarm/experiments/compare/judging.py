@@ -7,25 +7,30 @@ Each recorded run is compared with the simulation's results over many seeds:
     words, order   the simulation also gives the recorded text
     work           the time that containers and engines need is shown, not compared
 
-A given run is checked, too: other seeds or the recording must show the same. With fewer than
-`ENOUGH` seeds there is no distribution, so timers are undecided.
+Live runs and runs of Docker's swarm get the tolerances of `tolerances.py`. With fewer than `ENOUGH`
+seeds there is no distribution, so timers are undecided.
+
+A given simulated run is checked, too: other seeds or the recording must show the same. A given real
+run is compared with the recorded one, and the seeds only tell how much chance can set them apart.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Any, Literal
 
 from simswarm.experiments.compare.facts import JOINED, Facts, Kind, Name, Value, facts, is_settled
-from simswarm.experiments.compare.history import History
+from simswarm.experiments.compare.history import History, Source
 from simswarm.experiments.compare.network_facts import (
+    FAILED_REQUESTS,
     as_observed,
     is_network_settled,
     network_facts,
     unobserved,
 )
+from simswarm.experiments.compare.networks import Networks
 from simswarm.experiments.compare.phases import (
     Phase,
     SharedSteps,
@@ -34,10 +39,17 @@ from simswarm.experiments.compare.phases import (
     split_into_phases,
 )
 from simswarm.experiments.compare.recorded import POLL
+from simswarm.experiments.compare.tolerances import EXACT, TIMER, Tolerance, request_tolerance
 
 LOW, HIGH = 0.005, 0.995
 ENOUGH = 20
 Verdict = Literal["equal", "inside", "shown", "undecided", "different"]
+PARTICIPLES: dict[Source, str] = {
+    "simulated": "simulated",
+    "recorded": "recorded",
+    "live": "seen live",
+    "docker": "seen in Docker",
+}
 
 
 @dataclass(frozen=True)
@@ -49,8 +61,11 @@ class Row:
     recorded: tuple[Value | None, ...]
     """One value per recorded run."""
     simulated: str
+    """The other side as text: the range of the seeds, or the value of a given real run."""
     verdict: Verdict
     why: str = ""
+    drawn: tuple[Value | None, ...] = ()
+    """The values of all seeds."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the row as JSON."""
@@ -73,6 +88,8 @@ class Comparison:
     rows: tuple[Row, ...]
     steps: tuple[str, ...]
     """Steps that one side lacks."""
+    sources: tuple[Source, Source] = ("recorded", "simulated")
+    """The origins of the reference and of the other side."""
 
     @property
     def differences(self) -> list[Row]:
@@ -88,6 +105,8 @@ class Comparison:
         """Return the comparison as JSON."""
         return {
             "same": self.same,
+            "sides": list(self.sources),
+            "not_judged": sum(row.verdict == "undecided" for row in self.rows),
             "recorded_runs": self.runs,
             "seeds": self.seeds,
             "steps_that_differ": list(self.steps),
@@ -106,14 +125,19 @@ def compare(
         simulated: runs of one scenario, one per seed.
         given: a single run to check.
     """
+    is_real = given is not None and given.is_played
+    if given is not None and (is_real or recorded[0].is_played) and not given.networks.absent:
+        # Docker's swarm doesn't show its gossip, and a simulated run may have had none.
+        recorded = [replace(history, networks=Networks()) for history in recorded]
     simulated = [as_observed(history, recorded[0]) for history in simulated]
     given = None if given is None else as_observed(given, recorded[0])
     sides = [*simulated, *([given] if given else [])]
     steps = shared_steps(recorded, sides)
-    differences = _step_differences(recorded, sides)
+    differences = _step_differences(recorded, sides[-1:] if is_real else sides)
     judge = _Judge(steps, recorded, simulated, given)
     rows = [row for number in range(len(steps.titles)) for row in judge.phase(number)]
-    return Comparison(len(recorded), len(simulated), tuple(rows), differences)
+    sources = recorded[0].source, sides[-1].source
+    return Comparison(len(recorded), len(simulated), tuple(rows), differences, sources)
 
 
 def _step_differences(recorded: Sequence[History], sides: Sequence[History]) -> tuple[str, ...]:
@@ -121,10 +145,11 @@ def _step_differences(recorded: Sequence[History], sides: Sequence[History]) -> 
     differences: Counter[str] = Counter()
     for side in sides:
         missing, more = differing(recorded, side)
-        differences.update(
-            f"'{verb}' of {whom} was recorded, not simulated" for verb, whom in missing
-        )
-        differences.update(f"'{verb}' of {whom} was simulated, not recorded" for verb, whom in more)
+        one, other = PARTICIPLES[recorded[0].source], PARTICIPLES[side.source]
+        if one == other:
+            one, other = "in the first run", "in the second"
+        differences.update(f"'{verb}' of {whom} was {one}, not {other}" for verb, whom in missing)
+        differences.update(f"'{verb}' of {whom} was {other}, not {one}" for verb, whom in more)
         differences.update(unobserved(side, recorded[0]))
     all_of_them = len(sides)
     return tuple(
@@ -164,8 +189,18 @@ class _Judge:
                 owns.append(_cut(self._given[0], self._given[1][number], length))
         title = self._recorded[0][1][number].title
         names = sorted({name for found in (*reals, *owns, *samples[0]) for name in found})
-        precision = self._recorded[0][0].precision
-        return [_row(title, name, reals, samples, owns, precision) for name in names]
+        is_pair = self._given is not None and self._given[0].is_played
+        judge = _pair_row if is_pair else _row
+        return [judge(title, name, reals, samples, owns, self._tolerance(name)) for name in names]
+
+    def _tolerance(self, name: Name) -> Tolerance:
+        reference = self._recorded[0][0]
+        if not reference.is_played and not (self._given and self._given[0].is_played):
+            precision = reference.precision
+            return Tolerance(precision, precision) if name.kind == "timer" else EXACT
+        if name.what == FAILED_REQUESTS and name.subject in reference.networks.requests:
+            return request_tolerance(reference.networks.requests[name.subject].rate)
+        return TIMER if name.kind == "timer" else EXACT
 
 
 def _cut(history: History, phase: Phase, length: float | None) -> Facts:
@@ -180,7 +215,7 @@ def _row(
     reals: Sequence[Facts],
     samples: Sequence[Sequence[Facts]],
     owns: Sequence[Facts],
-    precision: float,
+    tolerance: Tolerance,
 ) -> Row:
     """Compare one fact."""
     default: Value | None = 0 if name.kind == "count" else None
@@ -197,14 +232,61 @@ def _row(
     if name.kind == "timer" and set(recorded) == {None} and _must_be_seen(everything):
         wrong.append("it never was")
     for number, value in enumerate(recorded):
-        if not _is_inside(name.kind, precision, value, drawn[number] or own):
+        if not _is_inside(name.kind, tolerance, value, drawn[number] or own):
             wrong.append(f"run {number + 1}: {as_text(value)}")
-        if own and not _is_inside(name.kind, precision, own[number], [*drawn[number], value]):
+        if own and not _is_inside(name.kind, tolerance, own[number], [*drawn[number], value]):
             wrong.append(f"the given run: {as_text(own[number])}")
     if wrong:
-        return Row(phase, name, recorded, shown, "different", "; ".join(dict.fromkeys(wrong)))
+        why = "; ".join(dict.fromkeys(wrong))
+        return Row(phase, name, recorded, shown, "different", why, tuple(everything))
     one = len(set(everything) | set(recorded)) == 1
     return Row(phase, name, recorded, shown, "equal" if one else "inside")
+
+
+def _pair_row(
+    phase: str,
+    name: Name,
+    reals: Sequence[Facts],
+    samples: Sequence[Sequence[Facts]],
+    owns: Sequence[Facts],
+    tolerance: Tolerance,
+) -> Row:
+    """Compare one fact of the recorded runs with that of a given real run."""
+    default: Value | None = 0 if name.kind == "count" else None
+    recorded = tuple(found.get(name, default) for found in reals)
+    own = [found.get(name, default) for found in owns]
+    shown = _span(own)
+    if name.kind == "work":
+        return Row(phase, name, recorded, shown, "shown")
+    if name.kind == "timer" and len(samples[0]) < ENOUGH:
+        return Row(phase, name, recorded, shown, "undecided", "too few seeds to judge")
+    if list(recorded) == own:
+        return Row(phase, name, recorded, shown, "equal")
+    for one, other, sample in zip(recorded, own, samples, strict=True):
+        drawn = [found.get(name, default) for found in sample]
+        if not _is_chance(name.kind, tolerance, one, other, drawn):
+            return Row(phase, name, recorded, shown, "different", f"simulated {_span(drawn)}")
+    return Row(phase, name, recorded, shown, "inside")
+
+
+def _is_chance(
+    kind: Kind,
+    tolerance: Tolerance,
+    one: Value | None,
+    other: Value | None,
+    drawn: Sequence[Value | None],
+) -> bool:
+    """Return True if two real values are no further apart than chance sets simulated ones."""
+    if one == other:
+        return True
+    if kind in ("words", "order"):
+        return all(_is_inside(kind, EXACT, value, drawn) for value in (one, other))
+    if one is None or other is None:
+        return not _must_be_seen(drawn)
+    numbers = [float(value) for value in drawn if value is not None]
+    spread = max(numbers, default=0.0) - min(numbers, default=0.0)
+    low, high = sorted((float(one), float(other)))
+    return tolerance.allows(high, low, low + spread)
 
 
 def _must_be_seen(sample: Sequence[Value | None]) -> bool:
@@ -214,7 +296,7 @@ def _must_be_seen(sample: Sequence[Value | None]) -> bool:
 
 
 def _is_inside(
-    kind: Kind, precision: float, value: Value | None, sample: Sequence[Value | None]
+    kind: Kind, tolerance: Tolerance, value: Value | None, sample: Sequence[Value | None]
 ) -> bool:
     """Return True if the simulation also gives this value."""
     known = [one for one in sample if one is not None]
@@ -227,9 +309,8 @@ def _is_inside(
             one for text in known for one in str(text).split(JOINED)
         }
     numbers = sorted(map(float, known))
-    margin = precision if kind == "timer" else 0.0
-    return bool(numbers) and (
-        _quantile(numbers, LOW) - margin <= float(value) <= _quantile(numbers, HIGH) + margin
+    return bool(numbers) and tolerance.allows(
+        float(value), _quantile(numbers, LOW), _quantile(numbers, HIGH)
     )
 
 

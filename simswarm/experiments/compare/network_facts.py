@@ -44,7 +44,7 @@ def as_observed(history: History, reference: History) -> History:
     Services that stand for the reference's clients are left out.
     """
     own, theirs = history.networks, reference.networks
-    if not theirs.watched and not theirs.requests:
+    if not (theirs.watched or theirs.requests or theirs.absent):
         return replace(history, networks=Networks())
     clients = history.clients - {task.service for task in reference.tasks}
     networks = replace(

@@ -97,6 +97,7 @@ def _history(name: str, records: list[Record]) -> History:
         managers=frozenset(record["node"] for record in nodes if record["role"] == "manager"),
         end=max(record["t"] for record in records),
         precision=BLUR,
+        source="recorded",
         networks=recorded_networks(seen),
         labels=tuple(
             (record["t"], *change)

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from itertools import groupby
 
+from simswarm.experiments.compare.history import Source
 from simswarm.experiments.compare.judging import ENOUGH, Comparison, Row, as_text
 from simswarm.experiments.compare.network_facts import FAILED_REQUESTS
 
@@ -22,9 +23,17 @@ def lines(comparison: Comparison, *, everything: bool) -> Iterator[str]:
         yield f"  {phase_title(phase)}"
         width = max((len(row_title(row)) for row in shown), default=0)
         for row in shown:
-            yield _line(row, width)
+            yield _line(row, width, comparison.sources)
         if len(shown) < len(rows):
             yield f"    {equal_facts(rows)}"
+
+
+def headline(comparison: Comparison) -> str:
+    """Return the result in capitals. Two sides are the same only if their times were judged."""
+    if not comparison.same:
+        return "DIFFERENT"
+    is_partial = any(row.verdict == "undecided" for row in comparison.rows)
+    return "TIMES NOT JUDGED, no other difference" if is_partial else "SAME"
 
 
 def summary(comparison: Comparison) -> str:
@@ -72,7 +81,8 @@ def recorded(row: Row) -> str:
     return ", ".join(as_text(value) for value in row.recorded)
 
 
-def _line(row: Row, width: int) -> str:
+def _line(row: Row, width: int, sources: tuple[Source, Source]) -> str:
     mark = "DIFFERS  " if row.verdict == "different" else ""
-    values = f"recorded {recorded(row)}   simulated {row.simulated}   {mark or row.verdict}"
+    first, second = sources
+    values = f"{first} {recorded(row)}   {second} {row.simulated}   {mark or row.verdict}"
     return f"    {row_title(row):<{width}}  {values}" + (f"  ({row.why})" if row.why else "")

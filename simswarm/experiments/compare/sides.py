@@ -6,25 +6,30 @@ a bundle, a sweep's folder or a scenario file.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from concurrent.futures import Executor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
 
-from simswarm.experiments.compare.history import History
-from simswarm.experiments.compare.recorded import read_recording
+from simswarm.experiments.compare.history import History, Source
+from simswarm.experiments.compare.recorded import BLUR, read_recording
 from simswarm.experiments.compare.traced import USED_KINDS, read_trace
 from simswarm.experiments.executor import result_of
 from simswarm.report.figure import read_csv
+from simswarm.runner.faults import expand
 from simswarm.runner.results.bundle import SUFFIX, Bundle
+from simswarm.runner.results.result import Json
+from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play, require_swarm
+from simswarm.scenario.grammar.durations import Fixed
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.files import read_text
 from simswarm.swarm.base.errors import ScenarioError
+from simswarm.worlds.sim.machine.images import entry_name
 
 SEEDS = range(1, 101)
 """The default seeds."""
@@ -38,18 +43,23 @@ class ComparedRun:
     name: str
     given: History | None
     """The history of a bundle's run. None for a scenario file or a sweep."""
-    lock: str | None
-    """The scenario with all defaults filled in. None for a live run, which has no seeds."""
+    lock: str
+    """The scenario with all defaults filled in."""
     seeds: Sequence[int]
+    result: Json | None = None
+    """The result of a bundle's run."""
 
 
-def open_reference(path: Path) -> list[History]:
-    """Open the reference: a recording, or the bundle of a run.
+def open_reference(path: Path) -> tuple[list[History], Json | None]:
+    """Open a recording or a bundle, and return its runs, and the result if it is a bundle.
 
     Raises:
         ScenarioError: it is neither.
     """
-    return [of_bundle(Bundle(path))] if path.suffix == SUFFIX else read_recording(path)
+    if path.suffix != SUFFIX:
+        return read_recording(path), None
+    bundle = Bundle(path)
+    return [of_bundle(bundle)], bundle.result
 
 
 def open_compared(path: Path) -> ComparedRun:
@@ -65,8 +75,7 @@ def open_compared(path: Path) -> ComparedRun:
         require_swarm(scenario)
         return ComparedRun(scenario.name, None, lock(scenario), SEEDS)
     bundle = Bundle(path)
-    is_live = "live" in bundle.result
-    return ComparedRun(path.name, of_bundle(bundle), None if is_live else bundle.lock, SEEDS)
+    return ComparedRun(path.name, of_bundle(bundle), bundle.lock, SEEDS, bundle.result)
 
 
 def _sweep(folder: Path) -> ComparedRun:
@@ -90,11 +99,47 @@ def of_bundle(bundle: Bundle) -> History:
     require_swarm(scenario)
     try:
         end = float(bundle.result["simulated_seconds"])
-        return read_trace(bundle.path.name, bundle.records(), end, scenario)
+        history = read_trace(bundle.path.name, bundle.records(), end, scenario)
+        source = source_of(bundle.result)
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         raise ScenarioError(
             f"{bundle.path}: can't be compared, a part is damaged ({error!r})"
         ) from None
+    return history if source == "simulated" else replace(history, source=source, precision=BLUR)
+
+
+def source_of(result: Json) -> Source:
+    """Return the origin of the run that has this result."""
+    if "live" not in result:
+        return "simulated"
+    return "docker" if result["live"].get("kind") == "docker" else "live"
+
+
+def as_it_ran(scenario: Scenario, result: Json, histories: Iterable[History]) -> Scenario:
+    """Return a scenario with the conditions of a real run, so that its simulation is comparable.
+
+    Random faults are those of the run's seed. In hosts, nodes also gossip, the engine has the
+    version that ran, and no image is pulled.
+
+    Args:
+        scenario: as it is written.
+        result: the result of the real run.
+        histories: real runs, which name the images of their tasks.
+    """
+    scenario = expand(scenario, int(result["seed"]))
+    if result["live"].get("engine") == "none":
+        return scenario
+    engine = str(result["live"].get("engine_version") or scenario.cluster.engine)
+    cluster = scenario.cluster.model_copy(update={"gossip": True, "engine": engine})
+    used = [task.image for history in histories for task in history.tasks if task.image]
+    used += [spec.task.container.image for stack in scenario.all_stacks for spec in stack.services]
+    images = dict(scenario.images)
+    for name in (*scenario.images, *used):
+        entry = entry_name(name, images)
+        image = images.get(entry, scenario.image(entry))
+        if image.pull != "missing":
+            images[entry] = image.model_copy(update={"pull": Fixed(0)})
+    return scenario.model_copy(update={"cluster": cluster, "images": images})
 
 
 def sample(lock: str, seeds: Sequence[int], pool: Executor) -> list[History]:
@@ -113,12 +158,12 @@ def sample(lock: str, seeds: Sequence[int], pool: Executor) -> list[History]:
 def run_seeds(lock: str, seeds: Sequence[int]) -> list[History]:
     """Run a scenario once per seed, as one job of the pool."""
     scenario = load_locked(lock)
-    return [_play(scenario, seed) for seed in seeds]
+    return [of_run(play(scenario, seed=seed)) for seed in seeds]
 
 
-def _play(scenario: Scenario, seed: int) -> History:
-    run = play(scenario, seed=seed)
+def of_run(run: Run) -> History:
+    """Read the history of a simulated run."""
     decode = msgspec.json.Decoder().decode
     records = (decode(record.line()) for record in run.records if record.kind in USED_KINDS)
     end = float(run.result["simulated_seconds"])
-    return read_trace(f"seed {seed}", records, end, scenario)
+    return read_trace(f"seed {run.seed}", records, end, run.scenario)

@@ -1,0 +1,110 @@
+"""Formats a validation as text: the table, the facts that differ, and the likely reasons."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from simswarm.experiments.compare.tolerances import EXACT
+from simswarm.experiments.validate.prediction import Cell, Measure, Prediction
+from simswarm.experiments.validate.runs import REAL_COLUMNS
+from simswarm.experiments.validate.validation import Validation
+from simswarm.swarm.base.words import plural
+
+MOST_FACTS = 5
+LONGEST_NAME = 44
+WORDS = {True: "predicted", False: "NOT PREDICTED", None: "not judged"}
+
+
+def lines(validation: Validation, *, everything: bool) -> Iterator[str]:
+    """Yield all lines but the verdict. `everything`: list all facts that differ."""
+    if validation.expectations:
+        yield from _table(validation)
+        yield ""
+    yield from _conditions(validation)
+    facts = validation.differences
+    shown = facts if everything else facts[:MOST_FACTS]
+    if shown:
+        yield from ("", "facts that differ")
+    for fact in shown:
+        yield f"  {fact.column:<6}  {'NOT PREDICTED: ' if fact.decides else ''}{fact.text}"
+    if len(shown) < len(facts):
+        yield f"  and {len(facts) - len(shown)} more (-v lists them)"
+    if validation.reasons:
+        yield from ("", "likely reasons")
+        yield from (f"  - {reason}" for reason in validation.reasons)
+
+
+def verdict(validation: Validation) -> str:
+    """Return the verdict with its numbers in one line."""
+    found = [one.predicted for one in validation.expectations]
+    counts = f"{found.count(True)} of {plural(len(found), 'expectation')} predicted"
+    for value, words in ((False, "not predicted"), (None, "not judged")):
+        counts += f", {found.count(value)} {words}" if value in found else ""
+    if not found:
+        counts = "the scenario has no expectations: write under `expect` what matters to you"
+    if deciding := sum(fact.decides for fact in validation.differences):
+        counts += f"; {plural(deciding, 'fact')} not predicted"
+    word = {True: "PREDICTED", False: "NOT PREDICTED", None: "UNDECIDED"}[validation.predicted]
+    return f"{word}  {counts}"
+
+
+def aligned(rows: Sequence[Sequence[str]]) -> list[str]:
+    """Return the rows of a table as indented lines."""
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return ["  " + "   ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+
+
+def _table(validation: Validation) -> Iterator[str]:
+    columns = [one for one in REAL_COLUMNS if one in validation.expectations[0].real]
+    rows = [["", f"simulated, {plural(len(validation.samples), 'seed')}", *columns, ""]]
+    for one in validation.expectations:
+        name = one.name if len(one.name) <= LONGEST_NAME else one.name[: LONGEST_NAME - 1] + "…"
+        real = [_real(one.real[column], one.measure) for column in columns]
+        rows.append([name, _simulated(one), *real, WORDS[one.predicted]])
+    head, *body = aligned(rows)
+    yield head
+    for one, line in zip(validation.expectations, body, strict=True):
+        yield line
+        if one.real and one.reason:
+            yield f"      {one.reason}"
+
+
+def _simulated(one: Prediction) -> str:
+    values = one.simulated.values
+    interval = one.measure.text(min(values), max(values)) if values else ""
+    return f"{_verdicts(one.simulated)} {interval}".rstrip()
+
+
+def _real(cell: Cell, measure: Measure) -> str:
+    values = ", ".join(measure.text(value) for value in cell.values)
+    return f"{_verdicts(cell)} {values}".rstrip()
+
+
+def _verdicts(cell: Cell) -> str:
+    if len(cell.verdicts) <= 1:
+        return cell.verdict or "-"
+    return ", ".join(f"{count} {verdict}" for verdict, count in cell.verdicts.most_common()) + ":"
+
+
+def _conditions(validation: Validation) -> Iterator[str]:
+    """Yield the tolerances that were used, and the way in which the scenario was run."""
+    if not validation.runs:
+        return
+    names: dict[Measure, list[str]] = {}
+    for one in validation.expectations:
+        if one.measure.tolerance != EXACT and one.simulated.values:
+            names.setdefault(one.measure, []).append(one.name)
+    for measure, own in names.items():
+        room = measure.tolerance
+        yield (
+            f"tolerance  {measure.text(room.below)} below and {measure.text(room.above)} above, "
+            f"plus {room.share:.0%}: {', '.join(own)}"
+        )
+    versions = " and ".join(validation.engine_versions) or "of an unknown version"
+    yield f"engine     Docker Engine {versions}"
+    yield "simulated  as it ran: for that engine, with gossip, without pulls (images were loaded before)"
+    if validation.stand_ins:
+        yield (
+            f"stand-ins  {', '.join(validation.stand_ins)}: acted out as the scenario says, "
+            "so your own images weren't tested"
+        )
