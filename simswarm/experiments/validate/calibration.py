@@ -27,7 +27,7 @@ from simswarm.scenario.grammar.durations import (
 )
 from simswarm.scenario.grammar.quantities import WHOLE, write_share
 from simswarm.scenario.loading.load import load_locked
-from simswarm.scenario.loading.write import as_file, lock
+from simswarm.scenario.loading.write import as_file, lock, written
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.scenario.text.settings import assign
@@ -121,18 +121,18 @@ def calibrate(scenario: Scenario, runs: Sequence[RealRun]) -> Calibration:
     return Calibration([*changes, *_boot(scenario, spans), *_network(scenario, runs)], notes)
 
 
-def calibrated_text(text: str, changes: Sequence[Change]) -> str:
-    """Return the text of a scenario that names no other file, with changed settings.
+def calibrated_text(scenario: Scenario, changes: Sequence[Change], remark: str) -> str:
+    """Return a scenario with changed settings as a file that needs no other, with a comment.
 
     Raises:
         ScenarioErrors: the result is no valid scenario.
     """
-    data = Document(text, "scenario").data
+    data = Document(written(scenario), "scenario").data
     if isinstance(data.get("cluster", {}).get("network"), str):
         data["cluster"]["network"] = {"profile": data["cluster"]["network"]}
     for change in changes:
         data, _ = assign(data, change.path, change.after)
-    changed = as_file(data)
+    changed = "".join(f"# {line}\n" for line in remark.splitlines()) + as_file(data)
     load_locked(changed)
     return changed
 
@@ -166,8 +166,7 @@ def _times(image: _Image) -> Iterator[Change]:
             for span in image.of(quantity)
             if not span.was_killed and (overhead := image.overhead(span)) is not None
         ]
-        written = getattr(image.behaviour, quantity)
-        if values and not isinstance(written, str):
+        if values and not isinstance(getattr(image.behaviour, quantity), str):
             before = _written(getattr(simulated, quantity))
             yield Change(image.path(quantity), before, _fitted(values), len(values))
 
@@ -191,9 +190,9 @@ def _health(image: _Image) -> Iterator[Change]:
     # Once it is written, every service of the image has a health check.
     checked = {span.service for span in image.baseline if span.quantity == "healthy"}
     is_for_all = checked == {span.service for span in image.baseline}
-    written = image.behaviour.healthy
-    if values and is_for_all and written != "never" and (written is not None or not is_explained):
-        before = "as listen" if written is None else _written(written)
+    given = image.behaviour.healthy
+    if values and is_for_all and given != "never" and (given is not None or not is_explained):
+        before = "as listen" if given is None else _written(given)
         remark = "as exact as the interval of its health check"
         yield Change(image.path("healthy"), before, _fitted(values), len(values), remark)
 

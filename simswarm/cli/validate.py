@@ -1,0 +1,318 @@
+"""`simswarm validate`: does the simulation of a scenario predict its real runs?
+
+    check each column ──> real runs, one at a time ──> seeds, as it really ran ──> the table
+
+Nothing is simulated during a real run, which would slow it down. Each real run has a state folder
+of its own beside those of `live`, so `live down --all` finds what a killed command has left.
+
+Not here: judging (`experiments/validate/`).
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from simswarm.cli.bundles import open_bundle
+from simswarm.cli.exits import FAILED, INTERRUPTED, OK, UNDECIDED, InvalidUsage
+from simswarm.cli.live import ALLOW_PRIVILEGES, ON, check_before_run, live, live_options
+from simswarm.cli.progress import activity, counted_runs, simulated_time
+from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
+from simswarm.cli.state import put, put_result, say, state
+from simswarm.cli.sweep import JOBS, read_seeds
+from simswarm.cli.variables import ENV, ENV_FILE
+from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unavailable
+from simswarm.swarm.base.words import plural
+from simswarm.userfiles import make_folder
+
+if TYPE_CHECKING:
+    from simswarm.experiments.validate.runs import RealColumn, RealRun, Sample
+    from simswarm.experiments.validate.validation import Validation
+    from simswarm.runner.live.options import LiveOptions
+    from simswarm.scenario.model import Scenario
+
+COLUMNS = ("simulated", "live", "docker")
+EXITS = {True: OK, False: FAILED, None: UNDECIDED}
+
+
+@dataclass
+class _Findings:
+    """Everything that one call has found so far."""
+
+    scenario: Scenario
+    folder: Path
+    """For the bundles."""
+    mark: str = field(default_factory=lambda: os.urandom(3).hex())
+    """Tells this call's bundles and swarms from those of others."""
+    runs: list[RealRun] = field(default_factory=list)
+    samples: list[Sample] = field(default_factory=list)
+    refused: dict[RealColumn, str] = field(default_factory=dict)
+    failures: dict[RealColumn, str] = field(default_factory=dict)
+    """The columns in which a run couldn't be started."""
+    example: Path | None = None
+    """The bundle of one simulated run."""
+
+    def bundle(self, suffix: str) -> Path:
+        return self.folder / f"{self.scenario.name}-{self.mark}-{suffix}.swrun"
+
+    def judged(self) -> Validation:
+        from simswarm.experiments.validate.validation import judge, simulated_scenario
+
+        scenario = simulated_scenario(self.scenario, self.runs)
+        return judge(scenario, self.samples, self.runs, self.failures)
+
+
+@live
+def validate(
+    file: FILE,
+    on: ON = "",
+    runs: Annotated[int, typer.Option(min=1, max=100, help="Real runs in each column.")] = 1,
+    columns: Annotated[str, typer.Option(help="The columns, with commas.")] = ",".join(COLUMNS),
+    set: SET = None,
+    env: ENV = None,
+    env_file: ENV_FILE = None,
+    seeds: Annotated[
+        str | None, typer.Option(help="A..B; default: 1..50, and 1..200 after a miss.")
+    ] = None,
+    bundles: Annotated[
+        list[str] | None,
+        typer.Option("--bundle", help="Judge this saved real run, and start none; repeatable."),
+    ] = None,
+    out: Annotated[Path | None, typer.Option(help="Folder of the bundles.")] = None,
+    allow_privileges: ALLOW_PRIVILEGES = False,
+    workers: JOBS = None,
+) -> None:
+    """Run a scenario simulated, live and on Docker's own swarm: was it predicted?
+
+    Exit code 0: all that could be judged was predicted; 1: not predicted; 3: nothing could be
+    judged; 6: refused.
+    """
+    from simswarm.cli.show import warn_of_files
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER
+    from simswarm.runner.runner import require_swarm
+    from simswarm.scenario.loading.load import load_scenario
+    from simswarm.scenario.shipped import find_scenario
+
+    wanted, chosen = _read_columns(columns), read_seeds(seeds)
+    if bundles and (on or runs > 1):
+        raise InvalidUsage("--bundle starts no real run, so --on and --runs have no meaning")
+    settings = overrides(set, env, env_file)
+    scenario = load_scenario(find_scenario(file), settings, runnable=True)
+    require_swarm(scenario)
+    warn_of_files(scenario.origin.file_warnings)
+    found = _Findings(scenario, out or DEFAULT_FOLDER)
+    make_folder(found.folder)
+    asked = repeat_arguments(file, set, env, env_file)
+    try:
+        if bundles:
+            found.runs = _saved_runs(bundles, wanted, scenario)
+        else:
+            options = live_options("simswarm", "docker", on, allow_privileges=allow_privileges)
+            _play_all(found, _check_columns(found, file, settings, wanted, options), runs)
+        validation = _simulate(found, chosen, workers) if "simulated" in wanted else found.judged()
+    except KeyboardInterrupt:
+        if not found.runs:
+            raise
+        _report(found, found.judged(), asked, is_interrupted=True)
+        raise typer.Exit(INTERRUPTED) from None
+    _report(found, validation, asked, is_interrupted=False)
+    raise typer.Exit(EXITS[validation.predicted])
+
+
+def _read_columns(text: str) -> list[str]:
+    names = [name.strip() for name in text.split(",")]
+    for name in names:
+        if name not in COLUMNS:
+            raise InvalidUsage(f"--columns: there is no '{name}'; there are {', '.join(COLUMNS)}")
+    return names
+
+
+def _saved_runs(names: Sequence[str], wanted: Sequence[str], scenario: Scenario) -> list[RealRun]:
+    """Read the bundles of the wanted columns, and check that they have the scenario's events."""
+    from simswarm.experiments.validate.runs import read_real_run
+    from simswarm.runner.faults import expand
+    from simswarm.scenario.loading.load import load_locked
+
+    found = []
+    for bundle in map(open_bundle, dict.fromkeys(names)):
+        run = read_real_run(bundle)
+        own, played = expand(scenario, run.result["seed"]), load_locked(bundle.lock)
+        if [one.verb for one in own.events] != [one.verb for one in played.events]:
+            raise InvalidUsage(f"{bundle.path} is a run of a scenario with other events")
+        if own.expect != played.expect:
+            raise InvalidUsage(f"{bundle.path} was judged by other expectations: run it again")
+        found.append(run)
+    return [run for run in found if run.column in wanted]
+
+
+# ── real runs ────────────────────────────────────────────────────────────────────────────────
+
+
+def _check_columns(
+    found: _Findings,
+    file: str,
+    settings: dict[str, Any],
+    wanted: Sequence[str],
+    options: LiveOptions,
+) -> dict[RealColumn, tuple[Scenario, LiveOptions]]:
+    """Return the real columns that can run the scenario, each with what it runs.
+
+    Raises:
+        Unavailable: there is no engine, or all real columns are refused.
+    """
+    from simswarm.experiments.validate.runs import REAL_COLUMNS
+
+    accepted: dict[RealColumn, tuple[Scenario, LiveOptions]] = {}
+    texts: dict[str, None] = {}
+    for column in (one for one in REAL_COLUMNS if one in wanted):
+        own = options._replace(kind="docker" if column == "docker" else "simswarm")
+        scenario, problems = check_before_run(file, settings, own)
+        texts |= dict.fromkeys(problem.text() for problem in problems)
+        if errors := [problem.message for problem in problems if problem.is_error]:
+            found.refused[column] = "; ".join(dict.fromkeys(errors))
+        else:
+            accepted[column] = scenario, own
+    for text in texts:
+        say(text)
+    if found.refused and not accepted:
+        raise Unavailable(_listed(found.refused))
+    for column, why in found.refused.items():
+        say(f"the column {column} is left out: {why}", style="yellow")
+    return accepted
+
+
+def _listed(reasons: dict[RealColumn, str]) -> str:
+    if len(set(reasons.values())) == 1:
+        return next(iter(reasons.values()))
+    return "; ".join(f"{column}: {why}" for column, why in reasons.items())
+
+
+def _play_all(
+    found: _Findings, columns: dict[RealColumn, tuple[Scenario, LiveOptions]], count: int
+) -> None:
+    """Play the real runs. The columns take turns, so that other load on the machine hits both.
+
+    Raises:
+        Unavailable: not a single run could be started.
+    """
+    from simswarm.report.story import span
+    from simswarm.runner.runner import play
+
+    if not columns:
+        return
+    with activity("simulating it once"):
+        lasts = round(play(found.scenario, digest=False).result["simulated_seconds"] * 1e9)
+    total = count * len(columns)
+    say(
+        f"{found.scenario.name}: {plural(total, 'real run')} of about {span(lasts)}, in all "
+        f"{span(total * lasts)} plus the time to start and remove the hosts of each",
+        style="bold",
+    )
+    for number in range(1, count + 1):
+        for column, (scenario, options) in columns.items():
+            say(f"{column}, run {number} of {count}")
+            try:
+                found.runs.append(_play(found, scenario, options, f"{column}-{number}"))
+            except ScenarioError:
+                raise
+            except SimswarmError as error:
+                found.failures[column] = error.message
+                say(f"  it didn't start: {error.message}", style="bold red")
+    if not found.runs:
+        raise Unavailable(_listed(found.failures))
+
+
+def _play(found: _Findings, scenario: Scenario, options: LiveOptions, name: str) -> RealRun:
+    from simswarm.experiments.validate.runs import read_real_run
+    from simswarm.runner.live.session import play_live
+    from simswarm.runner.results.bundle import Bundle
+    from simswarm.worlds.live.supervisor.state import StateFolder
+
+    folder = StateFolder(f"validate-{found.mark}-{name}")
+    with simulated_time("ran") as progress:
+        done = play_live(scenario, folder, options, lambda text: say(f"  {text}"), progress=progress)
+    path = done.save(found.bundle(name), live=True, validation=found.mark)
+    say(f"  {done.verdict}{f' ({done.why_undecided})' if done.why_undecided else ''}: {path}")
+    return read_real_run(Bundle(path))
+
+
+# ── the simulated column ─────────────────────────────────────────────────────────────────────
+
+
+def _simulate(found: _Findings, seeds: Sequence[int] | None, workers: int | None) -> Validation:
+    """Simulate the scenario as it really ran, and judge the real runs."""
+    from simswarm.experiments.executor import process_pool
+    from simswarm.experiments.validate.runs import simulate
+    from simswarm.experiments.validate.validation import FIRST_SEEDS, MORE_SEEDS, simulated_scenario
+    from simswarm.runner.runner import play
+    from simswarm.scenario.loading.write import lock
+
+    scenario = simulated_scenario(found.scenario, found.runs)
+    if found.runs:
+        found.example = play(scenario, views=True).save(found.bundle("simulated"))
+    with process_pool(workers) as pool:
+        for batch in (FIRST_SEEDS, MORE_SEEDS) if seeds is None else (seeds,):
+            more = " more, to tell a miss from chance" if found.samples else ""
+            say(f"simulating {plural(len(batch), 'seed')}{more}")
+            with counted_runs() as show:
+                for done, sample in enumerate(simulate(lock(scenario), batch, pool), 1):
+                    found.samples.append(sample)
+                    show(done, len(batch))
+            with activity("comparing"):
+                validation = found.judged()
+            if validation.predicted is not False:
+                break
+    return validation
+
+
+# ── the report ───────────────────────────────────────────────────────────────────────────────
+
+
+def _report(
+    found: _Findings, validation: Validation, asked: Sequence[str], *, is_interrupted: bool
+) -> None:
+    from simswarm.experiments.validate.showing import lines, verdict
+
+    def show() -> None:
+        put("")
+        for line in lines(validation, everything=state.verbose):
+            put(line)
+        put("")
+        for column, why in found.refused.items():
+            put(f"the column {column} was refused: {why}")
+        for column, why in found.failures.items():
+            put(f"a run of the column {column} didn't start: {why}")
+        put("UNDECIDED  interrupted" if is_interrupted else verdict(validation))
+
+    answer = validation.to_json() | {"refused": found.refused, "not_started": found.failures}
+    answer["simulated_bundle"] = None if found.example is None else str(found.example)
+    if is_interrupted:
+        answer |= {"predicted": None, "interrupted": True}
+    put_result(answer, show)
+    _suggest(found, validation, asked, is_interrupted=is_interrupted)
+
+
+def _suggest(
+    found: _Findings, validation: Validation, asked: Sequence[str], *, is_interrupted: bool
+) -> None:
+    """Print the commands to try next."""
+    if not found.runs:
+        return
+    say()
+    paths = [run.path for run in found.runs]
+    if is_interrupted:
+        saved = [word for path in paths for word in ("--bundle", path)]
+        say(f"  judge them  simswarm validate {shlex.join([*asked, *saved])}")
+    if found.example is not None:
+        missed = [fact.column for fact in validation.differences if fact.decides]
+        for one in validation.expectations:
+            missed += [column for column, cell in one.real.items() if cell.predicted is False]
+        shown = [run.path for run in found.runs if run.column in missed] or paths
+        say(f"  see it      simswarm view {shlex.join([str(found.example), shown[-1]])}")
+    say(f"  measure     simswarm calibrate {shlex.join(paths)} --out measured.yaml")
