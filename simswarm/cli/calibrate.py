@@ -27,7 +27,9 @@ if TYPE_CHECKING:
 def calibrate(
     bundles: Annotated[
         list[str],
-        typer.Argument(help="Bundles of real runs; 'last': those of the last validate or live run."),
+        typer.Argument(
+            help="Bundles of real runs; 'last': those of the last validate or live run."
+        ),
     ],
     out: Annotated[
         Path | None, typer.Option(help="Write the first bundle's scenario with these times here.")
@@ -40,7 +42,9 @@ def calibrate(
 
     if out is not None and out.suffix not in (".yaml", ".yml"):
         raise InvalidUsage(f"--out {out}: name a scenario file, such as measured.yaml")
-    named = (one for name in bundles for one in (_last() if name == "last" else [open_bundle(name)]))
+    named = (
+        one for name in bundles for one in (_last() if name == "last" else [open_bundle(name)])
+    )
     opened = list({bundle.path.resolve(): bundle for bundle in named}.values())
     runs = [read_real_run(bundle) for bundle in opened]
     scenario = load_locked(opened[0].lock)
@@ -71,7 +75,9 @@ def _last() -> list[Bundle]:
     paths = sorted(DEFAULT_FOLDER.glob(f"*{SUFFIX}"), key=lambda path: path.stat().st_mtime_ns)
     newest = next((one for one in map(Bundle, reversed(paths)) if "live" in one.result), None)
     if newest is None:
-        raise InvalidUsage(f"there is no real run in {DEFAULT_FOLDER}: simswarm validate saves some")
+        raise InvalidUsage(
+            f"there is no real run in {DEFAULT_FOLDER}: simswarm validate saves some"
+        )
     mark = newest.meta.get("validation")
     alike = [Bundle(path) for path in paths if mark and f"-{mark}-" in path.name]
     return [one for one in alike if one.meta.get("validation") == mark] or [newest]
@@ -80,7 +86,9 @@ def _last() -> list[Bundle]:
 def _write(path: Path, scenario: Scenario, found: Calibration, runs: int) -> None:
     from simswarm.experiments.validate.calibration import calibrated_text
 
-    remarks = [f"{scenario.name}, with the times of {plural(runs, 'real run')} (simswarm calibrate)"]
+    remarks = [
+        f"{scenario.name}, with the times of {plural(runs, 'real run')} (simswarm calibrate)"
+    ]
     remarks += [
         f"  {one.path}: {one.remark if not one.samples else plural(one.samples, 'sample')}"
         for one in found.changes
@@ -105,6 +113,6 @@ def _show(found: Calibration, paths: Sequence[str]) -> None:
     if few := [one.samples for one in found.changes if one.has_too_few]:
         runs = -(-ENOUGH_SAMPLES * len(paths) // min(few))
         put(
-            f"note  fewer than {ENOUGH_SAMPLES} samples miss the slow cases. About {runs} runs like "
-            "these would give enough of each: use validate --runs N, or more replicas"
+            f"note  fewer than {ENOUGH_SAMPLES} samples miss the slow cases. About {runs} runs "
+            "like these would give enough of each: use validate --runs N, or more replicas"
         )

@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import functools
 import os
+import shlex
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -203,6 +204,13 @@ def live_options(
     if engine == "none" and (contexts or swarm == "docker"):
         raise InvalidUsage("--on and --swarm docker need hosts, which --engine none doesn't have")
     return LiveOptions(swarm, engine, contexts, allow_privileges)
+
+
+def check_before_run(
+    file: str, settings: dict[str, Any], options: LiveOptions
+) -> tuple[Scenario, list[Problem]]:
+    """Load a scenario, and check it for a kind of swarm and for the images of its machines."""
+    return load_and_check(file, settings, options, _image_lookup(options))
 
 
 def load_and_check(
@@ -450,6 +458,8 @@ def _report_run(
         say(f"  note  {unsaved}", style="bold red")
     else:
         say(f"  trace     simswarm trace {path}")
+        if done.result["live"]["engine"] != "none":
+            say(f"  compare   simswarm validate {shlex.join([*arguments, '--bundle', str(path)])}")
     show.json_result(done)
 
 

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from simswarm.experiments.validate.runs import RealColumn, RealRun, Sample
     from simswarm.experiments.validate.validation import Validation
     from simswarm.runner.live.options import LiveOptions
+    from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
 
 COLUMNS = ("simulated", "live", "docker")
@@ -218,7 +219,7 @@ def _play_all(
         for column, (scenario, options) in columns.items():
             say(f"{column}, run {number} of {count}")
             try:
-                found.runs.append(_play(found, scenario, options, f"{column}-{number}"))
+                _play(found, scenario, options, f"{column}-{number}")
             except ScenarioError:
                 raise
             except SimswarmError as error:
@@ -228,18 +229,32 @@ def _play_all(
         raise Unavailable(_listed(found.failures))
 
 
-def _play(found: _Findings, scenario: Scenario, options: LiveOptions, name: str) -> RealRun:
-    from simswarm.experiments.validate.runs import read_real_run
+def _play(found: _Findings, scenario: Scenario, options: LiveOptions, name: str) -> None:
+    from simswarm.runner.live.runner import InterruptedRun
     from simswarm.runner.live.session import play_live
-    from simswarm.runner.results.bundle import Bundle
     from simswarm.worlds.live.supervisor.state import StateFolder
 
     folder = StateFolder(f"validate-{found.mark}-{name}")
-    with simulated_time("ran") as progress:
-        done = play_live(scenario, folder, options, lambda text: say(f"  {text}"), progress=progress)
+    try:
+        with simulated_time("ran") as progress:
+            done = play_live(scenario, folder, options, _say_indented, progress=progress)
+    except InterruptedRun as interrupted:
+        _keep(found, interrupted.run, name)
+        raise
+    _keep(found, done, name)
+
+
+def _keep(found: _Findings, done: Run, name: str) -> None:
+    from simswarm.experiments.validate.runs import read_real_run
+    from simswarm.runner.results.bundle import Bundle
+
     path = done.save(found.bundle(name), live=True, validation=found.mark)
+    found.runs.append(read_real_run(Bundle(path)))
     say(f"  {done.verdict}{f' ({done.why_undecided})' if done.why_undecided else ''}: {path}")
-    return read_real_run(Bundle(path))
+
+
+def _say_indented(text: str) -> None:
+    say(f"  {text}")
 
 
 # ── the simulated column ─────────────────────────────────────────────────────────────────────

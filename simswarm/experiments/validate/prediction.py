@@ -199,7 +199,11 @@ def _judge_column(
     outcomes = tuple(outcome for _, outcome in runs)
     decided = [one for one in simulated.outcomes if one.verdict != "undecided"]
     if not decided:
-        why = f"undecided when simulated: {simulated.outcomes[0].message}" if simulated.outcomes else ""
+        why = (
+            f"undecided when simulated: {simulated.outcomes[0].message}"
+            if simulated.outcomes
+            else ""
+        )
         return Cell(outcomes, None, why or "nothing was simulated")
     hits: list[Outcome] = []
     misses, doubts = [], []
@@ -232,7 +236,9 @@ def _miss(real: Outcome, simulated: Sequence[Outcome], measure: Measure) -> str:
     alike = [one for one in simulated if one.verdict == real.verdict]
     if not alike:
         verb = "passed" if real.verdict == "pass" else "failed"
-        return f"it {verb}, which it does with no seed" + (f" ({real.message})" if real.message else "")
+        return f"it {verb}, which it does with no seed" + (
+            f" ({real.message})" if real.message else ""
+        )
     if real.is_partial or all(one.is_partial for one in alike):
         return ""
     values = [one.value for one in simulated if one.value is not None]

@@ -57,10 +57,10 @@ def likely_reasons(
 
 def _of_swarm(deciding: Sequence[Difference]) -> Iterator[str]:
     if any(fact.kind == "invariant" for fact in deciding):
-        yield "a broken invariant is a bug in simswarm or in Docker: please report it with the bundle"
+        yield "a broken invariant is a bug in simswarm or in Docker: please report it"
     for timer in dict.fromkeys(fact.timer for fact in deciding if fact.timer):
         yield (
-            f"{timer} is another in the simulation than in the real runs, which calibration can't "
+            f"{timer} differs between the simulation and the real runs, which calibration can't "
             "mend: check that both had the same setting; if so, simswarm's model is wrong"
         )
 
@@ -118,7 +118,8 @@ def _close_limits(missed: Sequence[Prediction]) -> Iterator[str]:
         simulated = one.simulated.values
         real = [outcome.value for cell in one.real.values() for outcome in cell.outcomes]
         if simulated and all(
-            value is not None and one.measure.tolerance.allows(value, min(simulated), max(simulated))
+            value is not None
+            and one.measure.tolerance.allows(value, min(simulated), max(simulated))
             for value in real
         ):
             yield f"'{one.name}' was measured as simulated, but its limit is too close to rely on"

@@ -43,7 +43,9 @@ def scores(
 def _of_expectations(found: Sequence[Prediction]) -> Iterator[tuple[bool, float]]:
     for one in found:
         if one.measure.unit == "s" and (values := one.simulated.values):
-            yield from (_against(real, values) for cell in one.real.values() for real in cell.values)
+            yield from (
+                _against(real, values) for cell in one.real.values() for real in cell.values
+            )
 
 
 def _against(real: float, simulated: Sequence[float]) -> tuple[bool, float]:

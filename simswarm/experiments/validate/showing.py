@@ -102,7 +102,7 @@ def _conditions(validation: Validation) -> Iterator[str]:
         )
     versions = " and ".join(validation.engine_versions) or "of an unknown version"
     yield f"engine     Docker Engine {versions}"
-    yield "simulated  as it ran: for that engine, with gossip, without pulls (images were loaded before)"
+    yield "simulated  for that engine, with gossip, without pulls (images were loaded before)"
     if validation.stand_ins:
         yield (
             f"stand-ins  {', '.join(validation.stand_ins)}: acted out as the scenario says, "
