@@ -113,6 +113,10 @@ class Agent:
         """Yield the tasks whose containers run, and whether they take requests."""
         return self._worker.running_tasks()
 
+    def starting_tasks(self) -> Iterator[Task]:
+        """Yield the tasks whose containers are being started, or aren't healthy yet."""
+        return self._worker.starting_tasks()
+
     def boot(self) -> None:
         """List the engine's containers and connect to a manager."""
         self._worker.start()

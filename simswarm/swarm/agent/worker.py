@@ -96,6 +96,12 @@ class Worker:
             if manager.is_running:
                 yield manager.task, manager.takes_requests
 
+    def starting_tasks(self) -> Iterator[Task]:
+        """Yield the tasks whose containers are being started, or aren't healthy yet."""
+        for manager in (*self._managers.values(), *self._removing.values()):
+            if manager.task.status.state == TaskState.STARTING:
+                yield manager.task
+
     # ── called by the agent ──────────────────────────────────────────────────────────────────
 
     def start(self) -> None:

@@ -68,6 +68,11 @@ class NodeNetworks:
         self.discovery = ServiceDiscovery()
         self.overlays: dict[str, OverlayPeers] = {}
         """By network."""
+        self.attachments: tuple[Attachment, ...] | None = None
+        """This node's own addresses; None until a manager has told it."""
+        self.announces_starting = False
+        """True if containers send real packets, whose answers must find them before they are
+        healthy. Simulated calls come from the node's own address."""
         self._address, self._out = address, out
         self._members: dict[Address, dict[str, MemberState]] = {}
         """By node and gossip name; until its old name is dead, a restarted node has two."""
@@ -94,6 +99,8 @@ class NodeNetworks:
         """The networks of clients that are no tasks; True once they are attached."""
         self._published: dict[str, tuple[Task, bool]] = {}
         """By task: the task as published, and whether it takes requests."""
+        self._announced: dict[str, Task] = {}
+        """The starting tasks, which have rows only in the peer table."""
         self._followed: list[tuple[Task, bool]] | None = None
         """The last argument of `follow`; None if this node's networks may have changed since."""
         self._has_joined = False
@@ -132,6 +139,7 @@ class NodeNetworks:
         if not self.gossip.keys.installed:
             return  # The first leader is still creating them; another message follows.
         self._followed = None
+        self.attachments = node.attachments
         if not self._has_joined and managers:
             self._has_joined = True
             self.gossip.join(tuple(managers), self._out.now.mono)
@@ -194,13 +202,22 @@ class NodeNetworks:
                 self._published[id] = (task, False)
                 self._disable(task)
         for id, (task, is_enabled) in running.items():
-            # The managers may assign a task before they attach this node to its network.
-            is_attached = len(self._attachments(task)) == sum(
-                network.driver == OVERLAY for network in task.networks
-            )
-            if id not in self._published and is_enabled and is_attached:
+            if id not in self._published and is_enabled and self._is_attached(task):
                 self._published[id] = (task, True)
                 self._publish(task)
+
+    def follow_starting(self, tasks: Iterable[Task]) -> None:
+        """Tell peers the addresses of tasks that aren't healthy yet; call it after `follow`."""
+        starting = {task.id: task for task in tasks if self._is_attached(task)}
+        for id, task in self._announced.items():
+            if id not in starting:
+                for attachment in self._attachments(task):
+                    self._leave(attachment.network_id, _ip(attachment.addresses[0]), id)
+        for id, task in starting.items():
+            if id not in self._announced:
+                for attachment in self._attachments(task):
+                    self._join(attachment.network_id, _ip(attachment.addresses[0]), id)
+        self._announced = starting
 
     def leave(self) -> None:
         """Leave all networks and the gossip group."""
@@ -231,10 +248,12 @@ class NodeNetworks:
     # ── this node's tasks ────────────────────────────────────────────────────────────────────
 
     def _publish(self, task: Task) -> None:
+        is_announced = self._announced.pop(task.id, None) is not None
         for attachment in self._attachments(task):
             row = _row(task, attachment)
             self._write(Key(attachment.network_id, ENDPOINTS, task.id), row)
-            self._join(attachment.network_id, row.endpoint.address, task.id)
+            if not is_announced:
+                self._join(attachment.network_id, row.endpoint.address, task.id)
             self._add(row)
 
     def _disable(self, task: Task) -> None:
@@ -258,6 +277,11 @@ class NodeNetworks:
     def _leave(self, network: str, address: str, endpoint: str) -> None:
         self.gossip.db.delete(Key(network, PEERS, endpoint))
         self._overlay(network).leave(address, endpoint)
+
+    def _is_attached(self, task: Task) -> bool:
+        """False while the managers haven't attached this node to all networks of its task."""
+        overlays = sum(network.driver == OVERLAY for network in task.networks)
+        return len(self._attachments(task)) == overlays
 
     def _attachments(self, task: Task) -> list[Attachment]:
         """Return the task's addresses on the networks that span nodes."""

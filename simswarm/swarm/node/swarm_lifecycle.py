@@ -333,6 +333,8 @@ class SwarmLifecycle:
             self._continue_commands()
         if self.networks is not None and self.agent is not None:
             self.networks.follow(self.agent.running_tasks())
+            if self.networks.announces_starting:
+                self.networks.follow_starting(self.agent.starting_tasks())
             self.networks.schedule()
 
     def _continue_commands(self) -> None:

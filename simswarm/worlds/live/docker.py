@@ -2,8 +2,8 @@
 
 Every container has labels (swarm, node, task, service, slot, image); a node process only lists,
 observes and changes containers with its own swarm and node labels. Images are never pulled:
-`PullImage` succeeds if the image is present. A container is on the bridges that stand for its
-task's networks (`live/bridges.py`).
+`PullImage` succeeds if the image is present. A container is on its task's networks
+(`live/overlay/`).
 
 Invariants:
     I1. Blocking calls run in a pool of `MAX_CALLS` threads; waiting for a container's health needs
@@ -24,9 +24,8 @@ import asyncio
 import contextlib
 import socket
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
 import docker
@@ -56,14 +55,14 @@ from simswarm.swarm.base.engine import (
     StartContainer,
     StopContainer,
 )
-from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.base.errors import Unavailable, Unsupported
 from simswarm.swarm.base.time import SECOND, Duration
-from simswarm.worlds.live.bridges import Aliases, Bridges
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
 from simswarm.worlds.live.docker_arguments import healthcheck, host_options
 from simswarm.worlds.live.engine import NO_PLUGINS_TEXT, QueuedEngine, real_image
 from simswarm.worlds.live.logs import lines_of, read_log
 from simswarm.worlds.live.memoryfiles import MemoryFiles
+from simswarm.worlds.live.overlay.engine_networks import ContainerNetworks
 from simswarm.worlds.sim.machine.containers import EngineSink
 
 try:
@@ -162,17 +161,16 @@ class DockerEngine(QueuedEngine):
         self._stream: _EventStream | None = None
         self._starting: dict[str, asyncio.Future[Outcome]] = {}
         self._cpus: int = 0
-        self._bridges: Bridges | None = None
-        self._networks_of: Callable[[str], Aliases] = lambda task: {}
+        self._networks_of: Callable[[str], Awaitable[ContainerNetworks]] = _no_networks
 
-    def use_networks(self, folder: Path, networks_of: Callable[[str], Aliases]) -> None:
-        """Connect new containers to the networks of their tasks; all nodes share `folder`."""
-        self._bridges = Bridges(self._client, self._swarm, {SWARM: self._swarm}, folder)
+    @property
+    def client(self) -> Any:
+        """The client of Docker's SDK."""
+        return self._client
+
+    def use_networks(self, networks_of: Callable[[str], Awaitable[ContainerNetworks]]) -> None:
+        """Give new containers networks: `networks_of` returns a task's once they are ready."""
         self._networks_of = networks_of
-
-    def address_of(self, task: str) -> str | None:
-        """Return the address of a task's container, on any node; see `SwarmContainers`."""
-        return SwarmContainers(self._client).address_of(self._swarm, task)
 
     async def open(self, sink: EngineSink) -> None:
         """Connect to the engine and start to read its events."""
@@ -216,6 +214,8 @@ class DockerEngine(QueuedEngine):
                     return await read_log(command, self._fetch_log, self.occurred)
                 case CallVolumePlugin() | CallSecretDriver():
                     return Failed(NO_PLUGINS_TEXT)
+        except (Unavailable, Unsupported) as error:
+            return Failed(error.message)
         except errors.NotFound as error:
             return Failed(_error_message(error), missing=True)
         except errors.APIError as error:
@@ -242,10 +242,11 @@ class DockerEngine(QueuedEngine):
             ]
         except (Unavailable, OSError) as error:
             return Failed(f"can't provide the secrets: {error}")
+        networks = await self._networks_of(config.task)
         host = self._client.create_host_config(
             mounts=mounts or None,
-            **host_options(config.options),
-            network_mode="none",
+            **host_options(networks.with_resolver(config.options)),
+            **networks.host_arguments(),
             mem_limit=config.memory_bytes or None,
             nano_cpus=min(config.nano_cpus, self._cpus * 1_000_000_000) or None,
         )
@@ -267,6 +268,7 @@ class DockerEngine(QueuedEngine):
                 stop_signal=config.stop_signal or None,
                 use_config_proxy=False,  # The user's proxy settings may contain a password.
                 host_config=host,
+                **networks.create_arguments(self._client),
             )
         except errors.ImageNotFound:
             return Failed(f"No such image: {config.image}", missing=True)
@@ -293,9 +295,9 @@ class DockerEngine(QueuedEngine):
         if before["Status"] in ("exited", "dead"):  # A container runs only once.
             code = before["ExitCode"]
             return Failed(f"task: non-zero exit ({code})", exit_code=code)
-        networks = self._networks_of(task)
-        if networks and self._bridges is not None and before["Status"] == "created":
-            await self._call(self._bridges.connect, container, networks)
+        if before["Status"] == "created":
+            networks = await self._networks_of(task)
+            await self._call(networks.connect_others, self._client, container)
         health_result: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
         self._starting[container] = health_result
         try:
@@ -468,18 +470,8 @@ class _EventStream:
                 response.close()
 
 
-class SwarmContainers:
-    """Finds the containers of a whole swarm, selected by label."""
-
-    def __init__(self, client: Any) -> None:
-        self._client = client
-
-    def address_of(self, swarm: str, task: str) -> str | None:
-        """Return an address of a task's container; None if it doesn't run."""
-        with engine_errors():
-            found = self._client.containers(filters=_of_task(swarm, task))
-        networks = found[0]["NetworkSettings"]["Networks"].values() if found else ()
-        return next((network["IPAddress"] for network in networks), None)
+async def _no_networks(task: str) -> ContainerNetworks:
+    return ContainerNetworks()
 
 
 @contextlib.contextmanager

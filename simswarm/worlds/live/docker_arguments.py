@@ -14,6 +14,7 @@ def host_options(options: ContainerOptions) -> dict[str, Any]:
     hosts = [line.split() for line in options.hosts]
     return {
         "extra_hosts": [f"{name}:{words[0]}" for words in hosts for name in words[1:]] or None,
+        "dns": list(options.nameservers) or None,
         "dns_search": list(options.dns_search) or None,
         "dns_opt": list(options.dns_options) or None,
         "sysctls": dict(options.sysctls) or None,

@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple, Protocol, assert_never
 
@@ -122,6 +123,8 @@ class Driver:
         self._commands: dict[int, str] = {}
         """Engine commands under way, each with its owner."""
         self.dead = False
+        self.on_steps: Callable[[], None] = lambda: None
+        """Called after each series of steps."""
         self.disk = LiveDisk(environment.folder, self._on_written, waited=self.waited)
         entropy = environment.entropy.fork("transport")
         self.transport = Transport(config.address, self, entropy, environment.key)
@@ -265,6 +268,7 @@ class Driver:
                     self._send(effect)
             self._step(self.node, input)
         self._pumping = False
+        self.on_steps()
         self._pump_soon()
 
     def _step(self, node: SteppedNode, input: Input) -> None:

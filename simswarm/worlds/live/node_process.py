@@ -42,7 +42,6 @@ from simswarm.swarm.node.node import Node
 from simswarm.swarm.store import Change, Store
 from simswarm.userfiles import appending, remove_file
 from simswarm.worlds.live.background import spawn
-from simswarm.worlds.live.bridges import Aliases, aliases_of
 from simswarm.worlds.live.control import (
     AllowPrivileges,
     Answer,
@@ -68,7 +67,6 @@ from simswarm.worlds.live.disk import OUT_OF_DESCRIPTORS
 from simswarm.worlds.live.driver import Driver, Environment
 from simswarm.worlds.live.engine import Engine
 from simswarm.worlds.live.listeners import ConnectionLimit
-from simswarm.worlds.live.published_ports import PublishedPorts, node_address
 from simswarm.worlds.live.sharedkey import KEY_FILE, Endpoint, shared_key
 from simswarm.worlds.live.simulated_engine import SimulatedEngine
 from simswarm.worlds.live.system import SystemClock, SystemEntropy
@@ -114,7 +112,7 @@ class NodeProcess:
         self._calls: dict[int, tuple[asyncio.StreamWriter, int]] = {}
         self._endpoint: Endpoint = ("", 0)
         self._server: asyncio.Server | None = None
-        self._ports: asyncio.Task[None] | None = None
+        self._networking: asyncio.Task[None] | None = None
         self._exit_code: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._engine = _engine(config)
         environment = Environment(
@@ -155,8 +153,8 @@ class NodeProcess:
             self._end(START_FAILED)
 
     async def _close(self) -> None:
-        if self._ports is not None:
-            self._ports.cancel()
+        if self._networking is not None:
+            self._networking.cancel()
         if self._server is not None:
             self._server.close()
         for writer in self._connections:
@@ -327,18 +325,16 @@ class NodeProcess:
         return watched, effects
 
     def _start_networks(self, node: Node) -> None:
-        """Give containers the networks of their tasks, and open the published ports."""
+        """Build the host's networks from the node's tables, and put containers on them."""
         from simswarm.worlds.live.docker import DockerEngine
+        from simswarm.worlds.live.overlay.networking import Networking
 
-        def networks_of(id: str) -> Aliases:
-            task = None if node.lifecycle.agent is None else node.lifecycle.agent.task(id)
-            return {} if task is None else aliases_of(task)
-
-        config, engine = self._config, self._engine
+        engine, hosts = self._engine, self._driver.transport.endpoints
         assert isinstance(engine, DockerEngine), "only real containers have networks"
-        engine.use_networks(Path(config.socket).parent, networks_of)
-        address = node_address(config.swarm, config.node.name)
-        self._ports = spawn(PublishedPorts(address, node, self._driver, engine.address_of).serve())
+        networking = Networking(node, engine.client, self._endpoint[0], hosts)
+        engine.use_networks(networking.networks_of)
+        self._driver.on_steps = networking.on_steps
+        self._networking = spawn(networking.serve())
 
     def _on_manager_started(self, manager: Manager) -> None:
         """Record the changes that this node's manager applies."""

@@ -77,11 +77,6 @@ class TraceFollower:
                 fields = dict(entry.fields)
                 lasted = f"{fields['duration']:.1f} s"
                 self._on_host_fault(f"{host.name} waited {lasted} for {fields['what']}")
-            elif isinstance(entry, Observed) and entry.kind == "live.ports_full":
-                limit = dict(entry.fields)["limit"]
-                self._on_host_fault(
-                    f"{host.name} ended connections to its published ports: {limit} were open"
-                )
         return bool(entries)
 
     def observed_until(self, now: Instant) -> Instant:
