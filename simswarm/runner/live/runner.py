@@ -50,7 +50,6 @@ from simswarm.worlds.live.hosts.plan import version_note
 from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
 from simswarm.worlds.live.supervisor.state import StateFolder
 from simswarm.worlds.live.supervisor.world import LiveWorld
-from simswarm.worlds.live.transport import LOOPBACK
 from simswarm.worlds.live.watch import RaftBooted, RaftSeen, RaftStepped, RaftWrote
 from simswarm.worlds.sim.world import World
 
@@ -94,8 +93,6 @@ class RealTimeRunner(ScenarioRunner):
         self._disturbed_until: Instant = 0
         self._failed_commands: dict[str, str] = {}
         """Commands whose last try failed during a fault of this machine, with the error."""
-        self._closed_ports: dict[str, dict[str, None]] = {}
-        """The published ports that couldn't be opened, by reason."""
         if scenario.traffic:
             from simswarm.runner.live.traffic import LiveTraffic  # needs the extra `live`
 
@@ -172,15 +169,8 @@ class RealTimeRunner(ScenarioRunner):
         return f"{left}, perhaps because {self._last_host_fault}"
 
     def on_record(self, record: TraceRecord) -> None:
-        """Follow which commands of the scenario failed, and which ports couldn't be opened."""
-        if record.kind == "live.port" and record.get("error"):
-            port, address, reason = map(record.get, ("port", "address", "error"))
-            text = f"port {port} can't be opened on {address}: {reason}"
-            if address == LOOPBACK:
-                self._closed_ports.setdefault(str(reason), {})[str(port)] = None
-            elif self.scenario.traffic:  # Its requests fail, or reach another program.
-                self.undecided_reason = text
-        elif record.kind == "call":
+        """Follow which commands of the scenario failed."""
+        if record.kind == "call":
             method, error = str(record.get("method")), record.get("error")
             if error is None:
                 self._failed_commands.pop(method, None)
@@ -243,9 +233,6 @@ class RealTimeRunner(ScenarioRunner):
             found.append(note)
         found += live_differences(self.scenario, self._options)
         found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
-        for reason, (first, *others) in self._closed_ports.items():
-            ports = f"port {first} and {len(others)} more" if others else f"port {first}"
-            found.append(f"{ports} can't be opened on {LOOPBACK}: {reason}")
         return found
 
 

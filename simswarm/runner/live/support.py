@@ -35,6 +35,7 @@ from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.cluster import Network, NodeSettings
 from simswarm.scenario.model.stack import Stack
+from simswarm.swarm.agent.container import container_mounts
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
@@ -239,7 +240,8 @@ def _missing_images(scenario: Scenario, has_image: Callable[[str], bool]) -> Ite
 
 def _privileges(scenario: Scenario) -> Iterator[_Finding]:
     for path, service in _services(scenario):
-        if asked := privileges(service.task.container.options):
+        container = service.task.container
+        if asked := privileges(container.options, container_mounts(container)):
             message = (
                 f"{_called(service.name)} asks for power over this machine: {', '.join(asked)}"
             )

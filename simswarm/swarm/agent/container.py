@@ -26,6 +26,7 @@ from simswarm.swarm.base.engine import (
     CallVolumePlugin,
     ContainerConfig,
     ContainerFile,
+    ContainerMount,
     Outcome,
     VolumeOperation,
 )
@@ -45,6 +46,7 @@ from simswarm.swarm.model.objects import (
     secrets_and_configs_of,
 )
 from simswarm.swarm.model.secrets_configs import Reference, SecretOrConfigKind, fingerprint
+from simswarm.swarm.model.specs import ContainerSpec
 from simswarm.swarm.model.volumes import CLUSTER
 from simswarm.swarm.wire.dispatcher import (
     AssignmentChange,
@@ -206,9 +208,19 @@ def container_config(
         files=files,
         options=spec.options,
         stop_signal=spec.stop_signal,
-        binds=tuple(mount.source for mount in spec.mounts if mount.kind == "bind"),
+        mounts=container_mounts(spec),
+        log_driver=task.spec.log_driver,
         is_job=task.job_iteration is not None,
     )
+
+
+def container_mounts(spec: ContainerSpec) -> tuple[ContainerMount, ...]:
+    """Return the mounts of a spec as the engine gets them."""
+    mounts = []
+    for one in spec.mounts:
+        options = labels({**dict(one.options), "driver": one.driver}) if one.driver else one.options
+        mounts.append(ContainerMount(one.kind, one.source, one.target, one.read_only, options))
+    return tuple(mounts)
 
 
 def stop_grace(task: Task) -> Duration:

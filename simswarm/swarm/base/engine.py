@@ -98,6 +98,17 @@ class ContainerFile(Value, frozen=True):
         return f"ContainerFile({self.path!r}, <{len(self.data)} bytes>)"
 
 
+class ContainerMount(Value, frozen=True):
+    """A mount of a container, with its templates expanded."""
+
+    kind: str
+    source: str
+    target: str
+    read_only: bool = False
+    options: Labels = ()
+    """As in a service's `Mount`; `driver` is the volume's driver."""
+
+
 class ContainerConfig(Value, frozen=True):
     """The configuration of a task's container."""
 
@@ -121,8 +132,8 @@ class ContainerConfig(Value, frozen=True):
     options: ContainerOptions = NO_OPTIONS
     stop_signal: str = ""
     """If empty, that of the image."""
-    binds: tuple[str, ...] = ()
-    """The sources of its bind mounts."""
+    mounts: tuple[ContainerMount, ...] = ()
+    log_driver: str = ""
     is_job: bool = False
 
     @property

@@ -8,10 +8,10 @@ Not here: passing them on (`live/docker.py`), reporting them (`runner/live/suppo
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from operator import attrgetter
 
-from simswarm.swarm.base.engine import ContainerOptions
+from simswarm.swarm.base.engine import ContainerMount, ContainerOptions
 from simswarm.swarm.model.specs import ContainerSpec, TaskSpec
 
 ALLOW_FLAG = "--allow-privileges"
@@ -25,6 +25,7 @@ PASSED_ON = (
     "container.labels",
     "container.health",
     "container.stop_signal",
+    "container.mounts",
     "container.options.user",
     "container.options.directory",
     "container.options.groups",
@@ -34,12 +35,15 @@ PASSED_ON = (
     "container.options.read_only",
     "container.options.pids",
     "container.options.hosts",
+    "container.options.nameservers",
     "container.options.dns_search",
     "container.options.dns_options",
     "container.options.sysctls",
     "container.options.capabilities_add",
     "container.options.capabilities_drop",
     "container.options.ulimits",
+    "container.options.log_options",
+    "log_driver",
     "limits.nano_cpus",
     "limits.memory_bytes",
 )
@@ -60,19 +64,14 @@ CARRIED_OUT_BY_NODES = (
 """Fields on which managers and agents act, with the same code as in a simulation."""
 
 LEFT_OUT: Mapping[str, str] = {
-    "container.mounts": "its mounts (volumes, bind mounts, tmpfs)",
-    "container.options.nameservers": "its DNS servers",
     "container.options.isolation": "its isolation",
     "container.options.credential_spec": "its credential spec",
-    "container.options.log_options": "its log options",
-    "log_driver": "its log driver",
 }
-"""Field → its name in a message. Bind mounts, DNS servers and log drivers reach beyond the
-container: whoever passes them on must add them to `privileges`.
-"""
+"""Field → its name in a message. Both are for Windows."""
 
 _HARMLESS_ULIMITS = ("core", "cpu", "data", "fsize", "locks", "nofile", "nproc", "rss", "stack")
 """The others can grant real-time priority or memory that the host can't reclaim."""
+_TMPFS_FLAGS = frozenset(("", "size", "mode", "uid", "gid", "noexec", "nosuid", "nodev"))
 
 
 def left_out(task: TaskSpec) -> Iterator[str]:
@@ -82,16 +81,31 @@ def left_out(task: TaskSpec) -> Iterator[str]:
         if attrgetter(field)(task) != attrgetter(field)(default):
             yield words
     for network in task.networks:
-        if network.settings:
-            yield f"its address and options on the network '{network.target}'"
-        if network.target in ("host", "bridge"):
-            yield f"the host's network '{network.target}' (an internal bridge takes its place)"
+        if network.driver_options:
+            yield f"its options on the network '{network.target}'"
+    if any(option.startswith("ndots") for option in task.container.options.dns_options):
+        yield "the DNS option ndots on overlay networks"
 
 
-def privileges(options: ContainerOptions) -> list[str]:
-    """Return the options that give a container more power over its host than it has by default."""
+def privileges(options: ContainerOptions, mounts: Iterable[ContainerMount]) -> list[str]:
+    """Return the settings that give a container more power over its host than it has by default."""
     return [
         *(f"capability {name}" for name in options.capabilities_add),
         *(f"sysctl {name}" for name, _ in options.sysctls),
         *(f"ulimit {one.name}" for one in options.ulimits if one.name not in _HARMLESS_ULIMITS),
+        *filter(None, map(_mount_privilege, mounts)),
     ]
+
+
+def _mount_privilege(mount: ContainerMount) -> str:
+    """Describe a mount of the host's files or devices; empty for any other."""
+    if mount.kind == "bind":
+        return f"bind mount {mount.source}"
+    options = dict(mount.options)
+    if not any(key.startswith("driver_opts.") for key in options):
+        return ""
+    # With `bind` among the flags, the kernel ignores the type.
+    flags = {flag.partition("=")[0] for flag in options.get("driver_opts.o", "").split(",")}
+    if options.get("driver_opts.type") == "tmpfs" and flags <= _TMPFS_FLAGS:
+        return ""
+    return f"driver_opts of the volume {mount.source or mount.target}"

@@ -58,7 +58,7 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.errors import Unavailable, Unsupported
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
-from simswarm.worlds.live.docker_arguments import healthcheck, host_options
+from simswarm.worlds.live.docker_arguments import healthcheck, host_options, log_config, mount
 from simswarm.worlds.live.engine import NO_PLUGINS_TEXT, QueuedEngine, real_image
 from simswarm.worlds.live.logs import lines_of, read_log
 from simswarm.worlds.live.memoryfiles import MemoryFiles
@@ -140,10 +140,6 @@ def selection(swarm: str, node: str | None = None) -> dict[str, list[str]]:
     if node is not None:
         chosen.append(f"{NODE}={node}")
     return {"label": chosen}
-
-
-def _of_task(swarm: str, task: str) -> dict[str, list[str]]:
-    return {"label": [f"{SWARM}={swarm}", f"{TASK}={task}"]}
 
 
 class DockerEngine(QueuedEngine):
@@ -233,7 +229,8 @@ class DockerEngine(QueuedEngine):
         return Done()
 
     async def _create(self, config: ContainerConfig) -> Outcome:
-        if not self._allows_privileges and (asked := privileges(config.options)):
+        asked = privileges(config.options, config.mounts)
+        if asked and not self._allows_privileges:
             return Failed(f"not allowed without simswarm live run {ALLOW_FLAG}: {', '.join(asked)}")
         try:
             mounts = [
@@ -244,7 +241,8 @@ class DockerEngine(QueuedEngine):
             return Failed(f"can't provide the secrets: {error}")
         networks = await self._networks_of(config.task)
         host = self._client.create_host_config(
-            mounts=mounts or None,
+            mounts=[*map(mount, config.mounts), *mounts] or None,
+            log_config=log_config(config),
             **host_options(networks.with_resolver(config.options)),
             **networks.host_arguments(),
             mem_limit=config.memory_bytes or None,

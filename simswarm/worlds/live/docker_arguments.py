@@ -6,7 +6,12 @@ from typing import Any
 
 from docker import types
 
-from simswarm.swarm.base.engine import ContainerOptions, HealthCheck
+from simswarm.swarm.base.engine import (
+    ContainerConfig,
+    ContainerMount,
+    ContainerOptions,
+    HealthCheck,
+)
 
 
 def host_options(options: ContainerOptions) -> dict[str, Any]:
@@ -30,6 +35,43 @@ def host_options(options: ContainerOptions) -> dict[str, Any]:
         ]
         or None,
     }
+
+
+def mount(wanted: ContainerMount) -> dict[str, Any]:
+    """Return the engine's argument for a mount."""
+    options = dict(wanted.options)
+
+    def below(prefix: str) -> dict[str, str]:
+        given = options.items()
+        return {key.removeprefix(prefix): one for key, one in given if key.startswith(prefix)}
+
+    return _without_empty(
+        Type=wanted.kind,
+        Source=wanted.source,
+        Target=wanted.target,
+        ReadOnly=wanted.read_only,
+        BindOptions=_without_empty(
+            Propagation=options.get("bind.propagation"), NonRecursive="bind.nonrecursive" in options
+        ),
+        VolumeOptions=_without_empty(
+            NoCopy="volume.nocopy" in options,
+            Labels=below("labels."),
+            Subpath=options.get("volume.subpath"),
+            DriverConfig=_without_empty(Name=options.get("driver"), Options=below("driver_opts.")),
+        ),
+        TmpfsOptions=_without_empty(
+            SizeBytes=int(options.get("tmpfs.size", 0)), Mode=int(options.get("tmpfs.mode", 0))
+        ),
+    )
+
+
+def log_config(config: ContainerConfig) -> dict[str, Any]:
+    """Return the engine's argument for a container's log; an empty driver is its default one."""
+    return {"type": config.log_driver, "config": dict(config.options.log_options)}
+
+
+def _without_empty(**fields: Any) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value}
 
 
 def healthcheck(health: HealthCheck | None) -> Any:

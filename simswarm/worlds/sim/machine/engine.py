@@ -283,7 +283,8 @@ class Engine:
         behaviour = self._images.of(config.image)
         if isinstance(behaviour.create, CannotCreate):
             return Failed(NO_SOURCE.format("/missing"))
-        if missing := [source for source in config.binds if not self.folders.has(source)]:
+        binds = (mount.source for mount in config.mounts if mount.kind == "bind")
+        if missing := [source for source in binds if not self.folders.has(source)]:
             return Failed(NO_SOURCE.format(missing[0]))
         self._created_count += 1
         id = blake2b(f"{config.name}/{self._created_count}".encode(), digest_size=32).hexdigest()
