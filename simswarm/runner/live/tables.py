@@ -21,7 +21,7 @@ class KnownTasks:
         self._joined: defaultdict[str, set[str]] = defaultdict(set)
         """By node: the names of its networks."""
         self._tasks: defaultdict[str, dict[tuple[str, str], str]] = defaultdict(dict)
-        """By node: the service of each task, by the ids of its network and itself."""
+        """By node: the service of each task, by its network's name and its own id."""
 
     def on_record(self, record: TraceRecord) -> None:
         """Apply a record."""
@@ -45,16 +45,15 @@ class KnownTasks:
             expected, found = self._expected(joined), self._tasks[node]
             for key in expected.keys() - found.keys():
                 return f"{node} doesn't know all tasks of {expected[key]} yet"
-            networks = self._view.committed.networks
-            for id, task in found.keys() - expected.keys():
-                if id in networks and networks[id].spec.name in joined:
-                    return f"{node} still knows an old task of {found[id, task]}"
+            for network, task in found.keys() - expected.keys():
+                if network in joined:
+                    return f"{node} still knows an old task of {found[network, task]}"
         return ""
 
     def _expected(self, joined: set[str]) -> dict[tuple[str, str], str]:
         known = self._view.committed.services_by_name
         return {
-            (attachment.network_id, one.task): one.service
+            (attachment.name, one.task): one.service
             for one in self._view.truth.containers.values()
             if one.healthy and one.service in known and one.task in known[one.service].tasks
             for attachment in known[one.service].tasks[one.task].networks
