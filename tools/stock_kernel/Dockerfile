@@ -4,8 +4,8 @@ FROM $BASE
 
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-      apparmor dbus docker.io e2fsprogs initramfs-tools iproute2 kmod systemd-sysv udev \
-      linux-image-cloud-amd64 \
+      apparmor dbus docker-cli docker.io e2fsprogs initramfs-tools iproute2 kmod \
+      systemd-sysv udev linux-image-cloud-amd64 \
  && rm -rf /var/lib/apt/lists/*
 
 # QEMU's own network gives the machine 10.0.2.15, and forwards a port of loopback to its engine.

@@ -20,7 +20,7 @@ from simswarm.worlds.live.hosts.choice import find_machines
 from simswarm.worlds.live.hosts.image import host_image
 from simswarm.worlds.live.hosts.machine import Machine
 from tools.origin import written_by
-from tools.stock_kernel.virtual_machine import HERE, booted, build_disk, copy_image, docker
+from tools.stock_kernel.virtual_machine import HERE, booted, build_disk, docker
 
 SWARMS = {"simswarm": "simswarm's nodes", "docker": "Docker's swarm"}
 Json = dict[str, Any]
@@ -36,12 +36,10 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         _say("building the disk")
-        build_disk(folder)
+        build_disk(folder, image)
         _say("booting")
         with booted(folder) as url:
             info = json.loads(docker("--host", url, "info", "--format", "{{json .}}"))
-            _say(f"copying {image}")
-            copy_image(image, url)
             lacks = _live("check", url, folder)["backend"]["lacks"]
             results = [_live("run", url, folder, "--swarm", swarm) for swarm in SWARMS]
             left = docker("--host", url, "ps", "-aq") + docker("--host", url, "volume", "ls", "-q")

@@ -16,6 +16,19 @@ from pathlib import Path
 HERE = Path(__file__).parent
 IMAGE = "simswarm-stock-kernel"
 BOOT_SECONDS = 1200
+_MAKE_DISK = """
+tar -c --one-file-system --exclude=./.dockerenv -C / . | tar -x -C /tree
+# Loading the image takes seconds here, and many minutes under emulation.
+dockerd --data-root=/tree/var/lib/docker --bridge=none --iptables=false --ip-forward=false \\
+  --log-level=error &
+timeout 120 sh -c 'until docker info >/dev/null 2>&1; do sleep 1; done'
+docker load --quiet >&2
+kill $!; wait
+mke2fs -q -t ext4 -d /tree /out/disk.img 20G >&2
+cp /boot/vmlinuz-* /out/kernel
+cp /boot/initrd.img-* /out/initrd
+chown --reference=/out /out/*
+"""
 
 
 def docker(*words: str) -> str:
@@ -23,16 +36,13 @@ def docker(*words: str) -> str:
     return subprocess.run(["docker", *words], check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
-def build_disk(folder: Path) -> None:
-    """Write `disk.img`, `kernel` and `initrd`. The work is done in a container, without root."""
+def build_disk(folder: Path, image: str) -> None:
+    """Write `disk.img`, `kernel` and `initrd`; the disk's engine has an image of the local one."""
     docker("build", "--quiet", "--tag", IMAGE, str(HERE))
-    script = (
-        "mkdir /tree; tar -c --one-file-system --exclude=./tree --exclude=./.dockerenv -C / . "
-        "| tar -x -C /tree; mke2fs -q -t ext4 -d /tree /out/disk.img 20G; "
-        "cp /boot/vmlinuz-* /out/kernel; cp /boot/initrd.img-* /out/initrd; "
-        "chown --reference=/out /out/*"
-    )
-    docker("run", "--rm", "--network=none", f"--volume={folder}:/out", IMAGE, "sh", "-ec", script)
+    command = ["docker", "run", "--rm", "--interactive", "--network=none", "--cap-add=SYS_ADMIN"]
+    command += ["--security-opt=apparmor=unconfined", "--volume=/tree", f"--volume={folder}:/out"]
+    with subprocess.Popen(["docker", "save", image], stdout=subprocess.PIPE) as saving:
+        subprocess.run([*command, IMAGE, "sh", "-ec", _MAKE_DISK], stdin=saving.stdout, check=True)
 
 
 @contextlib.contextmanager
@@ -72,11 +82,3 @@ def _answers(url: str) -> bool:
         asked = subprocess.run(["docker", "--host", url, "info"], capture_output=True, timeout=20)
         return asked.returncode == 0
     return False
-
-
-def copy_image(image: str, url: str) -> None:
-    """Copy an image of the local engine to another one."""
-    with subprocess.Popen(["docker", "save", image], stdout=subprocess.PIPE) as saving:
-        subprocess.run(
-            ["docker", "--host", url, "load", "--quiet"], stdin=saving.stdout, check=True
-        )
