@@ -8,6 +8,7 @@ Invariant: a request that simswarm itself has delayed too long ends with `NOT_ME
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -18,15 +19,15 @@ from typing import Any, NamedTuple
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.model.objects import TaskState
 from simswarm.worlds.live.guest.orders import RequestResult, SendRequest
 from simswarm.worlds.live.guest.requests import LONGEST_DELAY, TOO_SLOW
+from simswarm.worlds.live.stand_in import messages
 from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
 from simswarm.worlds.sim.traffic.balancer import Balancer
 from simswarm.worlds.sim.traffic.requests import (
     ALL_DROPPED,
-    ANSWER_SIZE,
     BY_PORT,
     NO_ENTRY,
     REFUSED,
@@ -201,7 +202,7 @@ class LiveClient:
             request.dns_name if entry.task else self._address(entry.node),
             request.port,
             self.flow.timeout,
-            request_head(request.service, self.flow.size, upstream, keeps=keeps),
+            self._head(request, upstream, keeps=keeps),
             entry.task,
             keep=repr(key) if keeps else "",
         )
@@ -212,7 +213,7 @@ class LiveClient:
             if reason := self._why_unmeasured(entry.node, due, result, upstream):
                 on_outcome(Outcome(entry.node, error=NOT_MEASURED, cause=reason))
             else:
-                on_outcome(self._outcome(request, entry, upstream, result))
+                on_outcome(self._outcome(request, entry, result))
 
         self._ask(entry.node, order, on_result)
 
@@ -237,39 +238,42 @@ class LiveClient:
             return f"the proxy answered with status {result.status}, so it may have no such route"
         return result.unmeasured
 
-    def _outcome(
-        self, request: Request, entry: Entry, upstream: Upstream | None, result: RequestResult
-    ) -> Outcome:
+    def _outcome(self, request: Request, entry: Entry, result: RequestResult) -> Outcome:
         route = Route(request.dns_name, address=result.address) if entry.task else Route()
-        outcome = Outcome(
-            entry.node, route, result.error, result.latency, age=result.age, task=result.task
-        )
+        outcome = Outcome(entry.node, route, result.error, result.latency, age=result.age)
         if not result.error:
-            calls = () if upstream is None else (Outcome(callee=upstream.service),)
-            return outcome._replace(calls=calls)
-        if result.error == SERVER_ERROR:
-            cause = result.cause or f"it answered with status {result.status}"
-            if upstream is not None:
-                outcome = outcome._replace(cause=cause, caller=request.service)
-                return self._failure(outcome, upstream.service)
-            outcome = outcome._replace(cause=cause)
-        elif not self._is_up(entry.node):
-            outcome = outcome._replace(cause=f"{entry.node} is down")
-        return self._failure(outcome, request.service)
+            # Only the proxy knows which of a selector's services has answered.
+            callee = request.upstream if self.flow.service is None else ""
+            return outcome._replace(calls=(Outcome(callee=callee),))
+        if result.error != SERVER_ERROR:
+            cause = "" if self._is_up(entry.node) else f"{entry.node} is down"
+            return self._failure(outcome._replace(cause=cause), request.service)
+        try:
+            found = messages.Cause(**json.loads(result.cause))
+        except (TypeError, ValueError):
+            cause = f"{request.service} answered with status {result.status}"
+            return self._failure(outcome._replace(cause=cause), request.service)
+        cause = found.detail or f"the call of {found.caller} to {found.callee}: {found.error}"
+        return self._failure(outcome._replace(cause=cause, caller=found.caller), found.callee)
 
     def _failure(self, outcome: Outcome, name: str) -> Outcome:
-        """Add the service that a failed request was for, and whether that is down."""
-        callee = next(iter(self.view.committed.services_named(name, None)), name)
-        return outcome._replace(callee=callee, is_callee_down=not self.view.truth.answering[callee])
+        """Add the service that a failed request or call was for, and whether that is down."""
+        committed = self.view.committed
+        if name not in committed.services_by_name:
+            name = next(iter(committed.services_named(name, None)), name)
+        is_down = name in committed.services_by_name and not self.view.truth.answering[name]
+        return outcome._replace(callee=name, is_callee_down=is_down)
 
-
-def request_head(service: str, size: int, upstream: Upstream | None, *, keeps: bool) -> str:
-    """Return the text of a request. Only the stand-in knows `size` and `X-Simswarm-To`."""
-    lines = [
-        "GET / HTTP/1.1" if size == ANSWER_SIZE else f"GET /?size={size} HTTP/1.1",
-        f"Host: {service if upstream is None else upstream.service}",
-        f"Connection: {'keep-alive' if keeps else 'close'}",
-    ]
-    if upstream is not None:
-        lines.append(f"X-Simswarm-To: {upstream.service}:{upstream.port}")
-    return "\r\n".join(lines) + "\r\n\r\n"
+    def _head(self, request: Request, upstream: Upstream | None, *, keeps: bool) -> str:
+        """Return the text of a request. Only the stand-in knows `size` and simswarm's headers."""
+        headers = {
+            "host": request.service if upstream is None else upstream.service,
+            "connection": "keep-alive" if keeps else "close",
+            messages.TIMEOUT: f"{self.flow.timeout / SECOND:.3f}",
+        }
+        if upstream is not None:
+            headers[messages.TO] = f"{request.upstream}:{upstream.port}"
+        if request.via not in BY_PORT:
+            headers[messages.NAME] = request.dns_name
+        query = "" if self.flow.size == messages.DEFAULT_SIZE else f"?size={self.flow.size}"
+        return messages.encoded(f"GET /{query} HTTP/1.1", headers).decode("latin-1")

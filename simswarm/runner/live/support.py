@@ -99,7 +99,7 @@ def check_live(
 def live_differences(scenario: Scenario, options: LiveOptions) -> list[str]:
     """Return the warnings of `check_live` as texts, for a run's result."""
     found = [*_actions(scenario, options), *_settings(scenario, options), *_left_out(scenario)]
-    found += [*_applications(scenario), *_traffic(scenario, has_engine=options.has_hosts)]
+    found += _applications(scenario)
     return list(dict.fromkeys(message for code, _, message, _ in found if code.startswith("W")))
 
 
@@ -187,16 +187,10 @@ def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
 def _traffic(scenario: Scenario, *, has_engine: bool) -> Iterator[_Finding]:
     if scenario.traffic and not has_engine:
         yield "E402", ("traffic",), "requests need real containers", "use a Docker engine"
-    for index, flow in enumerate(infer(scenario).flows):
+    for index, flow in enumerate(scenario.traffic):
         if flow.rate.interval < SECOND // MAX_RATE:
             message = f"a live flow has at most {MAX_RATE} requests a second"
             yield "E402", ("traffic", index, "rate"), message, ""
-        if flow.service is None and flow.through is not None:
-            message = (
-                f"the proxy '{flow.through}' can't ask the managers for labels: simswarm follows "
-                f"the selector as its 'resolve' allows, and names the service in each request"
-            )
-            yield "W401", ("traffic", index, "to"), message, ""
 
 
 def _applications(scenario: Scenario) -> Iterator[_Finding]:

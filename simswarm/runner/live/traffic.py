@@ -21,12 +21,12 @@ from simswarm.runner.state.dependencies import called_virtual_ip, has_virtual_ip
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import FlowState, Sent, TrafficRunner, container_port
 from simswarm.runner.waiting import GOSSIP_PATIENCE, POLL_INTERVAL, is_ready
-from simswarm.scenario.grammar.targets import write_target
 from simswarm.scenario.inference import Inferred
 from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.worlds.live.guest.orders import CountGossipPeers, HasIPVS
+from simswarm.worlds.live.supervisor.following import Unobserved
 from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
 from simswarm.worlds.sim.traffic.balancer import GOOD_CHECKS
 from simswarm.worlds.sim.traffic.requests import BY_PORT, Break, Client, Outcome, Request
@@ -67,8 +67,6 @@ class LiveTraffic(TrafficRunner):
         self._live, self._fleet, self._tasks = world, world.fleet, KnownTasks(view)
         self._clients: dict[FlowState, LiveClient] = {}
         self._probes = {state: _Probes() for state in self.flows}
-        self._polled: dict[FlowState, tuple[Instant, list[str]]] = {}
-        """For a flow to a selector: when its proxy last looked, and the services that it found."""
         self._ready_since: Instant | None = None
         """The world's time since which all tasks have listened, before t = 0."""
         self._lacks_ipvs = False
@@ -77,9 +75,23 @@ class LiveTraffic(TrafficRunner):
 
     def prepare(self) -> None:
         """Also find out if the swarm can balance connections."""
-        if self.flows and self._live.record.kind == "docker":
+        has_needs = any(one.needs for one in self._view.applications.values())
+        if (self.flows or has_needs) and self._live.record.kind == "docker":
             self._lacks_ipvs = not all(self._fleet.ask_all(lambda host: HasIPVS(), bool).values())
+        if has_needs and self._lacks_ipvs:
+            self._check_needs(None)
         super().prepare()
+
+    def _check_needs(self, _: None) -> None:
+        """End the run if a service needs a virtual IP, because its tasks would never run."""
+        self._live.env.call_in(POLL_INTERVAL, self._check_needs, None)
+        for service, facts in self._view.committed.services_by_name.items():
+            application = self._view.applications.get(service)
+            networks = [network.target for network in facts.service.spec.task.networks]
+            for name in () if application is None else application.needs:
+                if has_virtual_ip(self._view, name, networks):
+                    reason = NO_IPVS.format(f"the virtual IP of {name}")
+                    raise Unobserved(f"{service} can't reach what it needs: {reason}")
 
     def warnings(self) -> Iterator[str]:
         """Yield notes for the result."""
@@ -112,24 +124,10 @@ class LiveTraffic(TrafficRunner):
         )
 
     def _upstream(self, state: FlowState) -> Upstream:
-        """Return the service to which the proxy passes the next request of a flow."""
+        """Return the service to which the proxy should pass the next request of a flow."""
         assert state.service is not None, "a request has been made for it"
-        name = state.flow.service
-        if name is None:
-            selected = self._selected_by_proxy(state)
-            name = selected[state.sent % len(selected)] if selected else state.service.spec.name
-        facts = self._view.committed.services_by_name.get(name)
-        return Upstream(name, container_port(state.service if facts is None else facts.service))
-
-    def _selected_by_proxy(self, state: FlowState) -> list[str]:
-        """Follow a selector as the proxy's `resolve` allows: a container can't ask the managers."""
-        resolve, now = self._directory.application(state.flow.through or "").resolve, self._live.now
-        last, selected = self._polled.get(state, (now, []))
-        is_due = resolve == "always" or (isinstance(resolve, int) and now - last >= resolve)
-        if is_due or not selected or not self._has_begun:
-            selected = list(self._directory.selected(write_target(state.flow.to)))
-            self._polled[state] = (now, selected)
-        return selected
+        name = state.flow.service or state.service.spec.name
+        return Upstream(name, container_port(state.service))
 
     # ── requests that are not measured ───────────────────────────────────────────────────────
 

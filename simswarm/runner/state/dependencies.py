@@ -38,7 +38,7 @@ def called_virtual_ip(view: ClusterView, service: str, upstream: str = "") -> st
     If the service is a proxy, it passes the request on to the name `upstream`.
     """
     known = view.committed.services_by_name
-    passed_on = (Call(to=upstream),) if upstream else ()
+    passed_on: tuple[Call, ...] = (Call(to=upstream),) if upstream else ()
     behind = [name for call in passed_on for name in _callees(view, service, call)]
     for caller in filter(known.__contains__, called_services(view, [service, *behind])):
         application = view.applications.get(caller)

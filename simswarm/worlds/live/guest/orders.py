@@ -132,9 +132,8 @@ class RequestResult(Value, frozen=True):
     """The reason why the result says nothing about the swarm; empty if it does."""
     address: str = ""
     status: int = 0
-    task: str = ""
     cause: str = ""
-    """Both are from the headers of a stand-in's answer."""
+    """The header in which a stand-in says why it has failed."""
     age: Duration = 0
     """The age of its connection; 0 for a new one."""
     broken: str = ""
