@@ -143,6 +143,8 @@ def _container_event(
     elif fault.unhealthy and any(check.is_off for check in checks):
         message = f"'{service.name}' has turned health checks off, so it can't turn unhealthy live"
         yield "E401", path, message, "exit: 1"
-    elif fault.unhealthy and any(one.health and one.health.interval for one in containers_of(service)):
+    elif fault.unhealthy and any(
+        one.health and one.health.interval for one in containers_of(service)
+    ):
         message = f"'{service.name}' turns unhealthy only after its check has failed often enough"
         yield "W401", path, message, "a simulated container does so at once"

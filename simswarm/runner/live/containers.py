@@ -179,8 +179,14 @@ class Cast:
         written, flows = self._written(service), self._inferred.flows
         calls = [_call(call) for call in written.calls or ()]
         by_names = {tuple(call.names): call for call in calls}
-        upstreams = dict.fromkeys(write_target(one.to) for one in flows if one.through == service.name)
-        takes, needs, resolve = sampler(written.takes or model.TAKES), written.needs, written.resolve
+        upstreams = dict.fromkeys(
+            write_target(one.to) for one in flows if one.through == service.name
+        )
+        takes, needs, resolve = (
+            sampler(written.takes or model.TAKES),
+            written.needs,
+            written.resolve,
+        )
         steps = range(U32 // SAMPLES // 2, U32, U32 if takes.constant else U32 // SAMPLES)
         names = [name for call in calls for name in call.names]
         return Application(

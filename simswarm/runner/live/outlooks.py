@@ -68,7 +68,9 @@ class Outlooks:
         self, names: list[str], service: str, node: str
     ) -> dict[str, list[tuple[str, str]]] | None:
         tasks = self._view.committed.services_by_name[service].tasks.values()
-        networks = [one.network_id for task in tasks for one in task.networks if one.name != INGRESS]
+        networks = [
+            one.network_id for task in tasks for one in task.networks if one.name != INGRESS
+        ]
         found = {}
         for name in names:
             running = self._directory.running_tasks(name, node, networks)

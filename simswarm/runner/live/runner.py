@@ -30,6 +30,7 @@ from simswarm.check.invariant import Invariant, stop
 from simswarm.check.raft.safety import WAL, FollowedLog, record_heads
 from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_configs
 from simswarm.runner.live.options import LiveOptions
+from simswarm.runner.live.outlooks import Outlooks
 from simswarm.runner.live.support import live_differences
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
@@ -105,6 +106,7 @@ class RealTimeRunner(ScenarioRunner):
             inferred, names = self.simulation.inferred, flow_names(scenario.traffic)
             self._traffic = LiveTraffic(world, view, inferred, names, entropy)
             self.simulation.traffic = self._traffic
+        Outlooks(world, self.simulation.view, self.simulation.inferred).begin()
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
 
@@ -233,6 +235,7 @@ class RealTimeRunner(ScenarioRunner):
             "swarm": record.label,
             "engine": record.engine,
             "kind": record.kind,
+            "stand_ins": self._live.stand_ins,
             "engine_version": record.engine_version or None,
         }
         if (fleet := self._live.fleet) is not None:
@@ -253,7 +256,7 @@ class RealTimeRunner(ScenarioRunner):
         running = self._live.record.engine_version
         if running and (note := version_note(self.scenario.cluster.engine, running)):
             found.append(note)
-        found += live_differences(self.scenario, self._options)
+        found += live_differences(self.scenario, self._options, self._live.stand_ins)
         found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
         return found
 
@@ -279,7 +282,7 @@ class LiveRunner(RealTimeRunner):
         """The manager that was elected last, while it leads."""
         world.on_applied = self.simulation.monitor.stream.applied
         world.on_raft = self._on_raft
-        world.configure_containers(scenario.x_live.images, allow_privileges=allow_privileges)
+        world.configure_containers(allow_privileges=allow_privileges)
         for invariant in self.simulation.monitor.timed:
             invariant.stopped = "not watched live"
 

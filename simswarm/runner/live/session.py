@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from simswarm.runner.bootstrap import node_configs
+from simswarm.runner.live.containers import prepare_containers
 from simswarm.runner.live.keeper import start_keeper
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.runner import InterruptedRun, LiveRunner, take_over
@@ -60,6 +61,7 @@ def play_live(
         _require_same_machines(folder, options)
         world = take_over(folder, scenario.cluster, options.engine)
         try:
+            prepare_containers(world, scenario, say)
             return play(world)
         finally:
             world.undo_faults()
@@ -121,6 +123,7 @@ def start_swarm(
             running = world.start_engines()
             note = version_note(scenario.cluster.engine, running)
             say(note or f"the hosts run Docker Engine {running}")
+        prepare_containers(world, scenario, say)
         for config in node_configs(scenario.cluster):
             world.add(config)
     except BaseException:

@@ -4,8 +4,8 @@
     pause       SIGSTOP of the process
     partition, link, heal       in each node's transport
     unchanged   operator actions, docker command lines, notes
-    container   with exit code 137: SIGKILL
-    refused     faults of images, disks and clocks; settings of simulated nodes and networks;
+    containers  their images, applications and faults: `container_support.py`
+    refused     faults of disks and clocks; settings of simulated nodes and networks;
                 containers with power over the host, unless the user allows them
     reported    settings that containers don't get (`live/container_settings.py`)
 
@@ -27,6 +27,11 @@ from simswarm.docker.client.commands.stack import ConfigCommand
 from simswarm.docker.client.spec_changes import ServiceChange, changed_service
 from simswarm.docker.errors import Refusal
 from simswarm.problems import Problem, sorted_problems
+from simswarm.runner.live.container_support import (
+    container_findings,
+    findings_without_hosts,
+    stand_ins,
+)
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.simulation import asks_about_gossip
 from simswarm.scenario.inference import infer
@@ -40,25 +45,22 @@ from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, left_out, privileges
-from simswarm.worlds.live.engine import real_image
 from simswarm.worlds.live.supervisor.state import NODE_NAME, NODE_NAME_HINT
 from simswarm.yamltext import Path
 
-KILLED = 137
 MAX_RATE = 100
 """Requests per second; each one is an order to a host."""
 CAN_DO = (
     "deploy update scale rollback remove drain pause_node activate label docker · "
     "promote demote join leave · "
     "crash (SIGKILL) restart pause (SIGSTOP) resume · partition link heal · "
-    "container (exit 137) · note · traffic (HTTP)"
+    "image container · note · traffic (HTTP)"
 )
 UNSUPPORTED_ACTIONS = {
     "call": "a recorded request names the ids of its simulated swarm",
     "patch": "a live node can't be shut down in order; use drain, crash and activate",
     "disk": "a real disk can't be made wrong",
     "clock": "this machine has one clock",
-    "image": "real images behave as they do; let another image stand in for it under x-live",
 }
 """Action → reason."""
 UNSUPPORTED_SETTINGS = {
@@ -84,22 +86,25 @@ def check_live(
     """
     found = [*_actions(reading.scenario, options), *_settings(reading.scenario, options)]
     found += _left_out(reading.scenario)
-    found += _applications(reading.scenario)
     if options.has_hosts and not options.allow_privileges:
         found += _privileges(reading.scenario)
     found += _traffic(reading.scenario, has_engine=options.has_hosts)
-    if has_image is not None:
-        found += _missing_images(reading.scenario, has_image)
+    replaced = None if has_image is None else stand_ins(reading.scenario, has_image)
+    found += _containers(reading.scenario, options, replaced)
     problem = reading.document.problem
     return sorted_problems(
         problem(code, message, path, hint, key=True) for code, path, message, hint in found
     )
 
 
-def live_differences(scenario: Scenario, options: LiveOptions) -> list[str]:
-    """Return the warnings of `check_live` as texts, for a run's result."""
+def live_differences(scenario: Scenario, options: LiveOptions, replaced: list[str]) -> list[str]:
+    """Return the warnings of `check_live` as texts, for a run in which the stand-in has replaced
+    these images."""
     found = [*_actions(scenario, options), *_settings(scenario, options), *_left_out(scenario)]
-    found += [*_applications(scenario), *_traffic(scenario, has_engine=options.has_hosts)]
+    found += [
+        *_containers(scenario, options, replaced),
+        *_traffic(scenario, has_engine=options.has_hosts),
+    ]
     return list(dict.fromkeys(message for code, _, message, _ in found if code.startswith("W")))
 
 
@@ -125,12 +130,6 @@ def _actions(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
             case actions.Crash(lose="unsynced") if "lose" in event.action.model_fields_set:
                 message = "a killed process loses no writes: 'lose: unsynced' acts like 'nothing'"
                 yield "W401", path, message, ""
-            case actions.ContainerFault(unhealthy=True):
-                message = "a real container can't be told to fail its health check"
-                yield "E401", path, message, f"exit: {KILLED} is SIGKILL"
-            case actions.ContainerFault(exit_code=code) if code != KILLED:
-                message = f"a real container can't be told to exit with code {code}"
-                yield "E401", path, message, f"exit: {KILLED} is SIGKILL"
             case actions.Docker(command=line) if _prints_secrets(event.action):
                 message = (
                     f"the output of '{line}' will be in the run's bundle, and in a live run it can "
@@ -179,9 +178,6 @@ def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
         if expectation.data_kept is not None and not options.has_hosts:
             message = "'data_kept' needs real containers"
             yield "E402", ("expect", index, "data_kept"), message, "use a Docker engine"
-    if scenario.images:
-        message = "'images' has no effect live: real images behave as they do"
-        yield "W401", ("images",), message, ""
 
 
 def _traffic(scenario: Scenario, *, has_engine: bool) -> Iterator[_Finding]:
@@ -199,28 +195,12 @@ def _traffic(scenario: Scenario, *, has_engine: bool) -> Iterator[_Finding]:
             yield "W401", ("traffic", index, "to"), message, ""
 
 
-def _applications(scenario: Scenario) -> Iterator[_Finding]:
-    """Refuse the written models of applications, and report the inferred ones."""
-    inferred = infer(scenario)
-    if scenario.applications:
-        message = "'applications' can't be used live: real containers decide what they call"
-        yield "E402", ("applications",), message, "leave it out, or simulate the scenario"
-    elif callers := [name for name, one in inferred.applications.items() if one.calls]:
-        message = f"the calls of {', '.join(callers)} aren't modelled live: real containers decide"
-        yield "W401", ("traffic",), message, ""
-
-
-def _missing_images(scenario: Scenario, has_image: Callable[[str], bool]) -> Iterator[_Finding]:
-    available: dict[str, bool] = {}
-    for path, service in _services(scenario):
-        name = service.task.container.image
-        real = real_image(name, scenario.x_live.images)
-        if name and real not in available:
-            available[real] = has_image(real)
-            if not available[real]:
-                suffix = f" (for {name})" if real != name else ""
-                hint = f'nothing is pulled: x-live: {{images: {{"{name}": …}}}}'
-                yield "E403", path, f"the engine has no image {real}{suffix}", hint
+def _containers(
+    scenario: Scenario, options: LiveOptions, replaced: list[str] | None
+) -> Iterator[_Finding]:
+    if options.has_hosts:
+        return container_findings(scenario, replaced)
+    return findings_without_hosts(scenario)
 
 
 def _privileges(scenario: Scenario) -> Iterator[_Finding]:

@@ -35,7 +35,7 @@ class Container:
         self.node = record.node
         self.healthy = record.get("healthy") is not False
         self.listening = record.get("listening") is not False
-        """True while it accepts connections. Live runs can't tell, and assume it."""
+        """True while it accepts connections."""
 
 
 class LeaderChange(NamedTuple):

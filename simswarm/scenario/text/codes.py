@@ -130,12 +130,10 @@ for _number, _text in _NOT_YET.items():
 CODES: tuple[str, ...] = tuple(sorted(EXPLANATIONS))
 
 LIVE_EXPLANATIONS: dict[str, str] = {
-    "E401": "This action changes something that is real in a live run and can't be changed: an "
-    "image, a disk, a clock, how a container ends. `run` simulates it.",
+    "E401": "This action changes something that is real in a live run and can't be changed: a "
+    "real image, a disk, a clock, how a container ends. `run` simulates it.",
     "E402": "This setting is about a simulated machine or network. A live swarm's nodes are "
     "processes on this machine; use events for faults.",
-    "E403": "The engine does not have the image, and nothing is pulled. Load it, or name another "
-    "one that stands in for it under x-live.",
     "E404": "Added capabilities, sysctls and some ulimits give a container power over the machine "
     "that runs it. Pass --allow-privileges only for a file that you trust.",
     "W401": "A live run carries this out in another way than a simulated one, or without effect.",
@@ -143,6 +141,8 @@ LIVE_EXPLANATIONS: dict[str, str] = {
     "image's files, and what it writes is lost with it.",
     "W403": "A live run uses real passwords and secrets, and its bundle contains the output of "
     "every docker command.",
+    "W404": "The engine doesn't have the image, and nothing is pulled. A small server runs in its "
+    "place, and acts out `images` and `applications`: the run tests the swarm, not your program.",
 }
 """Codes of `live check`."""
 

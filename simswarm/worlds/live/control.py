@@ -82,12 +82,6 @@ class CancelCall(Value, frozen=True, tag="cancel"):
     id: int
 
 
-class UseImages(Value, frozen=True, tag="images"):
-    """Pairs of (image in a service's spec, real image to run in its place)."""
-
-    images: tuple[tuple[str, str], ...]
-
-
 class AllowPrivileges(Value, frozen=True, tag="privileges"):
     """Allow or forbid containers with power over the host (`live/container_settings.py`).
 
@@ -101,7 +95,7 @@ class Stop(Value, frozen=True, tag="stop"):
     """Stop gracefully."""
 
 
-Order = Start | Moved | Links | Mark | ClientCall | CancelCall | UseImages | AllowPrivileges | Stop
+Order = Start | Moved | Links | Mark | ClientCall | CancelCall | AllowPrivileges | Stop
 
 
 class Listening(Value, frozen=True, tag="listening"):

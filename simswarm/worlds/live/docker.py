@@ -59,7 +59,7 @@ from simswarm.swarm.base.errors import Unavailable, Unsupported
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
 from simswarm.worlds.live.docker_arguments import healthcheck, host_options, log_config, mount
-from simswarm.worlds.live.engine import NO_PLUGINS_TEXT, QueuedEngine, real_image
+from simswarm.worlds.live.engine import NO_PLUGINS_TEXT, QueuedEngine
 from simswarm.worlds.live.logs import lines_of, read_log
 from simswarm.worlds.live.memoryfiles import MemoryFiles
 from simswarm.worlds.live.overlay.engine_networks import ContainerNetworks
@@ -150,7 +150,6 @@ class DockerEngine(QueuedEngine):
         self._client = client
         self._swarm = swarm
         self._node = node
-        self._images: dict[str, str] = {}
         self._allows_privileges = False
         self._files = MemoryFiles(swarm, node)
         self._pool = ThreadPoolExecutor(MAX_CALLS, thread_name_prefix="docker")
@@ -175,10 +174,6 @@ class DockerEngine(QueuedEngine):
         self._cpus = info["NCPU"]
         self._stream = _EventStream(self._client, selection(self._swarm, self._node))
         self._stream.begin(asyncio.get_running_loop(), self._on_event)
-
-    def use_images(self, images: Mapping[str, str]) -> None:
-        """Set the real images to run in place of those in services' specs."""
-        self._images = dict(images)
 
     def allow_privileges(self, *, allowed: bool) -> None:
         """Allow or forbid new containers with power over the host."""
@@ -223,7 +218,7 @@ class DockerEngine(QueuedEngine):
 
     async def _pull(self, image: str) -> Outcome:
         try:
-            await self._call(self._client.inspect_image, real_image(image, self._images))
+            await self._call(self._client.inspect_image, image)
         except errors.ImageNotFound:
             return Failed(f"No such image: {image}", missing=True)
         return Done()
@@ -251,13 +246,13 @@ class DockerEngine(QueuedEngine):
         try:
             created = await self._call(
                 self._client.create_container,
-                image=real_image(config.image, self._images),
+                image=config.image,
                 name=config.name,
                 entrypoint=list(config.command) or None,
                 command=list(config.args) or None,
                 environment=list(config.env) or None,
                 hostname=config.hostname or None,
-                labels={**dict(config.labels), **self._labels(config)},
+                labels={**dict(config.labels), **await self._labels(config)},
                 healthcheck=healthcheck(config.health),
                 user=config.options.user or None,
                 working_dir=config.options.directory or None,
@@ -398,7 +393,11 @@ class DockerEngine(QueuedEngine):
                 running.exception()
             raise
 
-    def _labels(self, config: ContainerConfig) -> dict[str, str]:
+    async def _labels(self, config: ContainerConfig) -> dict[str, str]:
+        test = config.health.test if config.health else ()
+        if not test:
+            image = await self._call(self._client.inspect_image, config.image)
+            test = tuple((image["Config"].get("Healthcheck") or {}).get("Test") or ())
         return {
             SWARM: self._swarm,
             NODE: self._node,
@@ -406,7 +405,7 @@ class DockerEngine(QueuedEngine):
             SERVICE: config.service,
             SLOT: "" if config.slot is None else str(config.slot),
             IMAGE: config.image,
-            CHECKED: "yes" if config.is_checked else "",
+            CHECKED: "yes" if test and not HealthCheck(test).is_off else "",
         }
 
 

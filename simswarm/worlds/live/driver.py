@@ -212,8 +212,8 @@ class Driver:
     def engine_acted(self, action: str, config: ContainerConfig, exit_code: int | None) -> None:
         """Record an action of the engine."""
         fields: dict[str, Field] = {"action": action, "exit_code": exit_code}
-        if action == "start" and config.is_checked:
-            fields["healthy"] = False
+        if action == "start":
+            fields |= {"healthy": False if config.is_checked else None, "listening": False}
         self.observe("engine.container", **dict(config.trace_fields), **fields)
 
     def engine_health(self, config: ContainerConfig, *, healthy: bool) -> None:

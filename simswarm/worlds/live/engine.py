@@ -21,7 +21,6 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Mapping
 from typing import NamedTuple, Protocol
 
 from simswarm.swarm.base.engine import (
@@ -56,9 +55,6 @@ class Engine(Protocol):
 
     async def open(self, sink: EngineSink) -> None:
         """Connect to the engine, and pass results and events to the node's driver from now on."""
-
-    def use_images(self, images: Mapping[str, str]) -> None:
-        """Set the real images to run in place of those in services' specs."""
 
     def allow_privileges(self, *, allowed: bool) -> None:
         """Allow or forbid new containers with power over the host; at first they are forbidden."""
@@ -204,12 +200,3 @@ def _task_of(command: EngineCommand) -> str:
             return f"/secret/{secret}/{task}"
         case _:
             return command.task
-
-
-def real_image(image: str, replacements: Mapping[str, str]) -> str:
-    """Return the real image to run in place of one, whatever its tag or digest."""
-    plain = image.partition("@")[0]
-    for name in (image, plain, f"{plain}:latest", plain.removesuffix(":latest")):
-        if name in replacements:
-            return replacements[name]
-    return image

@@ -58,7 +58,6 @@ from simswarm.worlds.live.control import (
     Report,
     Start,
     Stop,
-    UseImages,
     line,
     read_config,
     read_order,
@@ -300,8 +299,6 @@ class NodeProcess:
                         del self._calls[call]
                         self._driver.cancel_call(call)
                         break
-            case UseImages(images):
-                self._engine.use_images(dict(images))
             case AllowPrivileges(allowed):
                 self._engine.allow_privileges(allowed=allowed)
             case Stop():

@@ -10,7 +10,6 @@ Not here: the engine itself (`sim/machine/engine.py`).
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 
 from simswarm.swarm.base.engine import EngineCommand
 from simswarm.swarm.base.time import SECOND
@@ -38,9 +37,6 @@ class SimulatedEngine:
     async def open(self, sink: EngineSink) -> None:
         self._engine = Engine(self._env, self._images, SystemEntropy(), sink)
         self._advance()
-
-    def use_images(self, images: Mapping[str, str]) -> None:
-        """Ignore this, because there are no real images."""
 
     def allow_privileges(self, *, allowed: bool) -> None:
         """Ignore this, because containers in memory have no power over the host."""

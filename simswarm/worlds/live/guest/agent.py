@@ -29,6 +29,7 @@ from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 from simswarm.worlds.live.guest.power import NODE_SOCKET, NODE_TRACE, Power
 from simswarm.worlds.live.guest.requests import Requests
 from simswarm.worlds.live.guest.sockets import has_ipvs
+from simswarm.worlds.live.guest.watcher import Watcher
 
 ORPHAN_SECONDS = 600.0
 
@@ -38,7 +39,8 @@ class Agent:
 
     def __init__(self) -> None:
         self._power = Power(self._on_exit)
-        self._requests = Requests(lambda task: None)
+        self._watcher = Watcher(self._power, self._tell_all)
+        self._requests = Requests(self._watcher.process_of)
         self._supervisors: list[asyncio.StreamWriter] = []
         self._last_heard = time.monotonic()
         self._is_kept = False
@@ -47,6 +49,7 @@ class Agent:
         """Serve supervisors until they have been gone for too long."""
         await container.prepare()
         appending(NODE_TRACE).close()
+        spawn(self._watcher.run())
         await asyncio.start_unix_server(self._serve_stream, orders.AGENT_SOCKET)
         while self._is_kept or time.monotonic() - self._last_heard < ORPHAN_SECONDS:
             await asyncio.sleep(1)
@@ -142,6 +145,8 @@ class Agent:
                 return has_ipvs()
             case orders.CountGossipPeers():
                 return await asyncio.to_thread(count_gossip_peers)
+            case _ if isinstance(order, orders.ContainerOrder):
+                await self._watcher.execute(order)
             case orders.Keep():
                 self._is_kept = True
             case _:

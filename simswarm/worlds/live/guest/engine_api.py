@@ -15,9 +15,7 @@ from simswarm.worlds.live.guest.boot import ENGINE_SOCKET
 MAX_LINE_BYTES = 16 * 1024 * 1024
 
 
-async def answers(
-    method: str, path: str, body: bytes = b"", /, **query: str
-) -> AsyncIterator[Any]:
+async def answers(method: str, path: str, body: bytes = b"", /, **query: str) -> AsyncIterator[Any]:
     """Send a request, and yield the JSON values of its answer as they arrive.
 
     Raises:

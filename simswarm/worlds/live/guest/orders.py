@@ -13,10 +13,14 @@ import msgspec
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Value
+from simswarm.worlds.live.stand_in.role import Application, Outlook
+from simswarm.worlds.sim.machine.images import ImageBehaviour
 from simswarm.worlds.sim.network.faults import LinkFault, LinkKind
 
 AGENT_SOCKET = "/run/simswarm.sock"
 MAX_LINE_BYTES = 64 * 1024 * 1024
+ANY_SERVICE = ""
+"""The name of the `Service` that stands for all that a host hasn't been told of."""
 
 Target = Literal["agent", "engine", "node", "trace"]
 """The other end of a channel: orders, dockerd's API, the node's control socket, or its trace."""
@@ -151,6 +155,68 @@ class CountGossipPeers(Value, frozen=True, tag="peers"):
     """Return the number of nodes that Docker's node knows on `ingress`, with itself."""
 
 
+class Image(Value, frozen=True):
+    """An image that tasks may name."""
+
+    name: str
+    behaviour: ImageBehaviour
+    copy: str = ""
+    """The name in the host of the user's own image; empty: the stand-in replaces it."""
+    programs: tuple[str, ...] = ()
+    """The paths of the entrypoints and health checks that the stand-in must have."""
+    check: Literal["never", "if written", "always"] = "if written"
+    """The case in which the stand-in has a health check of its own; written means `healthy`."""
+
+
+class UseImages(Value, frozen=True, tag="images"):
+    """Add or change images. Running containers keep their behaviour."""
+
+    images: tuple[Image, ...]
+    only_adds: bool = False
+    """An image that the host knows only gets further programs."""
+
+
+class Service(Value, frozen=True):
+    """The part that the stand-ins of a service play."""
+
+    name: str
+    application: Application
+    is_job: bool = False
+    runs_commands: bool = False
+    """The scenario's `cluster.commands`."""
+
+
+class UseServices(Value, frozen=True, tag="services"):
+    """Add or change services, for containers that start later."""
+
+    services: tuple[Service, ...]
+    only_adds: bool = False
+    """A service that the host knows only gets further ports."""
+
+
+class UseOutlook(Value, frozen=True, tag="outlook"):
+    """Tell the present and later stand-ins of a service about the swarm."""
+
+    service: str
+    outlook: Outlook
+
+
+class ExitContainer(Value, frozen=True, tag="exit"):
+    """Let the container of a task exit. Only a stand-in can have another code than 137."""
+
+    task: str
+    code: int
+
+
+class MakeUnhealthy(Value, frozen=True, tag="unhealthy"):
+    """Let the stand-in of a task fail all further health checks."""
+
+    task: str
+
+
+ContainerOrder = UseImages | UseServices | UseOutlook | ExitContainer | MakeUnhealthy
+
+
 class Keep(Value, frozen=True, tag="keep"):
     """Keep running when no supervisor is connected."""
 
@@ -170,6 +236,7 @@ Order = (
     | SendRequest
     | HasIPVS
     | CountGossipPeers
+    | ContainerOrder
     | Keep
 )
 

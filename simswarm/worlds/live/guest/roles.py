@@ -37,7 +37,10 @@ def life_of(
         started: The time of its start, on the monotonic clock.
         service: That of its task.
     """
-    config, runs_commands = behaviour.complete(replace(config, is_job=service.is_job)), service.runs_commands
+    config, runs_commands = (
+        behaviour.complete(replace(config, is_job=service.is_job)),
+        service.runs_commands,
+    )
     listen = None if behaviour.listen is None else _draw(behaviour.listen)
     exit, command = behaviour.exit_of(config), _command(config) if runs_commands else ()
     if runs_commands and Container("", config, behaviour).start_error:

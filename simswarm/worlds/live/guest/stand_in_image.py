@@ -84,7 +84,9 @@ def image_archive(runtime: bytes, program_lists: Sequence[Sequence[str]]) -> byt
             config = json.dumps(_config(variant, digests)).encode()
             files[f"{_digest(config)}.json"] = config
             tags = [variant_name(programs, variant)]
-            manifest.append({"Config": f"{_digest(config)}.json", "RepoTags": tags, "Layers": digests})
+            manifest.append(
+                {"Config": f"{_digest(config)}.json", "RepoTags": tags, "Layers": digests}
+            )
     return _archive({**files, "manifest.json": json.dumps(manifest).encode()})
 
 

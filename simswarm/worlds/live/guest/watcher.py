@@ -79,16 +79,19 @@ class RunningContainer:
 class Watcher:
     """The tasks' containers on this host, over all its boots."""
 
-    def __init__(
-        self, power: Power, images: Images, send: Callable[[orders.Observation], None]
-    ) -> None:
+    def __init__(self, power: Power, send: Callable[[orders.Observation], None]) -> None:
         self.running: dict[str, RunningContainer] = {}
         """By the id of the task."""
-        self._power, self._images, self._send = power, images, send
+        self._power, self._images, self._send = power, Images(power), send
         self._services: dict[str, orders.Service] = {}
         self._outlooks: dict[str, Outlook] = {}
         self._since = 0
         """The wall time of the first event that hasn't been handled."""
+
+    def process_of(self, task: str) -> Path | None:
+        """Return the folder in `/proc` of a task's first process; None if it doesn't run."""
+        container = self.running.get(task)
+        return container.process if container is not None and container.pid else None
 
     # ── orders ───────────────────────────────────────────────────────────────────────────────
 

@@ -25,4 +25,5 @@ COPY simswarm /opt/simswarm/src/simswarm
 RUN python3 -m compileall -q /opt/simswarm/src
 
 ENV PYTHONPATH=/opt/simswarm/src
+RUN /opt/simswarm/bin/python -m simswarm.worlds.live.guest.stand_in_image
 CMD ["/opt/simswarm/bin/python", "-m", "simswarm.worlds.live.guest"]

@@ -23,7 +23,11 @@ NO_ROUTE = "no route to host"
 UNKNOWN_HOST = "unknown host"
 SERVER_ERROR = "server error"
 """The errors of `sim/traffic/requests.py`."""
-_BY_NUMBER = {errno.ECONNREFUSED: REFUSED, errno.EHOSTUNREACH: NO_ROUTE, errno.ENETUNREACH: NO_ROUTE}
+_BY_NUMBER = {
+    errno.ECONNREFUSED: REFUSED,
+    errno.EHOSTUNREACH: NO_ROUTE,
+    errno.ENETUNREACH: NO_ROUTE,
+}
 
 _Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 

@@ -1,7 +1,7 @@
 """The messages between a guest agent and a stand-in: JSON lines, with tuples as lists.
 
-    agent ──> stand-in    a `Role`; then ["outlook", Outlook], ["exit", code], ["unhealthy", null]
-    agent <── stand-in    [kind, fields] of a record for the trace
+agent ──> stand-in    a `Role`; then ["outlook", Outlook], ["exit", code], ["unhealthy", null]
+agent <── stand-in    [kind, fields] of a record for the trace
 """
 
 from __future__ import annotations

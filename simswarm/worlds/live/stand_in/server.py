@@ -140,4 +140,7 @@ class Server:
         # A proxy's own `calls` may list its upstreams; this request is for one of them.
         upstreams = {call.names[0]: call for call in application.upstreams}
         own = [(call, 0) for call in application.calls if upstreams.keys().isdisjoint(call.names)]
-        return [*own, (upstreams.get(name, Call((name,))), int(messages.number(port, 0)) or CALL_PORT)]
+        return [
+            *own,
+            (upstreams.get(name, Call((name,))), int(messages.number(port, 0)) or CALL_PORT),
+        ]

@@ -25,9 +25,10 @@ from simswarm.swarm.base.extras import needed_by
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.store import Change
-from simswarm.worlds.live.guest.orders import Exited
+from simswarm.worlds.live.guest.orders import ExitContainer, Exited, MakeUnhealthy
 from simswarm.worlds.live.supervisor.following import STALL, Unobserved
 from simswarm.worlds.live.supervisor.interrupts import deferred_interrupts
+from simswarm.worlds.live.supervisor.listens import EarlyListens
 from simswarm.worlds.live.supervisor.notes import RepeatedNotes
 from simswarm.worlds.live.supervisor.state import StateFolder
 from simswarm.worlds.live.traces import Applied, Entry, Observed, Seen
@@ -43,6 +44,7 @@ from simswarm.worlds.sim.recorder import Recorder, RecordSink
 
 if TYPE_CHECKING:
     from simswarm.worlds.live.hosts.fleet import Fleet
+    from simswarm.worlds.live.hosts.task_images import TaskImages
 
 T = TypeVar("T")
 LAG: Duration = 30 * MILLISECOND
@@ -66,11 +68,14 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         state.refuse_special_files()
         self.fleet: Fleet | None = None
         """The hosts; None if the nodes are processes of this machine."""
+        self.task_images: TaskImages | None = None
         if self.record.hosts is not None:
             with needed_by("simswarm live"):
                 from simswarm.worlds.live.hosts.fleet import Fleet
+                from simswarm.worlds.live.hosts.task_images import TaskImages
 
             self.fleet = Fleet(self.record.label, self.record.hosts)
+            self.task_images = TaskImages(self.fleet)
         # The trace of a swarm that is up already is read from its beginning.
         env = SimEnvironment(0 if self.record.origin else time.monotonic_ns() - LAG)
         self.observers: list[RecordSink] = []
@@ -94,6 +99,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Closed with this world."""
         self._without_power: set[str] = set()
         """The nodes whose containers have ended with them, as far as the trace has come."""
+        self._early_listens = EarlyListens()
         self._last_turn = 0
         self._loop = asyncio.new_event_loop()
         self._loop.set_exception_handler(self._on_bug)
@@ -139,16 +145,29 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
     def exit_container(self, node: str, task: str, code: int) -> bool:
-        """Raise `Unsupported`."""
-        raise Unsupported("a real container can't be told to exit")
+        """Let a task's container exit. Only a stand-in can have another code than 137."""
+        self._tell_host(node, ExitContainer(task, code))
+        return True
 
     def make_unhealthy(self, node: str, task: str) -> None:
-        """Raise `Unsupported`: a real container's health is up to its program."""
-        raise Unsupported("a real container can't be told to fail its health check")
+        """Let a task's stand-in fail all further health checks."""
+        self._tell_host(node, MakeUnhealthy(task))
+
+    def _tell_host(self, node: str, order: ExitContainer | MakeUnhealthy) -> None:
+        if self.fleet is None:
+            raise Unsupported("containers in memory take no orders")
+        self.fleet.tell(node, order)
 
     def set_image(self, name: str, behaviour: ImageBehaviour) -> None:
-        """Note what the scenario says of an image, such as that it never listens."""
+        """Change an image's behaviour for the containers that are created or started later."""
         self.images.set(name, behaviour)
+        if self.task_images is not None:
+            self.task_images.follow(self.images)
+
+    @property
+    def stand_ins(self) -> list[str]:
+        """The images that the stand-in replaces."""
+        return [] if self.task_images is None else self.task_images.stand_ins
 
     def use_profile(self, profile: object) -> None:
         """Do nothing: the network is this machine's."""
@@ -207,8 +226,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
                 self.on_raft(node, seen)
             case Observed(kind=kind) if node in self._without_power and kind.startswith("engine."):
                 pass  # It happened between the record of the crash and the crash itself.
-            case Observed(kind=kind, fields=fields):
-                self._recorder.record(node, kind, fields)
+            case Observed():
+                for one in self._early_listens.in_order(entry):
+                    self._recorder.record(node, one.kind, one.fields)
 
     def when_done(self, work: Future[T], on_result: Callable[[T], object]) -> None:
         """Pass on the result of another thread, at the observed time at which it ended."""

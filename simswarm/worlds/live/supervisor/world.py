@@ -17,7 +17,6 @@ Not here: the passing of time (`real_time.py`), the start of a swarm, timelines 
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
 
 from simswarm.swarm.base.effects import Reply
 from simswarm.swarm.base.errors import Unavailable, describe_os_error
@@ -37,7 +36,6 @@ from simswarm.worlds.live.control import (
     Report,
     Start,
     Stop,
-    UseImages,
 )
 from simswarm.worlds.live.faults import HEALTHY, LinkTable
 from simswarm.worlds.live.guest.orders import Exited, ListPrograms, Program, ReadLog
@@ -65,7 +63,7 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         super().__init__(state)
         self._following = TraceFollower(self.hosts, self.add_entry, self._record_host_fault)
         self._restarts = Restarts()
-        self._container_orders: tuple[UseImages | AllowPrivileges, ...] = ()
+        self._container_orders: tuple[AllowPrivileges, ...] = ()
         """Sent to every process that this supervisor starts or takes over."""
         self._level = level
         self._starting: dict[str, None] = {}
@@ -198,11 +196,9 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         host.send(Stop())
         return host.up
 
-    def configure_containers(self, images: Mapping[str, str], *, allow_privileges: bool) -> None:
-        """Tell all nodes which real images replace those in services' specs, and whether
-        containers may have power over the host."""
-        replacements = UseImages(tuple(sorted(images.items())))
-        self._container_orders = (replacements, AllowPrivileges(allow_privileges))
+    def configure_containers(self, *, allow_privileges: bool) -> None:
+        """Tell all nodes whether containers may have power over the host."""
+        self._container_orders = (AllowPrivileges(allow_privileges),)
         for host in self.hosts.values():
             self._send_container_orders(host)
 
