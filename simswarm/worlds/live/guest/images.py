@@ -12,7 +12,7 @@ import hashlib
 import json
 from collections.abc import Sequence
 
-from simswarm.swarm.base.errors import InvalidSpec, NotFound, Unavailable
+from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError, Unavailable
 from simswarm.swarm.base.values import replace
 from simswarm.userfiles import write_file
 from simswarm.worlds.live.guest import engine_api
@@ -74,12 +74,17 @@ class Images:
         Raises:
             Unavailable, InvalidSpec: the engine refuses one.
         """
+        before = dict(self._images)
         for image in order.images:
             if order.only_adds and (known := self.named(image.name)):
                 image = replace(known, programs=tuple(sorted({*known.programs, *image.programs})))
             self._images[full_name(image.name)] = image
-        with contextlib.suppress(OSError):
-            await self.update_engine()
+        try:
+            with contextlib.suppress(OSError):
+                await self.update_engine()
+        except SimswarmError:
+            self._images = before
+            raise
 
     async def update_engine(self) -> None:
         """Load and tag what has changed.

@@ -23,7 +23,7 @@ from typing import Any
 
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.engine import ContainerConfig, HealthCheck
-from simswarm.swarm.base.errors import NotFound, SimswarmError
+from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.background import spawn
@@ -44,6 +44,8 @@ POLL_SECONDS = 0.05
 """The shortest time between two looks at a real container's sockets. It grows to a hundredth of
 the time that it has waited."""
 _DOCKER_TASK = "com.docker.swarm.task.id"
+_OUR_TASK = "simswarm.task"
+"""simswarm's node sets both labels."""
 _ID_LENGTH = 25
 _ACTIONS = {"create": "create", "stop": "stop", "destroy": "remove"}
 _HEALTH = {"health_status: healthy": True, "health_status: unhealthy": False}
@@ -130,7 +132,7 @@ class Watcher:
         while True:
             boot = self._power.boot
             if boot is not None and "engine" in boot.programs:
-                with contextlib.suppress(OSError):
+                with contextlib.suppress(OSError, InvalidSpec):  # It is starting or ending.
                     await self._follow(boot)
             if boot is not self._power.boot or boot is None:
                 for task in list(self.running):
@@ -154,10 +156,7 @@ class Watcher:
         config = None if action.startswith("exec_") else task_of(labels)
         if config is None:
             return
-        if image := self._images.named(config.image):
-            self._images.mark_pulled(image.name)
-            if _DOCKER_TASK in labels:  # The engine has changed the spelling.
-                config = replace(config, image=image.name)
+        self._images.mark_pulled(config.image)
         at = time.monotonic_ns() - max(0, time.time_ns() - event["timeNano"])
         if action == "start":
             await self._on_started(boot, event["Actor"]["ID"], config, at, labels)
@@ -165,7 +164,7 @@ class Watcher:
             self._on_died(config.task, int(labels.get("exitCode", 0)), at)
         elif action == "kill" and config.task in self.running:
             self.running[config.task].stopping.set()
-        if _DOCKER_TASK not in labels:
+        if _OUR_TASK in labels:
             return
         if action in _HEALTH:
             self._record("engine.health", config, at, healthy=_HEALTH[action])
@@ -179,7 +178,7 @@ class Watcher:
         found = await _inspect(id)
         config = _completed(config, found.get("Config", {}))
         pid = found.get("State", {}).get("Pid", 0)
-        process, is_of_docker = boot.root / "proc" / str(pid), _DOCKER_TASK in labels
+        process, is_of_docker = boot.root / "proc" / str(pid), _OUR_TASK not in labels
         container = RunningContainer(id, config, process, pid, is_of_docker, asyncio.Event())
         if is_of_docker:
             fields = {"healthy": False if config.is_checked else None, "listening": False}
@@ -240,13 +239,13 @@ class Watcher:
 
 def task_of(labels: Mapping[str, str]) -> ContainerConfig | None:
     """Return the task that the attributes of an event name; None for any other container."""
-    if _DOCKER_TASK in labels:
+    if _OUR_TASK in labels:
+        names = ("task", "service", "slot", "image")
+        task, service, slot, image = (labels[f"simswarm.{name}"] for name in names)
+    elif _DOCKER_TASK in labels:
         task, service = labels[_DOCKER_TASK], labels["com.docker.swarm.service.name"]
         # The task's name is SERVICE.SLOT.ID, with the node's id if it has no slot.
         slot, image = labels["com.docker.swarm.task.name"].split(".")[-2], labels["image"]
-    elif "simswarm.task" in labels:
-        names = ("task", "service", "slot", "image")
-        task, service, slot, image = (labels[f"simswarm.{name}"] for name in names)
     else:
         return None
     has_slot = slot.isdecimal() and len(slot) < _ID_LENGTH
