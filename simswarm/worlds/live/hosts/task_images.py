@@ -20,6 +20,7 @@ from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.docker import connect, engine_errors
 from simswarm.worlds.live.guest import orders
+from simswarm.worlds.live.hosts.choice import CONNECT_SECONDS, named_machine
 from simswarm.worlds.live.hosts.fleet import START_SECONDS, Fleet
 from simswarm.worlds.live.hosts.host import Host
 from simswarm.worlds.sim.machine.images import Images
@@ -75,7 +76,7 @@ class TaskImages:
         yield from (machine.client for machine in machines)
         if any(machine.record.context for machine in machines):
             try:
-                local = connect()
+                local = connect(dict(named_machine("").variables), CONNECT_SECONDS)
             except Unavailable:
                 return
             with contextlib.closing(local):
