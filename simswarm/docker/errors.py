@@ -53,7 +53,7 @@ class NameNotResolved(Refusal):
 def daemon_error(failed: CallFailed) -> str:
     """Put a refused request in the client's words."""
     unknown_network = failed.code == NotFound.code and failed.message.startswith("network ")
-    if unknown_network or failed.message.startswith(_WITHOUT_CODE):
+    if not failed.code or unknown_network or failed.message.startswith(_WITHOUT_CODE):
         return FROM_DAEMON + failed.message
     code = "unknown" if failed.message.startswith(_CODE_UNKNOWN) else failed.code
     return FROM_DAEMON + rpc_error(code, failed.message)

@@ -40,7 +40,7 @@ def service_spec(body: Json) -> specs.ServiceSpec:
         labels=labels(body["Labels"]),
         update=_update_config(body.get("UpdateConfig")),
         rollback=_update_config(body.get("RollbackConfig")),
-        endpoint=_endpoint(body.get("EndpointSpec")),
+        endpoint=read_endpoint(body.get("EndpointSpec")),
         mode=_mode(body["Mode"]),
     )
 
@@ -106,8 +106,8 @@ def _task(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
     placement["Preferences"] = [item for item in placement.get("Preferences", ()) if item]
     return specs.TaskSpec(
         container=_container(task),
-        reservations=_resources(resources.get("Reservations", {})),
-        limits=_resources(resources.get("Limits", {})),
+        reservations=read_resources(resources.get("Reservations", {})),
+        limits=read_resources(resources.get("Limits", {})),
         restart=_restart_policy(task.get("RestartPolicy")),
         placement=specs.Placement(
             tuple(placement.get("Constraints", ())),
@@ -249,7 +249,7 @@ def _reference(kind: str, body: Json) -> Reference:
     return Reference(body[f"{kind}ID"], body[f"{kind}Name"], *target)
 
 
-def _resources(body: Json) -> specs.Resources:
+def read_resources(body: Json) -> specs.Resources:
     generic = tuple(
         specs.GenericResource(resource.get("Kind", ""), value=resource.get("Value", ""))
         if key == "NamedResourceSpec"
@@ -284,7 +284,7 @@ def _update_config(body: Json | None) -> specs.UpdateConfig | None:
     )
 
 
-def _endpoint(body: Json | None) -> specs.EndpointSpec | None:
+def read_endpoint(body: Json | None) -> specs.EndpointSpec | None:
     if body is None:
         return None
     ports = tuple(

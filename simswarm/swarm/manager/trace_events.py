@@ -17,11 +17,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from operator import attrgetter
+from typing import Protocol
 
-from simswarm.swarm.base.effects import Field, Outbox
+from simswarm.swarm.base.effects import Field
 from simswarm.swarm.model.objects import STATE_NAMES, Node, Service, Task
 from simswarm.swarm.model.specs import ReplicatedJob, mode_word, task_count
-from simswarm.swarm.store import Change, Created, Deleted, Store, Updated
+from simswarm.swarm.store import Change, Created, Deleted, Updated
 from simswarm.swarm.store.tables import T
 
 _NODE_RECORDS = {
@@ -32,10 +33,22 @@ _NODE_RECORDS = {
 """The kinds of records about a node, and the field that each one follows."""
 
 
+class Objects(Protocol):
+    """The objects after a change: a store."""
+
+    def get(self, kind: type[T], id: str) -> T | None: ...
+
+
+class Records(Protocol):
+    """The receiver of records: an outbox."""
+
+    def observe(self, kind: str, /, **fields: Field) -> None: ...
+
+
 class TraceObserver:
     """Watches the store while this manager leads or is about to."""
 
-    def __init__(self, store: Store, out: Outbox) -> None:
+    def __init__(self, store: Objects, out: Records) -> None:
         self._store = store
         self._out = out
         self._removed: dict[str, str] = {}

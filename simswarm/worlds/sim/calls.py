@@ -108,7 +108,7 @@ class Calls:
         """Fail the open calls to a node that went down; their callers are told after `delay`."""
         for id, call in self._open.items():
             if call.host.name == name:
-                self._env.call_in(delay, self._fail, id)
+                self._env.call_in(delay, self.fail, id)
 
     def _begin(self, id: int) -> None:
         call = self._open.get(id)
@@ -117,7 +117,7 @@ class Calls:
         if call.host.up:
             call.host.call(Call(id, CLIENT, call.frame))
         else:
-            self._fail(id)
+            self.fail(id)
 
     def _answer(self, reply: Reply) -> None:
         call = self._open.get(reply.call)
@@ -139,9 +139,10 @@ class Calls:
         call = self._open.get(id)
         if call is not None:
             call.host.cancel_call(id)
-            self._fail(id)
+            self.fail(id)
 
-    def _fail(self, id: int) -> None:
+    def fail(self, id: int) -> None:
+        """Tell the caller that an open call has no answer."""
         call = self._open.pop(id, None)
         if call is not None:
             call.on_reply(None)

@@ -24,7 +24,9 @@ from simswarm.swarm.base.time import Now
 from simswarm.userfiles import appending
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.guest import container, orders, peers
-from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, count_gossip_peers, log_tail
+from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, count_gossip_peers, log_file, log_tail
+from simswarm.worlds.live.guest.description import describe
+from simswarm.worlds.live.guest.engine_roles import read_roles
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 from simswarm.worlds.live.guest.power import NODE_SOCKET, NODE_TRACE, Power
 from simswarm.worlds.live.guest.requests import Requests
@@ -142,6 +144,10 @@ class Agent:
                 return has_ipvs()
             case orders.CountGossipPeers():
                 return await asyncio.to_thread(count_gossip_peers)
+            case orders.Describe():
+                describe(order)
+            case orders.ReadRoles(position):
+                return read_roles(log_file("engine"), position)
             case orders.Keep():
                 self._is_kept = True
             case _:

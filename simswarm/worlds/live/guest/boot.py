@@ -48,7 +48,7 @@ ENGINE = (
     "dockerd",
     f"--data-root={DISK}/docker",
     f"--host=unix://{ENGINE_SOCKET}",
-    "--log-level=warn",
+    "--log-level=info",  # for `engine_roles.py`
 )
 
 

@@ -151,6 +151,37 @@ class CountGossipPeers(Value, frozen=True, tag="peers"):
     """Return the number of nodes that Docker's node knows on `ingress`, with itself."""
 
 
+class Describe(Value, frozen=True, tag="describe"):
+    """Set the host name, and what dockerd reports in Docker's own swarm from its next start on."""
+
+    hostname: str
+    labels: tuple[str, ...]
+    """The engine's labels, as `KEY=VALUE`; likewise its `generic` resources."""
+    generic: tuple[str, ...]
+
+
+class ReadRoles(Value, frozen=True, tag="roles"):
+    """Return the `LoggedRoles` of dockerd's log after a position, in bytes."""
+
+    position: int
+
+
+class LoggedRole(Value, frozen=True):
+    """A manager of Docker's own swarm has taken a role in Raft; an empty one: it has stopped."""
+
+    time: str
+    """On the host's wall clock, in RFC 3339."""
+    role: str
+    term: int
+
+
+class LoggedRoles(Value, frozen=True):
+    """Roles in order of time, and the position from which to read on."""
+
+    roles: tuple[LoggedRole, ...]
+    position: int
+
+
 class Keep(Value, frozen=True, tag="keep"):
     """Keep running when no supervisor is connected."""
 
@@ -167,6 +198,8 @@ Order = (
     | Signal
     | ListPrograms
     | ReadLog
+    | Describe
+    | ReadRoles
     | SendRequest
     | HasIPVS
     | CountGossipPeers
