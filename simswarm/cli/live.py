@@ -404,6 +404,7 @@ def run(
     show.header(scenario, scenario.seed)
     again = [] if engine == "docker" else ["--engine", engine]
     again += ["--on", on] if on else []
+    again += [] if swarm == "simswarm" else ["--swarm", swarm]
     again += ["--allow-privileges"] if allow_privileges else []
     arguments = repeat_arguments(file, set, env, env_file)
     try:

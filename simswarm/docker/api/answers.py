@@ -100,7 +100,10 @@ def _endpoint(endpoint: Json) -> objects.Endpoint | None:
 
 def read_task(item: Json, service_name: str) -> objects.Task:
     """Convert a task of a service. It has no endpoint, because the API leaves that out."""
-    spec, iteration = read_service_spec({"TaskTemplate": item["Spec"]}).task, item.get("JobIteration")
+    spec, iteration = (
+        read_service_spec({"TaskTemplate": item["Spec"]}).task,
+        item.get("JobIteration"),
+    )
     aliases = {network.target: network.aliases for network in spec.networks}
     attachments = tuple(
         networks.Attachment(
@@ -216,7 +219,9 @@ def read_network(item: Json) -> objects.Network:
         for one in ipam.get("Config") or ()
     )
     ipam_options = {key: one for key, one in (ipam.get("Options") or {}).items() if key != SERIAL}
-    plan = networks.AddressPlan(networks.Driver(ipam.get("Driver", ""), labels(ipam_options)), subnets)
+    plan = networks.AddressPlan(
+        networks.Driver(ipam.get("Driver", ""), labels(ipam_options)), subnets
+    )
     asked = {key: value for key, value in options.items() if key != networks.VXLAN_IDS}
     spec = networks.NetworkSpec(
         item["Name"],
@@ -237,7 +242,11 @@ def read_network(item: Json) -> objects.Network:
 def read_secret_or_config(kind: SecretOrConfigKind, item: Json) -> objects.SecretOrConfig:
     """Convert a secret or config; only a config has its content."""
     given = item["Spec"]
-    driver, templating = ((given.get(key) or {}).get("Name", "") for key in ("Driver", "Templating"))
+    driver, templating = (
+        (given.get(key) or {}).get("Name", "") for key in ("Driver", "Templating")
+    )
     data = base64.b64decode(given.get("Data") or "")
-    spec = SecretOrConfigSpec(given["Name"], data, labels(given.get("Labels") or {}), driver, templating)
+    spec = SecretOrConfigSpec(
+        given["Name"], data, labels(given.get("Labels") or {}), driver, templating
+    )
     return (objects.Secret if kind == "secret" else objects.Config)(item["ID"], spec, _meta(item))

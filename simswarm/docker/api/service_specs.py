@@ -250,6 +250,7 @@ def _reference(kind: str, body: Json) -> Reference:
 
 
 def read_resources(body: Json) -> specs.Resources:
+    """Convert an amount of resources."""
     generic = tuple(
         specs.GenericResource(resource.get("Kind", ""), value=resource.get("Value", ""))
         if key == "NamedResourceSpec"
@@ -285,6 +286,7 @@ def _update_config(body: Json | None) -> specs.UpdateConfig | None:
 
 
 def read_endpoint(body: Json | None) -> specs.EndpointSpec | None:
+    """Convert the ports of a service and its mode of resolution."""
     if body is None:
         return None
     ports = tuple(

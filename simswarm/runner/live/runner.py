@@ -6,6 +6,7 @@
 
 `LiveRunner` is a `ScenarioRunner` on another world. The steps of a node happen in another process,
 so invariants that need every frame or the memory of a manager aren't watched. All others are.
+`DockerRunner` plays on Docker's own swarm (`docker_swarm/`), where none is.
 
 Invariants:
     I1. A run passes or fails only if every node was observed until its end, or until the scenario
@@ -29,7 +30,11 @@ from typing import TYPE_CHECKING, Any, Literal, cast
 from simswarm.check.invariant import Invariant, stop
 from simswarm.check.raft.safety import WAL, FollowedLog, record_heads
 from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_configs
+from simswarm.runner.live.docker_swarm.limits import NOT_OBSERVABLE, observing
+from simswarm.runner.live.docker_swarm.polling import PERIOD
+from simswarm.runner.live.docker_swarm.world import DockerWorld
 from simswarm.runner.live.options import LiveOptions
+from simswarm.runner.live.outlooks import Outlooks
 from simswarm.runner.live.support import live_differences
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
@@ -56,6 +61,7 @@ from simswarm.worlds.sim.world import World
 if TYPE_CHECKING:
     from simswarm.runner.live.traffic import LiveTraffic
 
+AnyLiveWorld = LiveWorld | DockerWorld
 SETTLING_PERIOD: Duration = 100 * MILLISECOND
 """The period in which a run checks if the swarm has settled after a fault of the host."""
 SETTLED: Duration = SECOND
@@ -105,6 +111,7 @@ class RealTimeRunner(ScenarioRunner):
             inferred, names = self.simulation.inferred, flow_names(scenario.traffic)
             self._traffic = LiveTraffic(world, view, inferred, names, entropy)
             self.simulation.traffic = self._traffic
+        Outlooks(world, self.simulation.view, self.simulation.inferred).begin()
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
 
@@ -233,6 +240,7 @@ class RealTimeRunner(ScenarioRunner):
             "swarm": record.label,
             "engine": record.engine,
             "kind": record.kind,
+            "stand_ins": self._live.stand_ins,
             "engine_version": record.engine_version or None,
         }
         if (fleet := self._live.fleet) is not None:
@@ -253,7 +261,7 @@ class RealTimeRunner(ScenarioRunner):
         running = self._live.record.engine_version
         if running and (note := version_note(self.scenario.cluster.engine, running)):
             found.append(note)
-        found += live_differences(self.scenario, self._options)
+        found += live_differences(self.scenario, self._options, self._live.stand_ins)
         found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
         return found
 
@@ -279,7 +287,7 @@ class LiveRunner(RealTimeRunner):
         """The manager that was elected last, while it leads."""
         world.on_applied = self.simulation.monitor.stream.applied
         world.on_raft = self._on_raft
-        world.configure_containers(scenario.x_live.images, allow_privileges=allow_privileges)
+        world.configure_containers(allow_privileges=allow_privileges)
         for invariant in self.simulation.monitor.timed:
             invariant.stopped = "not watched live"
 
@@ -295,10 +303,7 @@ class LiveRunner(RealTimeRunner):
         live = self._live
         for name in live.attach():
             if live.state.is_stopped(name):
-                raise FailedPrecondition(
-                    f"{name} of the live swarm '{live.state.name}' was stopped: begin with a new "
-                    f"one (simswarm live down --name {live.state.name})"
-                )
+                raise _stopped(live.state, name)
             live.boot(name)
         live.wait_booted()
 
@@ -342,7 +347,64 @@ class LiveRunner(RealTimeRunner):
         return [*found, f"invariants not watched in live runs: {', '.join(unwatched)}"]
 
 
-def take_over(state: StateFolder, cluster: Cluster, engine: str) -> LiveWorld:
+class DockerRunner(RealTimeRunner):
+    """Runs a scenario on Docker's own swarm."""
+
+    _live: DockerWorld
+
+    def __init__(
+        self,
+        scenario: Scenario,
+        world: DockerWorld,
+        *,
+        until: Duration | None = None,
+        allow_privileges: bool = False,
+    ) -> None:
+        super().__init__(scenario, world, until=until, allow_privileges=allow_privileges)
+        simulation = self.simulation
+        world.on_applied = lambda manager, changes, index: simulation.on_committed(changes, index)
+        simulation.expectations.checkers = [*map(observing, simulation.expectations.checkers)]
+        for invariant in simulation.monitor.invariants:
+            invariant.stopped, invariant.muted = NOT_OBSERVABLE, True
+
+    @property
+    def invariants(self) -> Sequence[Invariant]:
+        """None: each needs every committed change, and snapshots miss some."""
+        return ()
+
+    def _take_over(self) -> None:
+        if down := self._live.attach():
+            raise _stopped(self._live.state, down[0])
+
+    def _warnings(self) -> list[str]:
+        return [
+            *super()._warnings(),
+            f"Docker's swarm was polled every {PERIOD // MILLISECOND} ms: a state that lasted "
+            f"less may be missing, and no invariant was watched",
+        ]
+
+
+def live_runner(
+    scenario: Scenario,
+    world: AnyLiveWorld,
+    *,
+    until: Duration | None = None,
+    allow_privileges: bool = False,
+) -> RealTimeRunner:
+    """Return the runner for a world's kind of swarm."""
+    if isinstance(world, DockerWorld):
+        return DockerRunner(scenario, world, until=until, allow_privileges=allow_privileges)
+    return LiveRunner(scenario, world, until=until, allow_privileges=allow_privileges)
+
+
+def _stopped(state: StateFolder, node: str) -> FailedPrecondition:
+    return FailedPrecondition(
+        f"{node} of the live swarm '{state.name}' was stopped: begin with a new one "
+        f"(simswarm live down --name {state.name})"
+    )
+
+
+def take_over(state: StateFolder, cluster: Cluster, options: LiveOptions) -> AnyLiveWorld:
     """Take over a running live swarm, if it matches the scenario.
 
     Raises:
@@ -350,7 +412,11 @@ def take_over(state: StateFolder, cluster: Cluster, engine: str) -> LiveWorld:
         FailedPrecondition: it doesn't match the scenario.
     """
     record = state.load()
-    if record.engine != engine:  # The scenario was checked for `engine`.
+    if record.kind != options.kind:  # The scenario was checked for these options.
+        raise FailedPrecondition(
+            f"the live swarm '{state.name}' is of another kind: pass --swarm {record.kind}"
+        )
+    if record.engine != options.engine:
         raise FailedPrecondition(
             f"the live swarm '{state.name}' has another engine: pass --engine {record.engine}"
         )
@@ -362,7 +428,7 @@ def take_over(state: StateFolder, cluster: Cluster, engine: str) -> LiveWorld:
         raise FailedPrecondition(
             f"the live swarm '{state.name}' doesn't match the scenario: {difference}"
         )
-    world = LiveWorld(state)
+    world = DockerWorld(state) if record.kind == "docker" else LiveWorld(state)
     world.supervise(TAKE_OVER_SECONDS)
     return world
 
@@ -385,14 +451,14 @@ def _difference(found: list[NodeConfig], wanted: list[NodeConfig]) -> str:
     return ""
 
 
-def form_swarm(world: LiveWorld, cluster: Cluster) -> float:
+def form_swarm(world: AnyLiveWorld, cluster: Cluster) -> float:
     """Boot a new swarm and wait until it is ready; return the seconds that took.
 
     Raises:
         FormationFailed, Unavailable: it does not come up.
     """
     begun = time.monotonic()
-    runner = LiveRunner(Scenario(simswarm=1, name="up", cluster=cluster), world)
+    runner = live_runner(Scenario(simswarm=1, name="up", cluster=cluster), world)
     with naming_host_faults(world):
         SwarmBootstrap(runner.world, cluster, runner.simulation.view.committed).run()
     world.mark_origin()

@@ -10,15 +10,17 @@ import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from simswarm.runner.bootstrap import node_configs
+from simswarm.runner.bootstrap import joining_config, node_configs
+from simswarm.runner.live.containers import prepare_containers
+from simswarm.runner.live.docker_swarm.world import DockerWorld
 from simswarm.runner.live.keeper import start_keeper
 from simswarm.runner.live.options import LiveOptions
-from simswarm.runner.live.runner import InterruptedRun, LiveRunner, take_over
+from simswarm.runner.live.runner import AnyLiveWorld, InterruptedRun, live_runner, take_over
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario
-from simswarm.swarm.base.errors import FailedPrecondition, Unsupported
+from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.extras import needed_by
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import replace
@@ -50,16 +52,17 @@ def play_live(
         InterruptedRun: Ctrl-C; it contains the run so far.
     """
 
-    def play(world: LiveWorld) -> Run:
-        return LiveRunner(
+    def play(world: AnyLiveWorld) -> Run:
+        return live_runner(
             scenario, world, until=until, allow_privileges=options.allow_privileges
         ).run(progress)
 
     was_up = folder.exists
     if was_up:
         _require_same_machines(folder, options)
-        world = take_over(folder, scenario.cluster, options.engine)
+        world = take_over(folder, scenario.cluster, options)
         try:
+            prepare_containers(world, scenario, say)
             return play(world)
         finally:
             world.undo_faults()
@@ -101,26 +104,29 @@ def _say_what_is_left(ended: TakenDown, folder: StateFolder, say: Say) -> None:
 
 def start_swarm(
     folder: StateFolder, scenario: Scenario, options: LiveOptions, say: Say = lambda text: None
-) -> LiveWorld:
+) -> AnyLiveWorld:
     """Create the folder and the hosts of a new live swarm; its nodes are added, not booted.
 
     Raises:
         FailedPrecondition: a swarm of this name is there.
         Unavailable: the hosts don't start.
     """
-    if options.kind != "simswarm":
-        raise Unsupported("only simswarm's nodes can be run yet")
     if options.engine == "none":
         folder.create("none")
     else:
         _start_hosts(folder, scenario, options, say)
-    world = LiveWorld(folder, level=scenario.x_trace)
+    is_docker = options.kind == "docker"
+    world = DockerWorld(folder) if is_docker else LiveWorld(folder, level=scenario.x_trace)
     try:
         world.supervise()
+        if isinstance(world, DockerWorld):
+            names = names_of(scenario).nodes
+            world.describe_hosts([joining_config(scenario.cluster, name) for name in names])
         if world.fleet is not None:
             running = world.start_engines()
             note = version_note(scenario.cluster.engine, running)
             say(note or f"the hosts run Docker Engine {running}")
+        prepare_containers(world, scenario, say)
         for config in node_configs(scenario.cluster):
             world.add(config)
     except BaseException:

@@ -38,7 +38,9 @@ class EngineAPI:
         answer = await self.send("POST", path, body, **query)
         return msgspec.json.decode(answer) if answer.strip() else None
 
-    async def send(self, method: str, path: str, body: Json | None = None, **query: object) -> bytes:
+    async def send(
+        self, method: str, path: str, body: Json | None = None, **query: object
+    ) -> bytes:
         """Send a request, and return the body of its answer."""
         content = b"" if body is None else msgspec.json.encode(body)
         # With HTTP/1.0 the answer has no chunks, and ends with the connection.

@@ -80,7 +80,7 @@ class History:
         self._directory = directory
         self._objects: dict[str, StoredObject] = {}
         self._members: dict[str, tuple[str, int]] = {}
-        """The members of the Raft group by node id: their names, and numbers in order of joining."""
+        """The members of the Raft group by node id: their names and running numbers."""
         self._numbers = itertools.count(1)
         self._records: list[Record] = []
         self._tracer = TraceObserver(self, self)

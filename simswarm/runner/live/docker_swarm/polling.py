@@ -176,7 +176,9 @@ class Poller:
 
 async def _take_snapshot(api: EngineAPI, *, is_full: bool) -> Snapshot:
     """Read tasks first, so that the causes of their changes are never missing."""
-    snapshot = Snapshot(await api.get("/tasks"), await api.get("/services"), await api.get("/nodes"))
+    snapshot = Snapshot(
+        await api.get("/tasks"), await api.get("/services"), await api.get("/nodes")
+    )
     if not is_full:
         return snapshot
     # `/networks` would hide an error of the swarm, which `/swarm` then shows.

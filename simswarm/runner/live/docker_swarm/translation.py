@@ -165,7 +165,9 @@ class Translator:
             case control.JoinSwarm(managers, token, availability):
                 remote = [with_port(self._directory.address(name)) for name in managers]
                 body = {"RemoteAddrs": remote, "JoinToken": token}
-                await api.post("/swarm/join", addresses | body | {"Availability": enum_name(availability)})
+                await api.post(
+                    "/swarm/join", addresses | body | {"Availability": enum_name(availability)}
+                )
                 return await self._info()
             case control.LeaveSwarm(force):
                 await api.post("/swarm/leave", force=int(force))
@@ -208,8 +210,7 @@ class Translator:
         # `/networks` hides the errors of the swarm, and its predefined networks.
         await self._api.get("/swarm")
         found = [item for item in await self._api.get("/networks") if item["Scope"] == "swarm"]
-        for network in PREDEFINED:
-            found.append(await self._api.get(f"/networks/{network.name}", scope="swarm"))
+        found += [await self._api.get(f"/networks/{one.name}", scope="swarm") for one in PREDEFINED]
         return [answers.read_network(item) for item in found]
 
     async def _replace_ingress(self) -> None:
@@ -242,7 +243,9 @@ class Translator:
 
     async def _logs(self, request: SubscribeLogs) -> list[control.Result]:
         selector, options = request.selector, request.options
-        path = f"/tasks/{selector.tasks[0]}" if selector.tasks else f"/services/{selector.services[0]}"
+        path = (
+            f"/tasks/{selector.tasks[0]}" if selector.tasks else f"/services/{selector.services[0]}"
+        )
         query: dict[str, object] = dict.fromkeys(("stdout", "stderr", "timestamps", "details"), 1)
         query["tail"] = "all" if options.tail is None else options.tail
         query["since"] = "{}.{:09}".format(*divmod(options.since, SECOND))
@@ -273,7 +276,8 @@ def network_body(spec: NetworkSpec) -> Json:
         options[MTU_OPTION] = str(min(spec.mtu, MTU))
     plan = spec.addresses or AddressPlan()
     subnets = [
-        omit_empty(Subnet=one.subnet, IPRange=one.range, Gateway=one.gateway) for one in plan.subnets
+        omit_empty(Subnet=one.subnet, IPRange=one.range, Gateway=one.gateway)
+        for one in plan.subnets
     ]
     ipam = omit_empty(Options=plan.driver and dict(plan.driver.options), Config=subnets)
     return {"Name": spec.name, "Driver": spec.driver_name, "Scope": "swarm"} | omit_empty(

@@ -112,7 +112,10 @@ class DockerNode:
 
     async def rejoin(self) -> None:
         """Join the swarm as a new node, as its operator would after the loss of the disk."""
-        boot, join = self.boot_number, control.JoinSwarm(self.config.managers, self.config.join_token)
+        boot, join = (
+            self.boot_number,
+            control.JoinSwarm(self.config.managers, self.config.join_token),
+        )
         while self.up and self.boot_number == boot:
             match await self._execute(control.GetInfo()):
                 case [control.Info(bound=True)]:
@@ -267,7 +270,9 @@ class DockerWorld(RealTimeWorld[DockerNode]):
     def _collect(self, now: Instant, due: float) -> Instant:
         for name, node in self.hosts.items():
             if node.started is not None and node.started.done() and node.started.exception():
-                raise Unobserved(f"the Docker engine of {name} didn't start: {node.started.exception()}")
+                raise Unobserved(
+                    f"the Docker engine of {name} didn't start: {node.started.exception()}"
+                )
         self._poller.step(now, due)
         return self._poller.observed_until
 

@@ -31,6 +31,7 @@ from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 from simswarm.worlds.live.guest.power import NODE_SOCKET, NODE_TRACE, Power
 from simswarm.worlds.live.guest.requests import Requests
 from simswarm.worlds.live.guest.sockets import has_ipvs
+from simswarm.worlds.live.guest.watcher import Watcher
 
 ORPHAN_SECONDS = 600.0
 
@@ -40,7 +41,8 @@ class Agent:
 
     def __init__(self) -> None:
         self._power = Power(self._on_exit)
-        self._requests = Requests(lambda task: None)
+        self._watcher = Watcher(self._power, self._tell_all)
+        self._requests = Requests(self._watcher.process_of)
         self._supervisors: list[asyncio.StreamWriter] = []
         self._last_heard = time.monotonic()
         self._is_kept = False
@@ -49,6 +51,7 @@ class Agent:
         """Serve supervisors until they have been gone for too long."""
         await container.prepare()
         appending(NODE_TRACE).close()
+        spawn(self._watcher.run())
         await asyncio.start_unix_server(self._serve_stream, orders.AGENT_SOCKET)
         while self._is_kept or time.monotonic() - self._last_heard < ORPHAN_SECONDS:
             await asyncio.sleep(1)
@@ -148,6 +151,8 @@ class Agent:
                 describe(order)
             case orders.ReadRoles(position):
                 return read_roles(log_file("engine"), position)
+            case _ if isinstance(order, orders.ContainerOrder):
+                await self._watcher.execute(order)
             case orders.Keep():
                 self._is_kept = True
             case _:
