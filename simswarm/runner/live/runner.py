@@ -24,14 +24,16 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from types import NoneType
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 from simswarm.check.invariant import Invariant, stop
 from simswarm.check.raft.safety import WAL, FollowedLog, record_heads
 from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_configs
+from simswarm.runner.live.folders import folders_of
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.outlooks import Outlooks
-from simswarm.runner.live.support import live_differences
+from simswarm.runner.live.support import live_differences, services_of
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
@@ -47,6 +49,7 @@ from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
+from simswarm.worlds.live.guest.orders import MakeFolders
 from simswarm.worlds.live.hosts.plan import version_note
 from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
 from simswarm.worlds.live.supervisor.state import StateFolder
@@ -117,6 +120,7 @@ class RealTimeRunner(ScenarioRunner):
             FormationFailed, Unavailable: it does not come up.
             FailedPrecondition: it has services already, or somebody stopped a node of it.
         """
+        self._make_folders()
         with naming_host_faults(self._live):
             if self._live.record.origin:  # it was up before
                 self._take_over()
@@ -130,6 +134,15 @@ class RealTimeRunner(ScenarioRunner):
                         f"({', '.join(services)}): begin with a new one"
                     )
             super().form(progress)
+
+    def _make_folders(self) -> None:
+        """Give the hosts the sources of bind mounts, if those are allowed."""
+        fleet, cluster = self._live.fleet, self.scenario.cluster
+        if fleet is not None and self._options.allow_privileges:
+            services = [service for _, service in services_of(self.scenario)]
+            fleet.ask_all(
+                lambda host: MakeFolders(folders_of(host.name, cluster, services)), NoneType
+            )
 
     def _take_over(self) -> None:
         """Follow the nodes of a swarm that is up already."""

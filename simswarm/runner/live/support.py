@@ -32,6 +32,7 @@ from simswarm.runner.live.container_support import (
     findings_without_hosts,
     stand_ins,
 )
+from simswarm.runner.live.folders import bind_sources
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.simulation import asks_about_gossip
 from simswarm.scenario.loading.reading import Reading
@@ -68,6 +69,7 @@ UNSUPPORTED_SETTINGS = {
     "secret_drivers": "secret drivers can't be used live yet",
 }
 """Setting of the cluster → reason."""
+LOCAL_LOG_DRIVERS = ("", "json-file", "local", "none")
 _INSPECT = re.compile(r"(?<!node )(?<!network )(?<!volume )(?<!secret )\binspect\b")
 _Finding = tuple[str, Path, str, str]
 """Code, place, message and hint."""
@@ -84,7 +86,7 @@ def check_live(
         has_image: Tells if the engine has an image; None: images aren't checked.
     """
     found = [*_actions(reading.scenario, options), *_settings(reading.scenario, options)]
-    found += _left_out(reading.scenario)
+    found += _left_out(reading.scenario, options)
     if options.has_hosts and not options.allow_privileges:
         found += _privileges(reading.scenario)
     found += _traffic(reading.scenario, has_engine=options.has_hosts)
@@ -99,7 +101,11 @@ def check_live(
 def live_differences(scenario: Scenario, options: LiveOptions, replaced: list[str]) -> list[str]:
     """Return the warnings of `check_live` as texts, for a run in which the stand-in has replaced
     these images."""
-    found = [*_actions(scenario, options), *_settings(scenario, options), *_left_out(scenario)]
+    found = [
+        *_actions(scenario, options),
+        *_settings(scenario, options),
+        *_left_out(scenario, options),
+    ]
     found += _containers(scenario, options, replaced)
     return list(dict.fromkeys(message for code, _, message, _ in found if code.startswith("W")))
 
@@ -162,9 +168,9 @@ def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
         if settings.service_time:
             path: Path = ("cluster", "nodes", name, "service_time")
             yield "E402", path, "the duration of steps can't be set in live runs", ""
-        if settings.folders is not None:
-            message = "all live nodes have the folders of this machine"
-            yield "E402", ("cluster", "nodes", name, "folders"), message, "simulate it"
+        if settings.folders is not None and not options.has_hosts:
+            message = "containers in memory have no files"
+            yield "E402", ("cluster", "nodes", name, "folders"), message, "use a Docker engine"
         if settings.clock != NodeSettings().clock:
             yield "E402", ("cluster", "nodes", name, "clock"), UNSUPPORTED_ACTIONS["clock"], ""
     for name in names_of(scenario).nodes:
@@ -194,7 +200,7 @@ def _containers(
 
 
 def _privileges(scenario: Scenario) -> Iterator[_Finding]:
-    for path, service in _services(scenario):
+    for path, service in services_of(scenario):
         container = service.task.container
         if asked := privileges(container.options, container_mounts(container)):
             message = (
@@ -203,8 +209,12 @@ def _privileges(scenario: Scenario) -> Iterator[_Finding]:
             yield "E404", path, message, f"if you trust the file, pass {ALLOW_FLAG}"
 
 
-def _left_out(scenario: Scenario) -> Iterator[_Finding]:
-    for path, service in _services(scenario):
+def _left_out(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
+    if options.has_hosts:
+        yield from _missing_in_hosts(scenario)
+    if options.kind == "docker":
+        return
+    for path, service in services_of(scenario):
         if settings := ", ".join(left_out(service.task)):
             yield "W402", path, f"{_called(service.name)} runs live without {settings}", ""
     for path, stack in _stacks(scenario):
@@ -217,6 +227,17 @@ def _left_out(scenario: Scenario) -> Iterator[_Finding]:
             if keys:
                 listed = ", ".join(f"'{key}'" for key in keys)
                 yield "W402", path, f"{_called(config.name)} runs live without {listed}", ""
+
+
+def _missing_in_hosts(scenario: Scenario) -> Iterator[_Finding]:
+    for path, service in services_of(scenario):
+        called, driver = _called(service.name), service.task.log_driver
+        if sources := ", ".join(bind_sources(service)):
+            message = f"{called} mounts {sources} from its host, which lacks this machine's files"
+            yield "W401", path, message, "a host gets an empty folder; pass files as configs"
+        if driver not in LOCAL_LOG_DRIVERS:
+            message = f"{called} may not start: its log driver {driver} reaches no server in a host"
+            yield "W401", path, message, ""
 
 
 def _called(service: str) -> str:
@@ -233,7 +254,7 @@ def _stacks(scenario: Scenario) -> Iterator[tuple[Path, Stack]]:
                 yield ("events", index, event.verb), stack
 
 
-def _services(scenario: Scenario) -> Iterator[tuple[Path, ServiceSpec]]:
+def services_of(scenario: Scenario) -> Iterator[tuple[Path, ServiceSpec]]:
     """Yield every service that may run, with its path in the scenario.
 
     An update yields a service that has only what the update sets; its image may be empty.

@@ -134,11 +134,11 @@ LIVE_EXPLANATIONS: dict[str, str] = {
     "real image, a disk, a clock, how a container ends. `run` simulates it.",
     "E402": "This setting is about a simulated machine or network. A live swarm's nodes are "
     "processes on this machine; use events for faults.",
-    "E404": "Added capabilities, sysctls and some ulimits give a container power over the machine "
-    "that runs it. Pass --allow-privileges only for a file that you trust.",
+    "E404": "Added capabilities, sysctls, some ulimits, bind mounts and a volume's driver_opts "
+    "give a container power over the machine that runs it. "
+    "Pass --allow-privileges only for a file that you trust.",
     "W401": "A live run carries this out in another way than a simulated one, or without effect.",
-    "W402": "A live container doesn't get this setting. Without its volumes it starts with the "
-    "image's files, and what it writes is lost with it.",
+    "W402": "A live container doesn't get this setting.",
     "W403": "A live run uses real passwords and secrets, and its bundle contains the output of "
     "every docker command.",
     "W404": "The engine doesn't have the image, and nothing is pulled. A small server runs in its "

@@ -29,13 +29,9 @@ CLOSING = 8
 class ConnectionLimit:
     """The connections of a group of listening sockets."""
 
-    def __init__(
-        self, limit: int, idle_seconds: float, on_full: Callable[[], object] = lambda: None
-    ) -> None:
-        """`on_full` is called whenever a connection is ended or refused to keep the limit."""
+    def __init__(self, limit: int, idle_seconds: float) -> None:
         self._limit = limit
         self._idle_seconds = idle_seconds
-        self._on_full = on_full
         self._open: dict[int, _Connection] = {}
         """By file descriptor."""
         self._closing: dict[int, _Connection] = {}
@@ -47,13 +43,6 @@ class ConnectionLimit:
         limited.connections = self
         return limited
 
-    def when_ended(self, descriptor: int, callback: Callable[[], object]) -> None:
-        """Call back when a connection is ended here, for a server that may not be reading it."""
-        if descriptor in self._open:
-            self._open[descriptor].on_ended = callback
-        else:
-            callback()
-
     def admit(self, accept: Callable[[], tuple[socket.socket, Any]]) -> tuple[socket.socket, Any]:
         """Accept a connection, and make room for it.
 
@@ -62,11 +51,9 @@ class ConnectionLimit:
         """
         accepted, peer = accept()
         if len(self._open) + len(self._closing) >= self._limit + CLOSING:
-            self._on_full()
             accepted.close()
             raise BlockingIOError
         if self.is_full:
-            self._on_full()
             self._end(min(self._open.values(), key=lambda one: (one.is_used, one.active_at)))
         connection = _Connection(fileno=accepted.detach())
         connection.connections, connection.active_at = self, time.monotonic()
@@ -90,8 +77,6 @@ class ConnectionLimit:
         self._closing[connection.fileno()] = self._open.pop(connection.fileno())
         with contextlib.suppress(OSError):  # The peer has gone already.
             connection.shutdown(socket.SHUT_RDWR)
-        if connection.on_ended is not None:
-            connection.on_ended()
 
     def _end_idle(self) -> None:
         self._next_check = None
@@ -126,7 +111,6 @@ class _Connection(socket.socket):
     connections: ConnectionLimit
     active_at = 0.0
     is_used = False
-    on_ended: Callable[[], object] | None = None
 
     def _note_use(self) -> None:
         self.is_used, self.active_at = True, time.monotonic()

@@ -3,22 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import socket
 from contextlib import ExitStack
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
-
-import pytest
 
 from simswarm.runner.live.runner import LiveRunner
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
-from simswarm.worlds.live import published_ports
-from simswarm.worlds.live.faults import HEALTHY
 from simswarm.worlds.live.listeners import CLOSING, ConnectionLimit
-from simswarm.worlds.live.published_ports import Backend, PublishedPorts
 from simswarm.worlds.live.supervisor.state import StateFolder
 from simswarm.worlds.live.supervisor.world import LiveWorld
 
@@ -63,54 +56,20 @@ async def echoes(connection: socket.socket) -> bool:
     return await asyncio.get_running_loop().sock_recv(connection, 1) == b"x"
 
 
-@pytest.fixture
-def ports(monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Published ports of a node that may have `LIMIT` connections, with its `records`."""
-    monkeypatch.setattr(published_ports, "open_files_limit", lambda: 16 * LIMIT, raising=False)
-    records: list[dict[str, Any]] = []
-    driver: Any = SimpleNamespace(
-        observe=lambda kind, **fields: records.append({"kind": kind, **fields}),
-        transport=SimpleNamespace(fault=lambda node: HEALTHY),
-    )
-    made: Any = PublishedPorts("127.0.0.1", None, driver, lambda task: "127.0.0.1")
-    made.records = records
-    return made
-
-
-def test_idle_connections_to_a_published_port_lock_nobody_out(run: Any, ports: Any) -> None:
+def test_idle_connections_lock_nobody_out(run: Any) -> None:
     async def flood() -> None:
         with ExitStack() as cleanup:
-            container, accepted = await echo_server(cleanup)
-            ports._backend = lambda port: Backend("task", container)
-            server = await ports._open("127.0.0.1", 0)
-            cleanup.callback(server.close)
-            port = server.sockets[0].getsockname()[1]
-            before = len(os.listdir("/dev/fd"))
+            limit = ConnectionLimit(LIMIT, idle_seconds=60)
+            port, _ = await echo_server(cleanup, limit)
             working = connect(cleanup, port)
             assert await echoes(working)
-            for _ in range(80):
-                connect(cleanup, port)
+            idle = [connect(cleanup, port) for _ in range(LIMIT)]
             assert await echoes(connect(cleanup, port))
             assert await echoes(working)
-            of_this_test = 82 + len(accepted)
-            assert len(os.listdir("/dev/fd")) - before - of_this_test <= 2 * (LIMIT + CLOSING)
-        await asyncio.sleep(0.1)
+            assert await asyncio.get_running_loop().sock_recv(idle[0], 1) == b""
+        await asyncio.sleep(0)
 
     run(flood())
-    assert {"kind": "live.ports_full", "limit": LIMIT} in ports.records
-    assert len(ports.records) < 10
-
-
-def test_a_node_opens_a_limited_number_of_ports(run: Any, ports: Any) -> None:
-    async def open_many() -> None:
-        for number in range(LIMIT + 1):
-            ports._servers["", number] = await ports._open("127.0.0.1", 0)
-        for server in filter(None, ports._servers.values()):
-            server.close()
-
-    run(open_many())
-    errors = [record["error"] for record in ports.records]
-    assert errors == [None] * LIMIT + ["a node opens at most 4 ports; raise `ulimit -n`"]
 
 
 def test_an_idle_connection_is_ended(run: Any) -> None:

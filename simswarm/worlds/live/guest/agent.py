@@ -25,6 +25,7 @@ from simswarm.userfiles import appending
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.guest import container, orders, peers
 from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, count_gossip_peers, log_tail
+from simswarm.worlds.live.guest.folders import make_folders
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 from simswarm.worlds.live.guest.power import NODE_SOCKET, NODE_TRACE, Power
 from simswarm.worlds.live.guest.requests import Requests
@@ -135,6 +136,8 @@ class Agent:
                 return _trace_size()
             case orders.Signal(program, name):
                 await power.send_signal(program, signal.Signals[name])
+            case orders.MakeFolders(paths):
+                await make_folders(paths)
             case orders.ListPrograms():
                 return [] if power.boot is None else power.boot.programs
             case orders.ReadLog(program):

@@ -100,6 +100,12 @@ class Signal(Value, frozen=True, tag="signal"):
     name: Literal["SIGSTOP", "SIGCONT", "SIGTERM"]
 
 
+class MakeFolders(Value, frozen=True, tag="folders"):
+    """Create folders for bind mounts, unless the host has these paths."""
+
+    paths: tuple[str, ...]
+
+
 class ListPrograms(Value, frozen=True, tag="programs"):
     """Return the programs that run."""
 
@@ -230,6 +236,7 @@ Order = (
     | PowerOff
     | Kill
     | Signal
+    | MakeFolders
     | ListPrograms
     | ReadLog
     | SendRequest
