@@ -205,7 +205,7 @@ class NetworkFaults:
         for ends in pairwise(route):
             hop, cable = self._direct(*ends, kind), self.topology.graph.edges[ends]["cable"]
             plain = LinkFault(latency=cable.latency, bandwidth=cable.bandwidth)
-            cut, total = cut or hop.cut, _combined(total, _combined(plain, hop.fault))
+            cut, total = cut or hop.cut, combined(total, combined(plain, hop.fault))
         return Condition(cut, total)
 
     def islands(self) -> list[list[str]]:
@@ -240,7 +240,7 @@ class NetworkFaults:
             if fault.fault is None:
                 cut = True
             else:
-                sum_of = _combined(sum_of, fault.fault)
+                sum_of = combined(sum_of, fault.fault)
         return Condition(cut, sum_of)
 
     def _add(
@@ -277,7 +277,7 @@ def either_probability(one: int, other: int) -> int:
 
 
 @lru_cache(maxsize=256)
-def _combined(one: LinkFault, other: LinkFault) -> LinkFault:
+def combined(one: LinkFault, other: LinkFault) -> LinkFault:
     limits = [limit for limit in (one.bandwidth, other.bandwidth) if limit]
     sizes = [size for size in (one.mtu, other.mtu) if size]
     return LinkFault(
