@@ -32,7 +32,6 @@ from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent
 from simswarm.scenario.grammar.targets import Group, Target, write_target
 from simswarm.scenario.model import Event, ImageBehaviour, Scenario, actions
 from simswarm.scenario.model.images import plain_name
-from simswarm.swarm.base.effects import Shutdown
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND, Duration
@@ -326,7 +325,7 @@ class EventExecutor:
             return
         self.boots.set_off(name, is_off=action.stops_machine)
         if action.graceful:
-            self._world.host(name).give(Shutdown())
+            self._world.shut_down(name)
         elif action.at_effect is None:
             self._world.crash(name, action.lose, containers=action.containers)
         else:
@@ -349,7 +348,7 @@ class EventExecutor:
         """Boot a machine that a patch has switched off; return the time that this takes."""
         self.boots.set_off(name, is_off=True)
         self._boot(event, name)
-        return self._cluster.boot_time(name)
+        return self.boots.duration(name)
 
     def _boot(self, event: Event, name: str) -> None:
         if self._is_wiped(name):

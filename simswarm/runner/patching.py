@@ -25,12 +25,11 @@ from simswarm.runner.operator import set_availability
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.waiting import POLL_INTERVAL, is_ready, time_limit, unready_reason
 from simswarm.scenario.model import Event
-from simswarm.swarm.base.effects import Field, Shutdown
+from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.objects import NodeState, TaskState
 from simswarm.swarm.model.specs import Availability
-from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.world import World
 
 RETRY: Duration = SECOND
@@ -147,7 +146,7 @@ class Patches:
         yield from self._set_availability(event, name, Availability.DRAIN)
         yield from self._wait("it is not empty", partial(self._what_runs_on, name))
         self._record(event, name, "shutdown", down=event.patch.down / SECOND)
-        world.host(name).give(Shutdown())
+        world.shut_down(name)
         yield from self._wait("it has not shut down", partial(self._why_still_up, name))
         world.power_off(name)
         self._record(event, name, "off")
@@ -245,10 +244,10 @@ class Patches:
 
     def _why_not_ready(self, name: str) -> str:
         """Ask the node too: after a short reboot the managers have never taken it for down."""
-        node, facts = self._world.host(name).node, self._view.committed.node_named(name)
-        if not isinstance(node, Node):
+        facts = self._view.committed.node_named(name)
+        if name in self._view.truth.down:
             return "its dockerd doesn't run"
-        if node.agent is None or not node.agent.is_registered:
+        if not self._world.is_registered(name):
             return "it has no session with a manager"
         is_listed = facts is not None and facts.node.status.state is NodeState.READY
         return "" if is_listed else "the managers don't list it as ready"

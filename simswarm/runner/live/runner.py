@@ -108,6 +108,8 @@ class RealTimeRunner(ScenarioRunner):
             inferred, names = self.simulation.inferred, flow_names(scenario.traffic)
             self._traffic = LiveTraffic(world, view, inferred, names, entropy)
             self.simulation.traffic = self._traffic
+        if world.fleet is not None:
+            world.fleet.links.zones = {one.name: one.zone for one in scenario.cluster.machines}
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
 
@@ -234,7 +236,9 @@ class RealTimeRunner(ScenarioRunner):
 
     def guesses(self) -> list[Guess]:
         """Return only what was made up for the cluster: simulated times have no effect live."""
-        return [Guess(one.key, one.value, one.reason) for one in self.scenario.assumed]
+        real = () if self._live.fleet is None else ("cluster.node.boot",)
+        assumed = [one for one in self.scenario.assumed if one.key not in real]
+        return [Guess(one.key, one.value, one.reason) for one in assumed]
 
     def _result(self) -> Json:
         result = super()._result()
@@ -264,6 +268,7 @@ class RealTimeRunner(ScenarioRunner):
         if running and (note := version_note(self.scenario.cluster.engine, running)):
             found.append(note)
         found += live_differences(self.scenario, self._options)
+        found += self._live.fault_warnings
         found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
         for reason, (first, *others) in self._closed_ports.items():
             ports = f"port {first} and {len(others)} more" if others else f"port {first}"

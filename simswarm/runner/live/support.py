@@ -1,11 +1,9 @@
 """Checks before a live run which parts of a scenario a live swarm can't carry out.
 
-    crash       SIGKILL of the process and of its containers
-    pause       SIGSTOP of the process
-    partition, link, heal       in each node's transport
+    faults      of links, power and disks (`fault_support.py`)
     unchanged   operator actions, docker command lines, notes
     container   with exit code 137: SIGKILL
-    refused     faults of images, disks and clocks; settings of simulated nodes and networks;
+    refused     faults of images; plugins;
                 containers with power over the host, unless the user allows them
     reported    settings that containers don't get (`live/container_settings.py`)
 
@@ -27,13 +25,13 @@ from simswarm.docker.client.commands.stack import ConfigCommand
 from simswarm.docker.client.spec_changes import ServiceChange, changed_service
 from simswarm.docker.errors import Refusal
 from simswarm.problems import Problem, sorted_problems
+from simswarm.runner.live.fault_support import check_faults
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.simulation import asks_about_gossip
 from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario, actions
-from simswarm.scenario.model.cluster import Network, NodeSettings
 from simswarm.scenario.model.stack import Stack
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
@@ -49,19 +47,15 @@ MAX_RATE = 100
 CAN_DO = (
     "deploy update scale rollback remove drain pause_node activate label docker · "
     "promote demote join leave · "
-    "crash (SIGKILL) restart pause (SIGSTOP) resume · partition link heal · "
+    "crash restart pause resume patch · partition link heal · "
     "container (exit 137) · note · traffic (HTTP)"
 )
 UNSUPPORTED_ACTIONS = {
     "call": "a recorded request names the ids of its simulated swarm",
-    "patch": "a live node can't be shut down in order; use drain, crash and activate",
-    "disk": "a real disk can't be made wrong",
-    "clock": "this machine has one clock",
     "image": "real images behave as they do; let another image stand in for it under x-live",
 }
 """Action → reason."""
 UNSUPPORTED_SETTINGS = {
-    "between_zones": "a live swarm's zones are on one machine",
     "volume_plugins": "volume plugins (CSI) can't be used live yet",
     "secret_drivers": "secret drivers can't be used live yet",
 }
@@ -113,17 +107,6 @@ def _actions(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
                     f"'{event.verb}' can't be done live",
                     UNSUPPORTED_ACTIONS[event.verb],
                 )
-            case actions.Partition(only=tuple()) | actions.LinkFault(only=tuple()):
-                hint = "a live fault affects all kinds of traffic"
-                yield "E401", (*path, "only"), "'only' can't be done live", hint
-            case actions.Crash(containers="stop"):
-                message = "a live node has no dockerd that could stop its containers later"
-                yield "E401", path, message, "containers: run"
-            case actions.Crash(graceful=True):
-                yield "E401", path, "a live node can only be killed", "lose: nothing"
-            case actions.Crash(lose="unsynced") if "lose" in event.action.model_fields_set:
-                message = "a killed process loses no writes: 'lose: unsynced' acts like 'nothing'"
-                yield "W401", path, message, ""
             case actions.ContainerFault(unhealthy=True):
                 message = "a real container can't be told to fail its health check"
                 yield "E401", path, message, f"exit: {KILLED} is SIGKILL"
@@ -150,9 +133,7 @@ def _prints_secrets(action: actions.Docker) -> bool:
 
 def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
     cluster = scenario.cluster
-    if cluster.network not in (Network(profile="lan"), Network(profile="perfect")):
-        message = "a live swarm's network is this machine's loopback"
-        yield "E402", ("cluster", "network"), message, "use a link event"
+    yield from check_faults(scenario, options)
     if not cluster.lifeguard or asks_about_gossip(scenario):
         yield "E402", ("cluster",), "gossip can't be tuned or observed live", "simulate it"
     for name, message in UNSUPPORTED_SETTINGS.items():
@@ -163,14 +144,9 @@ def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
             message = f"the content of existing {name} isn't known"
             yield "E402", ("cluster", "existing", name), message, "create them with docker events"
     for name, settings in cluster.nodes.items():
-        if settings.service_time:
-            path: Path = ("cluster", "nodes", name, "service_time")
-            yield "E402", path, "the duration of steps can't be set in live runs", ""
         if settings.folders is not None:
             message = "all live nodes have the folders of this machine"
             yield "E402", ("cluster", "nodes", name, "folders"), message, "simulate it"
-        if settings.clock != NodeSettings().clock:
-            yield "E402", ("cluster", "nodes", name, "clock"), UNSUPPORTED_ACTIONS["clock"], ""
     for name in names_of(scenario).nodes:
         if not NODE_NAME.fullmatch(name):
             yield "E402", ("cluster",), f"a live node can't be called '{name}'", NODE_NAME_HINT

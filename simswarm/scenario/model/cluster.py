@@ -423,7 +423,12 @@ class Cluster(FrozenModel):
 
     def boot_time(self, name: str) -> Duration:
         """Return the time from power until a node's dockerd answers."""
-        return _first(self.nodes.get(name, _PLAIN_NODE).boot, self.node.boot, DEFAULT_BOOT)
+        return _first(self.written_boot_time(name), DEFAULT_BOOT)
+
+    def written_boot_time(self, name: str) -> Duration | None:
+        """Return `boot_time` if the scenario sets it."""
+        own = self.nodes.get(name, _PLAIN_NODE).boot
+        return self.node.boot if own is None else own
 
     def _description(self, name: str, settings: NodeSettings) -> NodeDescription:
         cpus = _first(settings.cpus, self.node.cpus, DEFAULT_CPUS)

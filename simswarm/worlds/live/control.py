@@ -44,6 +44,8 @@ class ProcessConfig(Value, frozen=True):
     """The folder of the node's disk; default: in `folder`."""
     endpoint: Endpoint = ("127.0.0.1", 0)
     """The address at which the node listens; port 0 is any free one."""
+    gossip_port: int = 0
+    """On a host, the port for streams of gossip, so that a firewall can tell them apart."""
 
 
 class Start(Value, frozen=True, tag="start"):

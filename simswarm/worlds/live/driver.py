@@ -100,6 +100,8 @@ class Environment(NamedTuple):
     """The secret shared by the processes of this swarm (`live/sharedkey.py`)."""
     every_message: bool = False
     """Record every message in the trace."""
+    gossip_port: int = 0
+    """On a host, the port for streams of gossip."""
 
 
 class Driver:
@@ -124,7 +126,9 @@ class Driver:
         self.dead = False
         self.disk = LiveDisk(environment.folder, self._on_written, waited=self.waited)
         entropy = environment.entropy.fork("transport")
-        self.transport = Transport(config.address, self, entropy, environment.key)
+        self.transport = Transport(
+            config.address, self, entropy, environment.key, environment.gossip_port
+        )
         self._https_client = HTTPSClient(self.transport.tls, self._feed)
 
     # ── life ─────────────────────────────────────────────────────────────────────────────────

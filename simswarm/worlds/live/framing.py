@@ -101,14 +101,17 @@ def read_hello(payload: bytes) -> Hello:
     return greeting
 
 
-def datagram(name: Address, payload: bytes, key: bytes = b"") -> bytes:
-    """Encode a frame and its sender as one datagram, signed with the swarm's shared key."""
-    head = hello(name, Channel.DATAGRAM)
+def datagram(name: Address, payload: bytes, key: bytes = b"", chain: bytes = b"") -> bytes:
+    """Encode a frame and its sender as one datagram, signed with the swarm's shared key.
+
+    A datagram of gossip has the sender's certificates, `chain`.
+    """
+    head = hello(name, Channel.GOSSIP if chain else Channel.DATAGRAM, chain)
     content = _HELLO_LENGTH.pack(len(head)) + head + payload
     return mac(key, content) + content
 
 
-def read_datagram(data: bytes, key: bytes = b"") -> tuple[Address, bytes]:
+def read_datagram(data: bytes, key: bytes = b"") -> tuple[Hello, bytes]:
     """Decode a datagram into its sender and frame.
 
     Raises:
@@ -121,4 +124,4 @@ def read_datagram(data: bytes, key: bytes = b"") -> tuple[Address, bytes]:
         raise RemoteProtocolError("datagram without a hello")
     (length,) = _HELLO_LENGTH.unpack_from(content)
     end = _HELLO_LENGTH.size + length
-    return read_hello(content[_HELLO_LENGTH.size : end]).name, content[end:]
+    return read_hello(content[_HELLO_LENGTH.size : end]), content[end:]

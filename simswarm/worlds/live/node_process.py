@@ -126,6 +126,7 @@ class NodeProcess:
             port=config.endpoint[1],
             key=shared_key(Path(config.socket).with_name(KEY_FILE)),
             every_message=self._full,
+            gossip_port=config.gossip_port,
         )
         self._driver = Driver(config.node, environment, self, self._boot_node)
 

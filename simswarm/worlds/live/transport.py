@@ -8,7 +8,9 @@ that a large message never delays a heartbeat. Both ends first send a hello with
 certificates. A joiner has no certificate yet, so nobody could connect to it and verify it. It gets
 its answers on the connection that it opened, under an address that exists only for this connection
 ("w1?4f9a02c1").
-Faults are applied to outgoing frames (`live/faults.py`).
+Faults are applied to outgoing frames (`live/faults.py`), except on a host, whose kernel applies
+them. There, gossip travels as in Docker: in UDP signed with a shared key, and on a TCP port of its
+own. A stream breaks when its data hasn't been acknowledged for its channel's timeout.
 
 Invariants:
     I1. Both ends of a stream have certificates of the same root. The exception are joiners'
@@ -36,7 +38,8 @@ from typing import Protocol, get_args
 from simswarm.swarm.base.effects import Address, Channel
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, Unavailable
-from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.swarm.gossip.agent import GossipMessage
 from simswarm.swarm.pki.certificates import MANAGER, ROLE_UNITS, has_leaf
 from simswarm.swarm.wire.ca import FromCA, ToCA
 from simswarm.swarm.wire.codec import tag_of, tags
@@ -70,6 +73,7 @@ from simswarm.worlds.live.sharedkey import Endpoint, connection_proof
 from simswarm.worlds.live.tls import JOINERS_PORT, Accepted, TLSContexts, peer_certificate
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LinkFault
+from simswarm.worlds.sim.network.streams import STREAM_TIMEOUT
 
 LOOPBACK = "127.0.0.1"
 CONNECT_SECONDS = 3.0
@@ -104,8 +108,11 @@ class Transport:
         receiver: Receiver,
         entropy: Entropy,
         key: bytes = b"",
+        gossip_port: int = 0,
     ) -> None:
-        """`key` is the secret that the processes of this swarm share."""
+        """`key` is the secret that the processes of this swarm share. `gossip_port` is that of all
+        nodes' streams of gossip; 0 unless the node is on a host."""
+        self._gossip_port = gossip_port
         self.name = name
         self.entropy = entropy
         self._receiver = receiver
@@ -136,12 +143,17 @@ class Transport:
                 members = opened.enter_context(_listen(host, port))
                 chosen: int = members.getsockname()[1]
                 joiners = opened.enter_context(_listen(host, chosen + JOINERS_PORT))
+                gossip = None
+                if self._gossip_port:
+                    gossip = opened.enter_context(_listen(host, self._gossip_port))
                 self._datagrams, _ = await loop.create_datagram_endpoint(
                     self._protocol, local_addr=(host, chosen)
                 )
                 opened.pop_all()
                 self._admission.listen(members, self._serve_member)
                 self._admission.listen(joiners, self._serve_joiner)
+                if gossip is not None:
+                    self._admission.listen(gossip, self._serve_member)
                 self.endpoints[self.name] = (host, chosen)
                 return host, chosen
         raise Unavailable(f"{self.name}: no free port on {host}" + (f" ({port})" if port else ""))
@@ -182,6 +194,11 @@ class Transport:
             return
         if JOINER_MARK in target and not self._may_answer(target, frame):
             self.dropped(target, frame, "not allowed for a joiner, or the joiner is gone")
+            return
+        if channel is Channel.GOSSIP and self._gossip_port:
+            if target in self.endpoints:
+                signed = datagram(self.name, frame, self._key, self.tls.chain)
+                self._emit(signed, self.endpoints[target])
             return
         link = self._links.get((target, channel))
         if link is None:
@@ -246,9 +263,17 @@ class Transport:
             raise ConnectionError(f"the address of {target} is not known")
         host, port = endpoint
         chain = self.tls.chain
+        if not chain:
+            port += JOINERS_PORT
+        elif channel is Channel.GOSSIP_STREAM and self._gossip_port:
+            port = self._gossip_port
         async with asyncio.timeout(CONNECT_SECONDS):  # TimeoutError is an OSError
-            reader, writer = await self._connect(host, port if chain else port + JOINERS_PORT)
+            reader, writer = await self._connect(host, port)
             writer.write(framed(hello(self.name, channel, chain)))
+        if self._gossip_port:
+            limit = STREAM_TIMEOUT[channel] // MILLISECOND
+            connection = writer.get_extra_info("socket")
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, limit)
         return reader, writer
 
     async def _connect(
@@ -364,9 +389,15 @@ class Transport:
 
     def _on_datagram(self, data: bytes) -> None:
         with contextlib.suppress(RemoteProtocolError):
-            source, frame = read_datagram(data, self._key)
-            if not self._closed:
-                self._receiver.arrived(source, Channel.DATAGRAM, frame, b"")
+            sender, frame = read_datagram(data, self._key)
+            if self._closed:
+                return
+            if sender.channel is Channel.GOSSIP and self._gossip_port:
+                # Anybody with the key could show these certificates, so they count for gossip only.
+                if tag_of(frame) in _GOSSIP:
+                    self._receiver.arrived(sender.name, Channel.GOSSIP, frame, sender.chain)
+            else:
+                self._receiver.arrived(sender.name, Channel.DATAGRAM, frame, b"")
 
     async def close(self) -> None:
         """Close all connections; nothing is reported afterwards."""
@@ -473,5 +504,6 @@ class _Datagrams(asyncio.DatagramProtocol):
         self._handler(data)
 
 
+_GOSSIP = tags(*get_args(GossipMessage))
 _FOR_JOINERS = tags(*get_args(FromCA))
 _FROM_JOINERS = tags(*get_args(ToCA))

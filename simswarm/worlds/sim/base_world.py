@@ -47,6 +47,9 @@ class BaseWorld(Generic[AnyMachine]):
     _calls: Calls
     _digest: Digest
     hosts: dict[str, AnyMachine] = field(default_factory=dict, init=False)
+    own_boot_time: Duration | None = field(default=None, init=False)
+    """The time that a real machine is expected to take from `boot` until its node is up. None if
+    there are no real machines."""
     _islands: tuple[str, ...] = field(default=(), init=False)
 
     @property
@@ -121,6 +124,18 @@ class BaseWorld(Generic[AnyMachine]):
     def boot(self, name: str) -> bool:
         """Switch a machine on; False if it is up already."""
         raise NotImplementedError
+
+    def begin_boot(self, name: str, at_least: Duration) -> None:
+        """Announce that `boot` is about to start a machine that was off, and that its node isn't
+        due for this time yet. Only real machines care: others are up at once."""
+
+    def is_booting(self, name: str) -> bool:
+        """True from `begin_boot` until the node of a real machine is up."""
+        return False
+
+    def is_stopping(self, name: str) -> bool:
+        """True while a real node that was asked to shut down still runs."""
+        return False
 
     def _use(self, config: NodeConfig) -> None:
         """Use this configuration for a machine's next boots."""

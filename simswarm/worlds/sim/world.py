@@ -24,7 +24,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from simswarm.swarm.base.effects import Field
+from simswarm.swarm.base.effects import Field, Shutdown
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Duration, Instant
@@ -206,6 +206,15 @@ class World(BaseWorld[Host]):
         self._fault(name, "process.crash", lose=lose, reason="", **more)
         host.crash(lose, silent=silent, fate=containers)
         return True
+
+    def shut_down(self, name: str) -> None:
+        """Ask a node to stop gracefully."""
+        self.host(name).give(Shutdown())
+
+    def is_registered(self, name: str) -> bool:
+        """True if a node has a session with a manager."""
+        node = self.host(name).node
+        return isinstance(node, Node) and node.agent is not None and node.agent.is_registered
 
     def power_off(self, name: str) -> None:
         """Switch off a machine whose node is down: it doesn't even refuse connections any more."""

@@ -45,8 +45,8 @@ def test_any_greeting_is_read_or_refused(payload):
 @given(st.one_of(damaged(DATAGRAM), st.binary(max_size=60)))
 def test_any_datagram_is_read_or_refused(data):
     with suppress(RemoteProtocolError):
-        name, payload = read_datagram(data)
-        assert isinstance(name, str)
+        sender, payload = read_datagram(data)
+        assert isinstance(sender.name, str)
         assert len(payload) < len(data)
 
 

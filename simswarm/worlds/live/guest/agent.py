@@ -23,7 +23,7 @@ from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import Now
 from simswarm.userfiles import appending
 from simswarm.worlds.live.background import spawn
-from simswarm.worlds.live.guest import container, orders, peers
+from simswarm.worlds.live.guest import container, lan, orders, peers
 from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, count_gossip_peers, log_tail
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 from simswarm.worlds.live.guest.power import NODE_SOCKET, NODE_TRACE, Power
@@ -119,13 +119,17 @@ class Agent:
             case orders.PingPeers(numbers):
                 return await peers.largest_packets(numbers)
             case orders.UseFaults(faults):
-                await power.use_faults(faults)
+                await power.faults.use(faults)
+            case orders.MeasureRoundTrips(peer):
+                return await lan.measure_round_trips(peer)
+            case orders.SyncDisk():
+                return await power.sync_disk()
             case orders.StartEngine():
                 return await power.start_engine()
             case orders.StartNode():
                 await power.start_node(order)
-            case orders.PowerOff(lose):
-                await power.switch_off(lose)
+            case orders.PowerOff():
+                await power.switch_off(order)
                 return _trace_size()
             case orders.Kill(program):
                 await power.kill(program)

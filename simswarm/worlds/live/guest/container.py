@@ -5,6 +5,9 @@ Source: the steps that Docker-in-Docker needs (moby hack/dind), and cgroups(7).
 
 from __future__ import annotations
 
+import contextlib
+from pathlib import Path
+
 from simswarm.worlds.live.guest.boot import ENGINE_SOCKET
 from simswarm.worlds.live.guest.commands import run
 
@@ -36,3 +39,12 @@ async def prepare() -> None:
         Unavailable: the container lacks the privileges for it.
     """
     await run("sh", "-e", input=_PREPARE)
+
+
+def remove_control_groups() -> None:
+    """Remove the groups of a boot's containers, which outlive it. The kernel keeps those in use."""
+    root = Path("/sys/fs/cgroup")
+    for pattern in ("docker/*/", "*/docker/*/"):  # cgroup v2, and v1
+        for group in root.glob(pattern):
+            with contextlib.suppress(OSError):
+                group.rmdir()

@@ -25,9 +25,8 @@ from simswarm.userfiles import make_folder
 from simswarm.worlds.live.guest.boot import DISK, POLL_SECONDS, STATE
 from simswarm.worlds.live.guest.commands import run
 
-LOOP_MAJOR = 7
-LOOP_CONTROL = (10, 237)
-"""The major and minor number of `/dev/loop-control`."""
+LOOP_DEVICES = ("b 7:* rwm", "c 10:237 rwm")
+"""The rules with which a container that isn't privileged may use loop devices."""
 MAX_BYTES = 64 * 2**30
 """The size of the disk, unless the machine's is smaller. Only what is written takes room."""
 RELEASE_SECONDS = 30.0
@@ -110,7 +109,7 @@ def _attach(file: Path) -> tuple[Path, int]:
     Raises:
         OSError: the host may not use loop devices, or the kernel is older than 5.8.
     """
-    control_node = _device_node("loop-control", stat.S_IFCHR, *LOOP_CONTROL)
+    control_node = _device_node("loop-control", stat.S_IFCHR, 10, 237)
     with _opened(control_node, os.O_RDWR) as control, _opened(file, os.O_RDWR) as backing:
         for _ in range(_ATTEMPTS):
             number = fcntl.ioctl(control, _LOOP_CTL_GET_FREE)

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 
 from simswarm.worlds.live.guest import lan
 from simswarm.worlds.live.guest.commands import run
-from simswarm.worlds.live.guest.orders import IncomingFault
+from simswarm.worlds.live.guest.orders import IncomingFault, JoinLAN
 from simswarm.worlds.live.guest.relay import RELAY_PORT, SENDER_OFFSET, Relay, needs_relay
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.faults import LINK_KINDS
@@ -22,10 +22,7 @@ _UDP_HEADER_BYTES = 8
 
 
 class LinkFaults:
-    """The faults of the links to this host, and the device that they apply to.
-
-    Invariant: `lan0` never exists without its rules.
-    """
+    """The faults of the links to this host, and the network of the boot that they apply to."""
 
     def __init__(self) -> None:
         self.is_connected = False
@@ -41,21 +38,20 @@ class LinkFaults:
         async with self._changing:
             await self._apply()
 
-    async def connect(self, number: int) -> None:
+    async def connect(self, peers: JoinLAN) -> None:
         """Create the network of a new boot, with the faults in force."""
         await self.disconnect()
         async with self._changing:
-            await lan.create(number)
+            await lan.connect(peers)
             self.is_connected, self._in_boot = True, ruleset(())
             await self._apply()
-            await lan.bring_up(number)
 
     async def disconnect(self) -> None:
         """Delete the network of the last boot, if it is still there."""
         async with self._changing:
             if self.is_connected:
                 self.is_connected = False
-                await lan.delete()
+                await lan.disconnect()
 
     async def _apply(self) -> None:
         faults = self._wanted

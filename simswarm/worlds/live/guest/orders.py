@@ -13,6 +13,7 @@ import msgspec
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Value
+from simswarm.worlds.sim.distributions import Distribution
 from simswarm.worlds.sim.network.faults import LinkFault, LinkKind
 
 AGENT_SOCKET = "/run/simswarm.sock"
@@ -55,12 +56,27 @@ class IncomingFault(Value, frozen=True):
     peer: int
     kind: LinkKind
     fault: LinkFault
+    latency: Distribution | None = None
+    """The network's latency without faults, if it is slower than the LAN."""
+    own_latency: Duration = 0
+    """The part of `latency` that the LAN takes by itself."""
 
 
 class UseFaults(Value, frozen=True, tag="faults"):
     """Replace all faults of the links to this host. They last over boots."""
 
     faults: tuple[IncomingFault, ...]
+
+
+class MeasureRoundTrips(Value, frozen=True, tag="ping"):
+    """Ping a peer; return the seconds that each answer took."""
+
+    peer: int
+
+
+class SyncDisk(Value, frozen=True, tag="sync"):
+    """Make all writes so far durable. Return the reason why the disk can't lose later ones, or an
+    empty text."""
 
 
 class StartEngine(Value, frozen=True, tag="engine"):
@@ -77,10 +93,13 @@ class StartNode(Value, frozen=True, tag="node"):
 
 
 class PowerOff(Value, frozen=True, tag="off"):
-    """End the boot without a word to any peer; return the size of the node's trace in bytes."""
+    """End the boot; return the size of the node's trace in bytes."""
 
     lose: str
-    """`nothing`, `unsynced` or `disk`."""
+    """`unsynced` or `disk`: a power loss, of which no peer hears. `nothing`: only the processes
+    die, so the kernel closes their connections and refuses new ones."""
+    is_silent: bool = False
+    """Go silent even though nothing is lost."""
 
 
 class Kill(Value, frozen=True, tag="kill"):
@@ -160,6 +179,8 @@ Order = (
     | JoinLAN
     | PingPeers
     | UseFaults
+    | MeasureRoundTrips
+    | SyncDisk
     | StartEngine
     | StartNode
     | PowerOff

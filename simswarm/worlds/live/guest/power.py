@@ -10,18 +10,19 @@ program to answer holds up none of them.
 from __future__ import annotations
 
 import asyncio
-import shutil
 import signal
 import socket
 import sys
 from collections.abc import Callable
 
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.userfiles import make_folder, remove_file, write_file
+from simswarm.userfiles import remove_file, write_file
 from simswarm.worlds.live.background import spawn
-from simswarm.worlds.live.guest import faults, lan
+from simswarm.worlds.live.guest import container, lan
 from simswarm.worlds.live.guest.boot import DISK, STATE, Boot
-from simswarm.worlds.live.guest.orders import IncomingFault, JoinLAN, Program, StartNode
+from simswarm.worlds.live.guest.disk import Disk
+from simswarm.worlds.live.guest.faults import LinkFaults
+from simswarm.worlds.live.guest.orders import JoinLAN, PowerOff, Program, StartNode
 from simswarm.worlds.live.sharedkey import KEY_FILE
 
 NODE_MODULE = "simswarm.worlds.live.node_process"
@@ -41,7 +42,8 @@ class Power:
         """None while the host is off."""
         self._on_exit = on_exit
         self._lan = JoinLAN(1, ())
-        self._faults: tuple[IncomingFault, ...] = ()
+        self.faults = LinkFaults()
+        self._disk = Disk()
         self._changing = asyncio.Lock()
 
     async def join_lan(self, order: JoinLAN) -> None:
@@ -51,12 +53,11 @@ class Power:
             if self.boot is not None:
                 await lan.use_peers(order)
 
-    async def use_faults(self, incoming: tuple[IncomingFault, ...]) -> None:
-        """Replace all faults of the links to this host."""
+    async def sync_disk(self) -> str:
+        """Make all writes so far durable; return the reason why none can be lost, if any."""
         async with self._changing:
-            self._faults = incoming
-            if self.boot is not None:
-                await faults.apply(incoming)
+            await self._disk.sync()
+            return self._disk.obstacle
 
     async def start_engine(self) -> str:
         """Switch the host on and start dockerd, unless that is done; return its version.
@@ -69,10 +70,7 @@ class Power:
     async def _switch_on(self) -> Boot:
         async with self._changing:
             if self.boot is None:
-                make_folder(DISK)
-                await lan.connect(self._lan)
-                if self._faults:
-                    await faults.apply(self._faults)
+                await asyncio.gather(self._disk.prepare(), self.faults.connect(self._lan))
                 self.boot = await Boot.begin(self._on_exit)
             await self.boot.start_engine()
             return self.boot
@@ -95,25 +93,33 @@ class Power:
                 await boot.start("node", (sys.executable, "-m", NODE_MODULE, str(NODE_CONFIG)))
         await boot.wait_for("node", _ask_node)
 
-    async def switch_off(self, lose: str) -> None:
+    async def switch_off(self, order: PowerOff) -> None:
         """End the boot, and return when its programs are dead; the cleaning up follows."""
         await self._changing.acquire()
         boot, self.boot = self.boot, None
+        is_silent = order.is_silent or order.lose != "nothing"
         try:
-            if boot is not None:
+            if is_silent and self.faults.is_connected:
                 await lan.go_silent()
+            if boot is not None:
+                # The programs must not see the disk fail, and the boot's end would flush it.
+                for program in boot.programs:
+                    boot.send_signal(program, signal.SIGKILL)
+                if order.lose == "unsynced":
+                    self._disk.lose_power()
                 await boot.end()
         finally:
-            spawn(self._clean_up(boot, lose))
+            spawn(self._clean_up(boot, is_silent=is_silent, erases=order.lose == "disk"))
 
-    async def _clean_up(self, boot: Boot | None, lose: str) -> None:
+    async def _clean_up(self, boot: Boot | None, *, is_silent: bool, erases: bool) -> None:
         try:
             if boot is not None:
                 await boot.wait_until_gone()
-                await lan.disconnect()
-            if lose == "disk":
-                for folder in (NODE_DISK, DISK / "docker/swarm", DISK / "docker/volumes"):
-                    shutil.rmtree(folder, ignore_errors=True)
+                container.remove_control_groups()
+            if is_silent:
+                await self.faults.disconnect()
+            if erases:
+                await self._disk.erase()
         finally:
             self._changing.release()
 

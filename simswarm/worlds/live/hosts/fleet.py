@@ -20,10 +20,10 @@ from simswarm.worlds.live.guest import orders
 from simswarm.worlds.live.guest.lan import TUNNEL_PORT
 from simswarm.worlds.live.guest.peers import FULL_SIZE
 from simswarm.worlds.live.hosts.host import Host
+from simswarm.worlds.live.hosts.links import Links
 from simswarm.worlds.live.hosts.machine import Machine
 from simswarm.worlds.live.hosts.plan import HostPlan
-from simswarm.worlds.sim.distributions import MILLION
-from simswarm.worlds.sim.network.faults import LINK_KINDS, LinkFault, NetworkFaults
+from simswarm.worlds.sim.network.faults import NetworkFaults
 
 T = TypeVar("T")
 LONGEST_SILENCE = 30 * SECOND
@@ -44,6 +44,8 @@ class Fleet:
             Unavailable: a machine doesn't answer, or a host is gone.
         """
         self.plan = plan
+        self.links = Links(plan)
+        self._faults_told: dict[str, orders.UseFaults] = {}
         self.hosts: dict[str, Host] = {}
         self.clock_precision: Duration = 0
         """The largest possible error of a host's time, in all checks so far."""
@@ -141,17 +143,12 @@ class Fleet:
             answer.result()
 
     def apply_faults(self, faults: NetworkFaults) -> None:
-        """Tell each host the faults of the links to it."""
+        """Tell each host the faults of the links to it, if they have changed."""
         for name in self.hosts:
-            self.tell(name, orders.UseFaults(tuple(self._incoming(faults, name))))
-
-    def _incoming(self, faults: NetworkFaults, target: str) -> Iterator[orders.IncomingFault]:
-        for source in self.hosts.values():
-            for kind in LINK_KINDS:
-                condition = faults.condition(source.name, target, kind)
-                fault = LinkFault(loss=MILLION) if condition.cut else condition.fault
-                if fault != LinkFault():
-                    yield orders.IncomingFault(source.number, kind, fault)
+            order = orders.UseFaults(tuple(self.links.incoming(faults, name)))
+            if self._faults_told.get(name) != order:
+                self._faults_told[name] = order
+                self.tell(name, order)
 
     def close(self) -> None:
         """Close all streams; the hosts keep running."""

@@ -36,7 +36,7 @@ class Links:
 
     plan: HostPlan
     profile: Profile = field(default_factory=perfect)
-    zones: Mapping[str, str] = field(default_factory=dict)
+    zones: Mapping[str, str | None] = field(default_factory=dict)
     """By node."""
     _own_latency: dict[frozenset[MachineRecord], Duration] = field(default_factory=dict)
 

@@ -18,6 +18,7 @@ from simswarm.worlds.live.docker import NODE, SWARM, connect, engine_errors, sel
 from simswarm.worlds.live.guest.boot import STATE
 from simswarm.worlds.live.guest.lan import TUNNEL_PORT
 from simswarm.worlds.live.hosts.choice import CONNECT_SECONDS
+from simswarm.worlds.live.guest.disk import LOOP_DEVICES
 from simswarm.worlds.live.hosts.clock import MachineClock
 from simswarm.worlds.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.worlds.live.supervisor.interrupts import deferred_interrupts
@@ -150,6 +151,7 @@ class Machine:
             settings["CapAdd"] = list(_CAPABILITIES)
             settings["SecurityOpt"] = ["seccomp=unconfined", "apparmor=unconfined"]
             settings["MaskedPaths"] = settings["ReadonlyPaths"] = []
+            settings["DeviceCgroupRules"] = list(LOOP_DEVICES)
         created = self.client.create_container(
             image,
             name=f"simswarm-{swarm}-{name}",

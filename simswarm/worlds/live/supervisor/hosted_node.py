@@ -1,6 +1,7 @@
 """A node whose process runs in a host, and is reached through that host's stream.
 
-Invariant: when `kill` returns, or `ended` reports an end, the whole trace has arrived.
+Invariant: when `ended` reports an end, the whole trace has arrived. `kill` doesn't wait for that,
+so that several nodes die at once; `complete_until` holds the observed time back instead.
 
 Not here: the host (`live/hosts/`), what it does with an order (`live/guest/`).
 """
@@ -14,14 +15,15 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from types import NoneType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.control import ProcessConfig, Report, write_config
 from simswarm.worlds.live.guest import orders
 from simswarm.worlds.live.guest.boot import START_SECONDS, STATE
+from simswarm.worlds.live.guest.lan import GOSSIP_PORT, NODE_PORT
 from simswarm.worlds.live.guest.power import NODE_DISK, NODE_SOCKET
 from simswarm.worlds.live.sharedkey import KEY_FILE, shared_key
 from simswarm.worlds.live.supervisor.following import Unobserved
@@ -34,8 +36,13 @@ if TYPE_CHECKING:  # It needs the extra `live`.
 
 TRACE_SECONDS = 30.0
 """The time limit for the rest of the trace of a node that has ended."""
-PORT = 2377
-"""For streams and datagrams alike; joiners use the next one."""
+
+
+class _Kill(NamedTuple):
+    at: Instant
+    reached: Instant
+    """The trace was complete up to this time."""
+    trace_size: Future[int]
 
 
 class HostedNode(LiveNode):
@@ -61,6 +68,8 @@ class HostedNode(LiveNode):
         self._unread = bytearray()
         self._lines = TraceLines(f"the trace of {self.name}")
         self._skipped_until: Instant = 0
+        self._kills: list[_Kill] = []
+        """Those before which the trace may still be incomplete."""
 
     def _start_process(self) -> None:
         config = replace(
@@ -68,7 +77,8 @@ class HostedNode(LiveNode):
             folder=str(STATE),
             socket=str(NODE_SOCKET),
             disk=str(NODE_DISK),
-            endpoint=(self._host.address, PORT),
+            endpoint=(self._host.address, NODE_PORT),
+            gossip_port=GOSSIP_PORT,
         )
         key = shared_key((self._state.path / self.process_config.socket).with_name(KEY_FILE))
         self._exit = None
@@ -83,10 +93,26 @@ class HostedNode(LiveNode):
 
     def _kill_process(self, lose: str, *, with_containers: bool) -> None:
         order = orders.PowerOff(lose) if with_containers else orders.Kill("node")
-        try:
-            self._receive_trace_up_to(self._fleet.ask(self.name, order, int))
-        except Unavailable as error:
-            raise Unobserved(error.message) from None
+        now = time.monotonic_ns()
+        reached = self.reached if self.is_followed else now
+        self._kills.append(_Kill(now, reached, self._host.ask(order, int)))
+
+    def complete_until(self, now: Instant) -> Instant:
+        """Return the time up to which the traces of killed processes have been read.
+
+        Raises:
+            Unobserved: the host has failed to kill one, or the end of its trace doesn't arrive.
+        """
+        while self._kills:
+            at, reached, size = self._kills[0]
+            if size.done() and size.exception():
+                raise Unobserved(str(size.exception()))
+            if not size.done() or self._trace_size < size.result():
+                if now - at > TRACE_SECONDS * SECOND:
+                    raise Unobserved(f"the end of the trace of {self.name} has not arrived")
+                return reached
+            del self._kills[0]
+        return now
 
     def _suspend(self) -> None:
         self._fleet.tell(self.name, orders.Signal("node", "SIGSTOP"))
@@ -105,7 +131,10 @@ class HostedNode(LiveNode):
             ending = Ending(str(self._started.exception()))
         else:
             return None
-        self._kill_process("nothing", with_containers=True)
+        try:
+            self._receive_trace_up_to(self._fleet.ask(self.name, orders.PowerOff("nothing"), int))
+        except Unavailable as error:
+            raise Unobserved(error.message) from None
         return ending
 
     @property

@@ -79,6 +79,7 @@ class LiveNode(ABC):
         """The node should be running: it was started, and nobody has stopped it since."""
         self.booted = False
         """The process has reported that the node runs."""
+        self.started_at: Instant = 0
         self.reached: Instant = 0
         """The time (CLOCK_MONOTONIC) up to which its trace is complete."""
         self.stalled: Duration = 0
@@ -108,6 +109,10 @@ class LiveNode(ABC):
         """Return how long an expected entry in its trace has been missing."""
         return now - max(self.reached, self._running_since)
 
+    def complete_until(self, now: Instant) -> Instant:
+        """Return the time up to which the traces of killed processes have been read."""
+        return now
+
     def use(self, config: ProcessConfig) -> None:
         """Use this configuration from the next boot on."""
         self.process_config, self.config = config, config.node
@@ -119,7 +124,8 @@ class LiveNode(ABC):
         assert not self.up, "it runs already"
         self.boot_number += 1
         self._state.mark_stopped(self.name, stopped=False)
-        self.reached = time.monotonic_ns()  # This process observes nothing before this time.
+        # This process observes nothing before this time.
+        self.started_at = self.reached = time.monotonic_ns()
         self._start_process()
         self.attach(loop, self.pid)
 

@@ -17,7 +17,8 @@ import contextlib
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, TypeVar
+from statistics import median
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
@@ -25,7 +26,9 @@ from simswarm.swarm.base.extras import needed_by
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.store import Change
-from simswarm.worlds.live.guest.orders import Exited
+from simswarm.worlds.live.guest.lan import ROUND_TRIPS
+from simswarm.worlds.live.guest.orders import Exited, MeasureRoundTrips, PowerOff, SyncDisk
+from simswarm.worlds.live.hosts.links import measured_pairs
 from simswarm.worlds.live.supervisor.following import STALL, Unobserved
 from simswarm.worlds.live.supervisor.interrupts import deferred_interrupts
 from simswarm.worlds.live.supervisor.notes import RepeatedNotes
@@ -38,6 +41,7 @@ from simswarm.worlds.sim.digest import Digest
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
 from simswarm.worlds.sim.network.faults import NetworkFaults
+from simswarm.worlds.sim.network.profiles import Profile, perfect
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.recorder import Recorder, RecordSink
 
@@ -50,6 +54,12 @@ LAG: Duration = 30 * MILLISECOND
 TURN_SECONDS = 0.01
 """Interval for reading traces and running due callbacks."""
 READ_PERIOD: Duration = 10 * MILLISECOND
+
+
+class _Boot(NamedTuple):
+    began: Instant
+    due: Instant
+    """The observed time before which the node shouldn't be up."""
 
 
 class RealTimeWorld(BaseWorld[AnyMachine]):
@@ -94,6 +104,16 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Closed with this world."""
         self._without_power: set[str] = set()
         """The nodes whose containers have ended with them, as far as the trace has come."""
+        self.own_boot_time = None if self.fleet is None else 0
+        self._engine_start: Duration = 0
+        """The time that the first start of the hosts' engines took; 0 if it isn't known."""
+        self._boots: dict[str, _Boot] = {}
+        """The hosts that were off, and whose nodes are starting."""
+        self._stopping: set[str] = set()
+        self._keeps_writes: dict[str, str] = {}
+        """By host: the reason why its disk can't lose unsynced writes, or an empty text."""
+        self.fault_warnings: dict[str, None] = {}
+        """The faults that were weaker than the scenario asked for."""
         self._last_turn = 0
         self._loop = asyncio.new_event_loop()
         self._loop.set_exception_handler(self._on_bug)
@@ -121,7 +141,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
             Unavailable: an engine doesn't start.
         """
         assert self.fleet is not None, "only hosts have engines"
+        began = time.monotonic_ns()
         self._save(engine_version=self.fleet.start_engines())
+        self.own_boot_time = self._engine_start = time.monotonic_ns() - began
         return self.record.engine_version
 
     def _save(self, **changes: Any) -> None:
@@ -135,6 +157,53 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
             FailedPrecondition: another supervisor still holds it after `timeout` seconds.
         """
         self.resources.enter_context(self.state.supervised(timeout))
+
+    # ── power ────────────────────────────────────────────────────────────────────────────────
+
+    def begin_boot(self, name: str, at_least: Duration) -> None:
+        self._boots[name] = _Boot(time.monotonic_ns(), self.now + at_least)
+
+    def is_booting(self, name: str) -> bool:
+        return name in self._boots
+
+    def is_stopping(self, name: str) -> bool:
+        return name in self._stopping
+
+    def _on_ready(self, name: str) -> Instant:
+        """Note that a booting host could run its node now; return the time at which it should."""
+        boot = self._boots[name]
+        self.own_boot_time = time.monotonic_ns() - boot.began
+        return max(self.now, boot.due)
+
+    def _record_start(self, name: str) -> None:
+        """Record that a node's process is started or, after a boot, that the node is up."""
+        self._boots.pop(name, None)
+        number = self.host(name).boot_number
+        self._fault(name, "process.restart" if number > 1 else "process.boot", boot=number)
+
+    def _record_crash(
+        self, name: str, lose: str, *, reason: str = "", containers: str = "die"
+    ) -> None:
+        """Record the end of a node. One that was still booting has been down all the time."""
+        self._stopping.discard(name)
+        if self._boots.pop(name, None) is not None and lose == "unsynced":
+            return
+        more = {} if containers == "die" else {"containers": containers}
+        self._fault(name, "process.crash", lose=lose, reason=reason, **more)
+        if lose == "unsynced" and (why := self._keeps_writes.get(name)):
+            self.observe(name, "live.nothing_lost", reason=why)
+            text = f"the crash of {name} lost no unsynced writes: its host has no loop device"
+            self.fault_warnings[f"{text} ({why})"] = None
+
+    def power_off(self, name: str) -> None:
+        """Switch off a host whose node is down: it doesn't even refuse connections any more."""
+        assert self.fleet is not None, "only hosts have power"
+        off = self.fleet.hosts[name].ask(PowerOff("nothing", is_silent=True), int)
+        self.when_done(off, lambda _: None)
+
+    def is_registered(self, name: str) -> bool:
+        """Return True: as for an operator, only the managers' list of nodes tells."""
+        return True
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
@@ -150,8 +219,37 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Note what the scenario says of an image, such as that it never listens."""
         self.images.set(name, behaviour)
 
-    def use_profile(self, profile: object) -> None:
-        """Do nothing: the network is this machine's."""
+    def use_profile(self, profile: Profile) -> None:
+        """Measure the hosts' LAN and sync their disks; then act the network of a profile.
+
+        Raises:
+            Unavailable: a host fails to do so.
+        """
+        fleet = self.fleet
+        if fleet is None:
+            return
+        synced = {name: host.ask(SyncDisk(), str) for name, host in fleet.hosts.items()}
+        self._keeps_writes = {name: self._wait_for(why) for name, why in synced.items()}
+        pings = {
+            (one, other): fleet.hosts[one].ask(
+                MeasureRoundTrips(fleet.plan.number(other)), tuple[float, ...]
+            )
+            for one, other in measured_pairs(fleet.plan)
+        }
+        for (one, other), ping in pings.items():
+            seconds = self._wait_for(ping)
+            fields = ("target", other), ("seconds", seconds), ("lost", ROUND_TRIPS - len(seconds))
+            self._recorder.record(one, "live.round_trips", fields)
+            if seconds:
+                fleet.links.use_own_latency(one, other, round(median(seconds) * SECOND / 2))
+        fleet.links.profile = profile
+        self._apply_faults()
+
+    def _wait_for(self, answer: Future[T]) -> T:
+        """Let time pass until a host has answered."""
+        while not answer.done():
+            self.run(self.now + READ_PERIOD)
+        return answer.result()
 
     def _apply_faults(self) -> None:
         if self.fleet is not None:
@@ -160,6 +258,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def undo_faults(self) -> None:
         """End all link faults and pauses."""
         self.use_topology(PhysicalNetwork())
+        if self.fleet is not None:
+            self.fleet.links.profile = perfect()
+            self._apply_faults()
         if self._faults.in_force:
             self.heal()
         for name in self.hosts:

@@ -17,7 +17,7 @@ Not here: the passing of time (`real_time.py`), the start of a swarm, timelines 
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from simswarm.swarm.base.effects import Reply
 from simswarm.swarm.base.errors import Unavailable, describe_os_error
@@ -149,10 +149,10 @@ class LiveWorld(RealTimeWorld[LiveNode]):
                 raise
             self._schedule_restart(host, f"could not be started: {describe_os_error(error)}")
             return True
-        kind = "process.restart" if host.boot_number > 1 else "process.boot"
-        self._fault(name, kind, boot=host.boot_number)
         self._send_container_orders(host)
-        self._starting[name] = None
+        if not self.is_booting(name):
+            self._record_start(name)
+            self._starting[name] = None
         return True
 
     def crash(
@@ -167,8 +167,8 @@ class LiveWorld(RealTimeWorld[LiveNode]):
 
         Args:
             name: The node.
-            lose: `disk`: delete its files, too. `unsynced` loses nothing.
-            silent: Ignored: a host goes silent, and the connections of a process are closed.
+            lose: `disk`: delete its files, too. `unsynced` loses nothing without a host.
+            silent: Ignored: a host goes silent unless it loses nothing, a process never does.
             containers: `run`: only the node's process ends.
         """
         host = self.host(name)
@@ -177,8 +177,7 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         if not host.up:
             self.state.mark_stopped(name)
             return False
-        more = {} if containers == "die" else {"containers": containers}
-        self._fault(name, "process.crash", lose=lose, reason="", **more)
+        self._record_crash(name, lose, containers=containers)
         host.kill(lose, with_containers=containers == "die")
         self._ended(host, containers=containers)
         return True
@@ -195,6 +194,9 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         """Ask a node to stop gracefully. False: it is down."""
         host = self.host(name)
         host.should_run = False
+        if host.up:
+            self._stopping.add(name)
+            self.state.mark_stopped(name)
         host.send(Stop())
         return host.up
 
@@ -233,7 +235,13 @@ class LiveWorld(RealTimeWorld[LiveNode]):
 
     def _on_report(self, host: LiveNode, report: Report) -> None:
         match report:
+            case Listening() if self.is_booting(host.name):
+                self.env.call_at(
+                    self._on_ready(host.name), self._end_boot, (host, host.boot_number)
+                )
             case Listening():
+                if self._engine_start and self._recorder.origin is None:
+                    self.own_boot_time = self._engine_start + time.monotonic_ns() - host.started_at
                 self._start_listening_nodes()
             case Answer(id, frame, last):
                 # After the observations that led to it.
@@ -244,6 +252,15 @@ class LiveWorld(RealTimeWorld[LiveNode]):
         if not self._starting or not all(self.hosts[name].listening for name in self._starting):
             return
         started, self._starting = self._starting, {}
+        self._start_nodes(started)
+
+    def _end_boot(self, boot: tuple[LiveNode, int]) -> None:
+        host, number = boot
+        if host.up and host.boot_number == number:
+            self._record_start(host.name)
+            self._start_nodes((host.name,))
+
+    def _start_nodes(self, started: Collection[str]) -> None:
         endpoints = self._endpoints()
         for node in self.hosts.values():
             self._send_links(node)
@@ -261,7 +278,8 @@ class LiveWorld(RealTimeWorld[LiveNode]):
     def _collect(self, now: Instant, due: float) -> Instant:
         self._following.read(is_urgent=self._following.observed_until(now) <= due <= now)
         self._check_processes()
-        return self._following.observed_until(now)
+        killed = (host.complete_until(now) for host in self.hosts.values())
+        return min((self._following.observed_until(now), *killed))
 
     def _on_exited(self, name: str, exit: Exited) -> None:
         assert self.fleet is not None, "only hosts report this"
@@ -293,7 +311,7 @@ class LiveWorld(RealTimeWorld[LiveNode]):
             pass
         if self._recorder.origin is None:
             raise Unavailable(f"{host.name} did not start: {ending.reason}\n{host.log_tail()}")
-        self._fault(host.name, "process.crash", lose="nothing", reason=ending.reason)
+        self._record_crash(host.name, "nothing", reason=ending.reason)
         self._ended(host)
         if not self.state.exists:
             raise Unobserved(f"the live swarm '{self.record.name}' was taken down or moved")
