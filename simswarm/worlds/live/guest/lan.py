@@ -69,7 +69,7 @@ async def connect(lan: JoinLAN) -> None:
         f"link set {DEVICE} up",
         namespace=NAMESPACE,
     )
-    # The relay needs packets as they would be on a wire: with checksums, and no larger than the MTU.
+    # The relay needs packets as on a wire: with checksums, and no larger than the MTU.
     await run(*on_lan("ethtool", "--offload", DEVICE, "tx", "off"))
     await use_peers(lan)
     await outside.connect(NAMESPACE, lan_address(lan.number))

@@ -68,7 +68,7 @@ class UseFaults(Value, frozen=True, tag="faults"):
     faults: tuple[IncomingFault, ...]
 
 
-class MeasureRoundTrips(Value, frozen=True, tag="ping"):
+class MeasureRoundTrips(Value, frozen=True, tag="round_trips"):
     """Ping a peer; return the seconds that each answer took."""
 
     peer: int

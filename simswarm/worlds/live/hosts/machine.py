@@ -16,9 +16,9 @@ from docker import errors, types
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.worlds.live.docker import NODE, SWARM, connect, engine_errors, selection
 from simswarm.worlds.live.guest.boot import STATE
+from simswarm.worlds.live.guest.disk import LOOP_DEVICES
 from simswarm.worlds.live.guest.lan import TUNNEL_PORT
 from simswarm.worlds.live.hosts.choice import CONNECT_SECONDS
-from simswarm.worlds.live.guest.disk import LOOP_DEVICES
 from simswarm.worlds.live.hosts.clock import MachineClock
 from simswarm.worlds.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.worlds.live.supervisor.interrupts import deferred_interrupts

@@ -278,6 +278,7 @@ def either_probability(one: int, other: int) -> int:
 
 @lru_cache(maxsize=256)
 def combined(one: LinkFault, other: LinkFault) -> LinkFault:
+    """Return the effect of two faults on one link."""
     limits = [limit for limit in (one.bandwidth, other.bandwidth) if limit]
     sizes = [size for size in (one.mtu, other.mtu) if size]
     return LinkFault(
