@@ -244,11 +244,12 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
                 fleet.links.use_own_latency(one, other, round(median(seconds) * SECOND / 2))
         fleet.links.profile = profile
         self._apply_faults()
+        self.run(time.monotonic_ns())
 
     def _wait_for(self, answer: Future[T]) -> T:
         """Let time pass until a host has answered."""
         while not answer.done():
-            self.run(self.now + READ_PERIOD)
+            self.run(time.monotonic_ns())
         return answer.result()
 
     def _apply_faults(self) -> None:
