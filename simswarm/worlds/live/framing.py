@@ -23,6 +23,7 @@ import msgspec
 
 from simswarm.swarm.base.effects import Address, Channel
 from simswarm.swarm.base.errors import RemoteProtocolError
+from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.live.sharedkey import MAC_BYTES, mac
 
@@ -54,6 +55,8 @@ class Hello(Value, frozen=True):
     channel: Channel
     chain: bytes = b""
     """The sender's certificate chain, in PEM."""
+    age: Duration = 0
+    """The time for which the sender's process has been running."""
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -78,9 +81,9 @@ async def read_frame(reader: asyncio.StreamReader, limit: int = MAX_FRAME_BYTES)
     return await reader.readexactly(length)
 
 
-def hello(name: Address, channel: Channel, chain: bytes = b"") -> bytes:
+def hello(name: Address, channel: Channel, chain: bytes = b"", age: Duration = 0) -> bytes:
     """Encode the first frame of a stream."""
-    return _encode(Hello(MAGIC, VERSION, name, channel, chain))
+    return _encode(Hello(MAGIC, VERSION, name, channel, chain, age))
 
 
 def read_hello(payload: bytes) -> Hello:

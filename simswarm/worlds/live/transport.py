@@ -32,13 +32,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
+import time
 from collections.abc import Callable, Mapping
 from typing import Protocol, get_args
 
 from simswarm.swarm.base.effects import Address, Channel
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, Unavailable
-from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant
 from simswarm.swarm.gossip.agent import GossipMessage
 from simswarm.swarm.pki.certificates import MANAGER, ROLE_UNITS, has_leaf
 from simswarm.swarm.wire.ca import FromCA, ToCA
@@ -113,6 +114,8 @@ class Transport:
         """`key` is the secret that the processes of this swarm share. `gossip_port` is that of all
         nodes' streams of gossip; 0 unless the node is on a host."""
         self._gossip_port = gossip_port
+        self._started_at = time.monotonic_ns()
+        self._carriers: dict[tuple[Address, Channel], _PeerCarrier] = {}
         self.name = name
         self.entropy = entropy
         self._receiver = receiver
@@ -214,7 +217,8 @@ class Transport:
             return _LoopbackCarrier(self, channel, self._receiver)
         if target in self._joiners:
             return _JoinerCarrier(self._joiners[target])
-        return _PeerCarrier(self, target, channel)
+        carrier = self._carriers[target, channel] = _PeerCarrier(self, target, channel)
+        return carrier
 
     def send_datagram(self, target: Address, frame: bytes) -> None:
         """Send a datagram now; it may be lost, duplicated or reordered."""
@@ -269,7 +273,8 @@ class Transport:
             port = self._gossip_port
         async with asyncio.timeout(CONNECT_SECONDS):  # TimeoutError is an OSError
             reader, writer = await self._connect(host, port)
-            writer.write(framed(hello(self.name, channel, chain)))
+            age = time.monotonic_ns() - self._started_at
+            writer.write(framed(hello(self.name, channel, chain, age)))
         if self._gossip_port:
             limit = STREAM_TIMEOUT[channel] // MILLISECOND
             connection = writer.get_extra_info("socket")
@@ -327,6 +332,8 @@ class Transport:
                 return  # The chain belongs to somebody else.
             pending.leave()
             name, channel = greeting.name, greeting.channel
+            if self._gossip_port:
+                self._break_older_streams(name, time.monotonic_ns() - greeting.age)
             node_id, unit = connection.subject
             limit = MAX_FRAME_BYTES if unit == ROLE_UNITS[MANAGER] else MAX_WORKER_BYTES
             key = (node_id, channel)
@@ -348,6 +355,15 @@ class Transport:
             if key is not None and self._is_current(key, connection):
                 del self._incoming[key]
                 self._stream_ended(name, channel)
+
+    def _break_older_streams(self, peer: Address, started_at: Instant) -> None:
+        """Break the streams to a peer's last process, which a power loss has ended without a word.
+
+        Otherwise the first answer to the new process would be lost on them.
+        """
+        for key, carrier in list(self._carriers.items()):
+            if key[0] == peer and carrier.was_open_before(started_at):
+                self._links[key].on_broken()
 
     def _is_current(self, key: tuple[str, Channel], connection: Accepted) -> bool:
         current = self._incoming.get(key)
@@ -394,7 +410,7 @@ class Transport:
                 return
             if sender.channel is Channel.GOSSIP and self._gossip_port:
                 # Anybody with the key could show these certificates, so they count for gossip only.
-                if tag_of(frame) in _GOSSIP:
+                if self.tls.trust and tag_of(frame) in _GOSSIP:
                     self._receiver.arrived(sender.name, Channel.GOSSIP, frame, sender.chain)
             else:
                 self._receiver.arrived(sender.name, Channel.DATAGRAM, frame, b"")
@@ -423,12 +439,17 @@ class _PeerCarrier:
         self._target = target
         self._channel = channel
         self._writer: asyncio.StreamWriter | None = None
+        self._opened_at: Instant = 0
+
+    def was_open_before(self, at: Instant) -> bool:
+        """True if it has a connection that is older than this time."""
+        return self._writer is not None and self._opened_at < at
 
     async def carry(self, frame: bytes) -> None:
         """Write a frame; wait if the peer doesn't read."""
         if self._writer is None:
             reader, writer = await self._transport.connect(self._target, self._channel)
-            self._writer = writer
+            self._writer, self._opened_at = writer, time.monotonic_ns()
             spawn(self._watch(reader, writer))
         writer = self._writer
         writer.write(framed(frame))

@@ -27,10 +27,18 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.store import Change
 from simswarm.worlds.live.guest.lan import ROUND_TRIPS
-from simswarm.worlds.live.guest.orders import Exited, MeasureRoundTrips, PowerOff, SyncDisk
+from simswarm.worlds.live.guest.orders import (
+    ExitContainer,
+    Exited,
+    MakeUnhealthy,
+    MeasureRoundTrips,
+    PowerOff,
+    SyncDisk,
+)
 from simswarm.worlds.live.hosts.links import measured_pairs
 from simswarm.worlds.live.supervisor.following import STALL, Unobserved
 from simswarm.worlds.live.supervisor.interrupts import deferred_interrupts
+from simswarm.worlds.live.supervisor.listens import EarlyListens
 from simswarm.worlds.live.supervisor.notes import RepeatedNotes
 from simswarm.worlds.live.supervisor.state import StateFolder
 from simswarm.worlds.live.traces import Applied, Entry, Observed, Seen
@@ -47,6 +55,7 @@ from simswarm.worlds.sim.recorder import Recorder, RecordSink
 
 if TYPE_CHECKING:
     from simswarm.worlds.live.hosts.fleet import Fleet
+    from simswarm.worlds.live.hosts.task_images import TaskImages
 
 T = TypeVar("T")
 LAG: Duration = 30 * MILLISECOND
@@ -76,11 +85,14 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         state.refuse_special_files()
         self.fleet: Fleet | None = None
         """The hosts; None if the nodes are processes of this machine."""
+        self.task_images: TaskImages | None = None
         if self.record.hosts is not None:
             with needed_by("simswarm live"):
                 from simswarm.worlds.live.hosts.fleet import Fleet
+                from simswarm.worlds.live.hosts.task_images import TaskImages
 
             self.fleet = Fleet(self.record.label, self.record.hosts)
+            self.task_images = TaskImages(self.fleet)
         # The trace of a swarm that is up already is read from its beginning.
         env = SimEnvironment(0 if self.record.origin else time.monotonic_ns() - LAG)
         self.observers: list[RecordSink] = []
@@ -114,6 +126,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """By host: the reason why its disk can't lose unsynced writes, or an empty text."""
         self.fault_warnings: dict[str, None] = {}
         """The faults that were weaker than the scenario asked for."""
+        self._early_listens = EarlyListens()
         self._last_turn = 0
         self._loop = asyncio.new_event_loop()
         self._loop.set_exception_handler(self._on_bug)
@@ -208,16 +221,29 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
     def exit_container(self, node: str, task: str, code: int) -> bool:
-        """Raise `Unsupported`."""
-        raise Unsupported("a real container can't be told to exit")
+        """Let a task's container exit. Only a stand-in can have another code than 137."""
+        self._tell_host(node, ExitContainer(task, code))
+        return True
 
     def make_unhealthy(self, node: str, task: str) -> None:
-        """Raise `Unsupported`: a real container's health is up to its program."""
-        raise Unsupported("a real container can't be told to fail its health check")
+        """Let a task's stand-in fail all further health checks."""
+        self._tell_host(node, MakeUnhealthy(task))
+
+    def _tell_host(self, node: str, order: ExitContainer | MakeUnhealthy) -> None:
+        if self.fleet is None:
+            raise Unsupported("containers in memory take no orders")
+        self.fleet.tell(node, order)
 
     def set_image(self, name: str, behaviour: ImageBehaviour) -> None:
-        """Note what the scenario says of an image, such as that it never listens."""
+        """Change an image's behaviour for the containers that are created or started later."""
         self.images.set(name, behaviour)
+        if self.task_images is not None:
+            self.task_images.follow(self.images)
+
+    @property
+    def stand_ins(self) -> list[str]:
+        """The images that the stand-in replaces."""
+        return [] if self.task_images is None else self.task_images.stand_ins
 
     def use_profile(self, profile: Profile) -> None:
         """Measure the hosts' LAN and sync their disks; then act the network of a profile.
@@ -309,8 +335,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
                 self.on_raft(node, seen)
             case Observed(kind=kind) if node in self._without_power and kind.startswith("engine."):
                 pass  # It happened between the record of the crash and the crash itself.
-            case Observed(kind=kind, fields=fields):
-                self._recorder.record(node, kind, fields)
+            case Observed():
+                for one in self._early_listens.in_order(entry):
+                    self._recorder.record(node, one.kind, one.fields)
 
     def when_done(self, work: Future[T], on_result: Callable[[T], object]) -> None:
         """Pass on the result of another thread, at the observed time at which it ended."""
