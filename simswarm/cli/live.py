@@ -173,7 +173,7 @@ def _backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
 
 
 def _image_lookup(options: LiveOptions) -> Callable[[str], bool] | None:
-    """Return a function that tells whether the first machine has an image; None: nobody knows."""
+    """Return a function that tells whether hosts can get an image; None: nobody knows."""
     from simswarm.swarm.base.errors import Unavailable
     from simswarm.swarm.base.extras import MissingExtra, needed_by
 
@@ -181,13 +181,12 @@ def _image_lookup(options: LiveOptions) -> Callable[[str], bool] | None:
         return None
     try:
         with needed_by("simswarm live"):
-            from simswarm.worlds.live.docker import has_image
             from simswarm.worlds.live.hosts.choice import find_machines
-            from simswarm.worlds.live.hosts.machine import Machine
-        client = Machine(find_machines(options.on)[0]).client
+            from simswarm.worlds.live.hosts.task_images import is_available
+        machines = find_machines(options.on)
     except (Unavailable, MissingExtra):
         return None
-    return functools.partial(has_image, client)
+    return functools.partial(is_available, machines)
 
 
 def live_options(

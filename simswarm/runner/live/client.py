@@ -243,7 +243,7 @@ class LiveClient:
         outcome = Outcome(entry.node, route, result.error, result.latency, age=result.age)
         if not result.error:
             # Only the proxy knows which of a selector's services has answered.
-            callee = request.upstream if self.flow.service is None else ""
+            callee = result.upstream or (request.upstream if self.flow.service is None else "")
             return outcome._replace(calls=(Outcome(callee=callee),))
         if result.error != SERVER_ERROR:
             cause = "" if self._is_up(entry.node) else f"{entry.node} is down"

@@ -16,6 +16,7 @@ from simswarm.runner.live.containers import (
     known_services,
     real_name,
 )
+from simswarm.scenario.inference import infer
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.images import ImageBehaviour, ImageChange, plain_name
 from simswarm.scenario.services import KnownService
@@ -60,6 +61,13 @@ def container_findings(scenario: Scenario, replaced: list[str] | None) -> Iterat
         if service.name in scenario.applications and _real_images(service, real):
             message = f"'{service.name}' runs a real image, which decides what it calls and needs"
             yield "W401", ("applications", service.name), message, ""
+    proxies = {one.name for one in services if _real_images(one, real)}
+    for index, flow in enumerate(infer(scenario).flows):
+        if flow.service is None and flow.through in proxies:
+            message = (
+                f"requests to the real proxy '{flow.through}' name the selected service as Host"
+            )
+            yield "W401", ("traffic", index, "to"), message, ""
 
 
 def findings_without_hosts(scenario: Scenario) -> Iterator[Finding]:

@@ -34,6 +34,7 @@ from simswarm.runner.live.folders import folders_of
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.outlooks import Outlooks
 from simswarm.runner.live.support import live_differences, services_of
+from simswarm.runner.results.guesses import image_entries, image_key
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
@@ -240,10 +241,16 @@ class RealTimeRunner(ScenarioRunner):
         """Do nothing: real timers never start at the same time."""
 
     def guesses(self) -> list[Guess]:
-        """Return only what was made up for the cluster: simulated times have no effect live."""
+        """Return what was made up for the cluster, and the guesses that stand-ins act out."""
         real = () if self._live.fleet is None else ("cluster.node.boot",)
         assumed = [one for one in self.scenario.assumed if one.key not in real]
-        return [Guess(one.key, one.value, one.reason) for one in assumed]
+        found = [Guess(one.key, one.value, one.reason) for one in assumed]
+        if replaced := self._live.stand_ins:
+            names = image_entries(replaced, self.scenario)
+            acted = [image_key(name, key) for name in names for key in ("listen", "sigterm")]
+            keys = ("applications.", "traffic.", *acted)
+            found += [one for one in super().guesses() if one.key.startswith(keys)]
+        return found
 
     def _result(self) -> Json:
         result = super()._result()

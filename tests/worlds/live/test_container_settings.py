@@ -138,7 +138,7 @@ def test_images_privileges_and_mounts_are_found_in_every_spelling(
 ) -> None:
     (tmp_path / "stack.yml").write_text(SERVICES)
     found = dict(problems(text, tmp_path))
-    assert found["E403"] == "the engine has no image gone"
+    assert found["W404"].startswith("a stand-in runs in place of gone")
     assert found["E404"].endswith("capability CAP_SYS_ADMIN")
     assert "without its mounts" in found["W402"]
     assert "E404" not in dict(problems(text, tmp_path, allow_privileges=True))

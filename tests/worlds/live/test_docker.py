@@ -41,9 +41,8 @@ pytestmark = pytest.mark.live
 class Bench:
     """A node's queues on the real engine, and everything they report."""
 
-    def __init__(self, client: Any, swarm: str, node: str, images: dict[str, str]) -> None:
+    def __init__(self, client: Any, swarm: str, node: str) -> None:
         self.engine = DockerEngine(client, swarm, node)
-        self.engine.use_images(images)
         self.log: list[object] = []
         self.acts: list[tuple[str, ContainerConfig, int | None]] = []
         self._changed = asyncio.Event()
@@ -97,7 +96,7 @@ def swarm(engine: Any) -> Iterator[str]:
     delete_swarm_files(name)
 
 
-def config(image: str = "shop/web:1", task: str = "t1", **words: Any) -> ContainerConfig:
+def config(image: str, task: str = "t1", **words: Any) -> ContainerConfig:
     name = f"web.1.{task}-{uuid4().hex[:6]}"
     return ContainerConfig(name=name, image=image, task=task, service="web", slot=1, **words)
 
@@ -116,9 +115,9 @@ def test_secrets_are_in_the_container_and_on_no_disk(
         return engine.exec_start(made["Id"]).decode()
 
     async def script() -> None:
-        bench = Bench(engine, swarm, "w1", {"shop/web:1": images["web"]})
+        bench = Bench(engine, swarm, "w1")
         await bench.engine.open(bench)
-        created = await bench.do(CreateContainer(config(files=files)))
+        created = await bench.do(CreateContainer(config(images["web"], files=files)))
         assert isinstance(created, Done)
         assert isinstance(await bench.do(StartContainer(created.container, "t1")), Done)
         assert inside(created.container, "cat", "/run/secrets/db/password") == "correct horse"
@@ -138,10 +137,12 @@ def test_a_container_lives_from_create_to_remove(
     run: Any, engine: Any, images: dict[str, str], swarm: str
 ) -> None:
     async def script() -> None:
-        bench = Bench(engine, swarm, "w1", {"shop/web:1": images["web"]})
+        bench = Bench(engine, swarm, "w1")
         await bench.engine.open(bench)
-        assert await bench.do(PullImage("shop/web:1", "t1")) == Done()
-        created = await bench.do(CreateContainer(config(hostname="web-1", env=("A=1",))))
+        assert await bench.do(PullImage(images["web"], "t1")) == Done()
+        created = await bench.do(
+            CreateContainer(config(images["web"], hostname="web-1", env=("A=1",)))
+        )
         assert isinstance(created, Done)
         made = engine.inspect_container(created.container)["Config"]
         assert (made["Hostname"], made["Env"][0]) == ("web-1", "A=1")
@@ -171,7 +172,7 @@ def test_an_absent_image_is_missing_and_never_pulled(
     run: Any, engine: Any, images: dict[str, str], swarm: str
 ) -> None:
     async def script() -> None:
-        bench = Bench(engine, swarm, "w1", {})
+        bench = Bench(engine, swarm, "w1")
         await bench.engine.open(bench)
         outcome = await bench.do(PullImage("simswarm-test/absent:1", "t1"))
         assert outcome == Failed("No such image: simswarm-test/absent:1", missing=True)
@@ -186,13 +187,15 @@ def test_an_exit_code_is_reported_and_a_command_that_is_not_there_is_a_failed_st
     run: Any, engine: Any, images: dict[str, str], swarm: str
 ) -> None:
     async def script() -> None:
-        bench = Bench(engine, swarm, "w1", {"ends": images["ends"]})
+        bench = Bench(engine, swarm, "w1")
         await bench.engine.open(bench)
-        created = await bench.do(CreateContainer(config("ends", env=("CODE=7", "K=0.1"))))
+        created = await bench.do(CreateContainer(config(images["ends"], env=("CODE=7", "K=0.1"))))
         assert isinstance(created, Done)
         assert isinstance(await bench.do(StartContainer(created.container, "t1")), Done)
         assert (await bench.occurrence(ContainerDied)).exit_code == 7
-        created = await bench.do(CreateContainer(config("ends", "t2", command=("/no/such",))))
+        created = await bench.do(
+            CreateContainer(config(images["ends"], "t2", command=("/no/such",)))
+        )
         assert isinstance(created, Done)
         failed = await bench.do(StartContainer(created.container, "t2"))
         assert isinstance(failed, Failed)
@@ -212,10 +215,10 @@ def test_a_start_with_a_health_check_ends_when_it_is_healthy_or_unhealthy(
         )
 
     async def script() -> None:
-        bench = Bench(engine, swarm, "w1", {"web": images["web"]})
+        bench = Bench(engine, swarm, "w1")
         await bench.engine.open(bench)
         flag = "/bin/busybox test ! -e /tmp/sick"
-        created = await bench.do(CreateContainer(config("web", "good", health=check(flag))))
+        created = await bench.do(CreateContainer(config(images["web"], "good", health=check(flag))))
         assert isinstance(created, Done)
         started = await bench.do(StartContainer(created.container, "good"))
         assert isinstance(started, Done)
@@ -226,15 +229,15 @@ def test_a_start_with_a_health_check_ends_when_it_is_healthy_or_unhealthy(
         sick = await bench.occurrence(ContainerUnhealthy)
         assert sick == ContainerUnhealthy(created.container, "good")
 
-        bad = config("web", "bad", health=check("/bin/busybox false"))
+        bad = config(images["web"], "bad", health=check("/bin/busybox false"))
         created = await bench.do(CreateContainer(bad))
         assert isinstance(created, Done)
         outcome = await bench.do(StartContainer(created.container, "bad"))
         assert isinstance(outcome, Failed)
         assert "unhealthy" in outcome.error
 
-        dies = config("ends", "dies", health=check("/bin/busybox true"), env=("K=0",))
-        bench2 = Bench(engine, swarm, "w2", {"ends": images["ends"]})
+        dies = config(images["ends"], "dies", health=check("/bin/busybox true"), env=("K=0",))
+        bench2 = Bench(engine, swarm, "w2")
         await bench2.engine.open(bench2)
         created = await bench2.do(CreateContainer(dies))
         assert isinstance(created, Done)
@@ -253,11 +256,11 @@ def test_a_node_sees_only_its_own_containers(
     run: Any, engine: Any, images: dict[str, str], swarm: str
 ) -> None:
     async def script() -> None:
-        mine = Bench(engine, swarm, "w1", {"web": images["web"]})
-        other = Bench(engine, swarm, "w2", {"web": images["web"]})
+        mine = Bench(engine, swarm, "w1")
+        other = Bench(engine, swarm, "w2")
         await mine.engine.open(mine)
         await other.engine.open(other)
-        created = await mine.do(CreateContainer(config("web")))
+        created = await mine.do(CreateContainer(config(images["web"])))
         assert isinstance(created, Done)
         await mine.until(lambda: mine.acts)
         assert await other.do(ListContainers()) == Done()
@@ -272,12 +275,12 @@ def test_a_create_that_was_not_noted_is_found_again(
     run: Any, engine: Any, images: dict[str, str], swarm: str
 ) -> None:
     async def script() -> None:
-        bench = Bench(engine, swarm, "w1", {"web": images["web"]})
+        bench = Bench(engine, swarm, "w1")
         await bench.engine.open(bench)
-        twice = config("web")
+        twice = config(images["web"])
         first = await bench.do(CreateContainer(twice))
         assert await bench.do(CreateContainer(twice)) == first
-        foreign = Bench(engine, swarm, "w2", {"web": images["web"]})
+        foreign = Bench(engine, swarm, "w2")
         await foreign.engine.open(foreign)
         assert isinstance(await foreign.do(CreateContainer(twice)), Failed)
         await bench.engine.close()
@@ -290,10 +293,10 @@ def test_a_cancelled_wait_for_health_gives_no_result_and_frees_the_lane(
     run: Any, engine: Any, images: dict[str, str], swarm: str
 ) -> None:
     async def script() -> None:
-        bench = Bench(engine, swarm, "w1", {"web": images["web"]})
+        bench = Bench(engine, swarm, "w1")
         await bench.engine.open(bench)
         never = HealthCheck(("CMD-SHELL", "/bin/busybox false"), 60 * SECOND, SECOND, 3)
-        created = await bench.do(CreateContainer(config("web", health=never)))
+        created = await bench.do(CreateContainer(config(images["web"], health=never)))
         assert isinstance(created, Done)
         start = bench.submit(StartContainer(created.container, "t1"))
         await bench.until(lambda: [act for act in bench.acts if act[0] == "start"])
@@ -312,10 +315,10 @@ def test_what_a_container_printed_is_read_in_order_and_followed_to_its_end(
     said = "echo one; sleep 1; echo two >&2; sleep 1; echo three; sleep 2; echo four; exit 3"
 
     async def script() -> None:
-        bench = Bench(engine, swarm, "w1", {"shop/web:1": images["web"]})
+        bench = Bench(engine, swarm, "w1")
         await bench.engine.open(bench)
         command = ("/bin/busybox", "sh", "-c", said.replace("sleep", "/bin/busybox sleep"))
-        created = await bench.do(CreateContainer(config(command=command)))
+        created = await bench.do(CreateContainer(config(images["web"], command=command)))
         assert isinstance(created, Done)
 
         def told(reader: int) -> list[Any]:

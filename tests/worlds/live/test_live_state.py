@@ -27,7 +27,6 @@ from simswarm.worlds.live.control import (
     Order,
     Start,
     Stop,
-    UseImages,
     line,
     read_order,
     read_report,
@@ -45,7 +44,6 @@ ORDERS: list[Order] = [
     Links((("m2", LinkFault(loss=7, latency=5)),)),
     ClientCall(1, "client", b"\x00\xff"),
     CancelCall(1),
-    UseImages((("a", "b"),)),
     AllowPrivileges(allowed=True),
     Stop(),
 ]

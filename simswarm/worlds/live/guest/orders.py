@@ -161,6 +161,8 @@ class RequestResult(Value, frozen=True):
     """The reason why the result says nothing about the swarm; empty if it does."""
     address: str = ""
     status: int = 0
+    upstream: str = ""
+    """The service to which a stand-in has passed it as a proxy."""
     cause: str = ""
     """The header in which a stand-in says why it has failed."""
     age: Duration = 0

@@ -28,7 +28,7 @@ from simswarm.worlds.live.guest import outside
 from simswarm.worlds.live.guest.http_answers import Answer, read_answer
 from simswarm.worlds.live.guest.orders import RequestResult, SendRequest
 from simswarm.worlds.live.guest.sockets import DNS_PORT, Namespace, look_up, name_server
-from simswarm.worlds.live.stand_in.messages import CAUSE
+from simswarm.worlds.live.stand_in.messages import CAUSE, UPSTREAM
 from simswarm.worlds.sim.traffic.requests import (
     NO_ROUTE,
     REFUSED,
@@ -165,6 +165,7 @@ class Exchange:
             unmeasured,
             address=self._address,
             status=0 if answer is None else answer.status,
+            upstream=headers.get(UPSTREAM, ""),
             cause=headers.get(CAUSE, ""),
             age=0 if connection is None else max(0, self._sent - connection.opened),
             broken=self._broken,

@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import socket
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -219,7 +220,8 @@ class Watcher:
         life = life_of(config, image.behaviour if image else ImageBehaviour(), started, service)
         reader, writer = await _connect(container.process)
         outlook = self._outlooks.get(config.service, Outlook())
-        role = Role(config.task, config.service, life, service.application, outlook)
+        name = f"{config.service}.{config.slot or socket.gethostname()}"
+        role = Role(name, config.service, life, service.application, outlook)
         container.stand_in = writer
         with contextlib.closing(writer), contextlib.suppress(OSError):
             writer.write(line(role) + container.unsent)

@@ -18,10 +18,12 @@ from docker import errors
 
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.live.docker import connect, engine_errors
+from simswarm.worlds.live.docker import connect, engine_errors, has_image
 from simswarm.worlds.live.guest import orders
 from simswarm.worlds.live.hosts.fleet import START_SECONDS, Fleet
 from simswarm.worlds.live.hosts.host import Host
+from simswarm.worlds.live.hosts.machine import Machine
+from simswarm.worlds.live.hosts.plan import MachineRecord
 from simswarm.worlds.sim.machine.images import Images
 
 REPOSITORY = "simswarm-copy"
@@ -55,7 +57,7 @@ class TaskImages:
         Raises:
             Unavailable: an engine fails.
         """
-        with engine_errors(), contextlib.closing(self._engines()) as engines:
+        with engine_errors(), contextlib.closing(_engines(self._fleet.plan.machines)) as engines:
             for client in engines:
                 try:
                     found = client.inspect_image(name)
@@ -69,17 +71,6 @@ class TaskImages:
                 ports = tuple(int(number) for number, protocol in exposed if protocol == "tcp")
                 return RealImage(f"{REPOSITORY}:{tag}", ports)
         return None
-
-    def _engines(self) -> Generator[Any, None, None]:
-        machines = dict.fromkeys(host.machine for host in self._fleet.hosts.values())
-        yield from (machine.client for machine in machines)
-        if any(machine.record.context for machine in machines):
-            try:
-                local = connect()
-            except Unavailable:
-                return
-            with contextlib.closing(local):
-                yield local
 
     def use(self, order: orders.UseImages) -> None:
         """Give images their names in all hosts.
@@ -99,6 +90,26 @@ class TaskImages:
                 self._images[name] = replace(image, behaviour=behaviours.of(name))
                 for host in self._fleet.hosts:
                     self._fleet.tell(host, orders.UseImages((self._images[name],)))
+
+
+def is_available(machines: Sequence[MachineRecord], name: str) -> bool:
+    """True if hosts on these machines can get a copy of an image.
+
+    Raises:
+        Unavailable: a machine doesn't answer.
+    """
+    with engine_errors(), contextlib.closing(_engines(machines)) as engines:
+        return any(has_image(client, name) for client in engines)
+
+
+def _engines(machines: Sequence[MachineRecord]) -> Generator[Any, None, None]:
+    """Connect to each machine's engine in turn, and then to the local one if there is one."""
+    for record in machines:
+        with Machine(record) as machine:
+            yield machine.client
+    if all(record.context for record in machines):
+        with contextlib.suppress(Unavailable), contextlib.closing(connect()) as local:
+            yield local
 
 
 @contextlib.contextmanager

@@ -39,7 +39,7 @@ class _Target(NamedTuple):
 
 
 class Caller:
-    """The calls of one task. Methods that send something return its cause of failure, or None."""
+    """The calls of one task."""
 
     def __init__(self, role: Role) -> None:
         self.outlook = role.outlook
@@ -71,12 +71,15 @@ class Caller:
             await asyncio.sleep(interval)
 
     async def ask(self, name: str, deadline: float) -> Cause | None:
-        """Send one request to a name that it needs."""
+        """Send one request to a name that it needs; None if it succeeds."""
         return await self._send(_Target(name), Call((name,)), deadline, deadline, 0)
 
-    async def call(self, call: Call, deadline: float, port: int = 0) -> Cause | None:
-        """Make a call with its retries. `port` is that of a proxy's upstream."""
-        cause: Cause | None = self._cause(call.names[0], TIMED_OUT)
+    async def call(self, call: Call, deadline: float, port: int = 0) -> Cause | str:
+        """Make a call with its retries, and return the service that answered or else the cause.
+
+        `port` is that of a proxy's upstream.
+        """
+        cause = self._cause(call.names[0], TIMED_OUT)
         for _ in range(1 + self._application.retries):
             # A client of several hosts stays with one until it fails, and then tries that one last.
             names = sorted(call.names, key=lambda name: self._failed_at.get(name, -1))
@@ -88,12 +91,13 @@ class Caller:
                 untried = len(names) - index
                 connect_by = now + (deadline - now) / untried if untried > 1 else end
                 if target := self._choose(name):
-                    cause = await self._send(target, call, connect_by, end, port)
+                    failure = await self._send(target, call, connect_by, end, port)
+                    if failure is None:
+                        return self._callee(target.name).service
+                    cause = failure
                 else:
                     detail = f"{self._service} knows no task of {name}"
                     cause = self._cause(name, SERVER_ERROR)._replace(detail=detail)
-                if cause is None:
-                    return None
                 self._failed_at[name] = time.monotonic()
         return cause
 

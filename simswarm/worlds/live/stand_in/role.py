@@ -89,6 +89,7 @@ class Role(NamedTuple):
     """Everything that a stand-in is told at its start."""
 
     task: str
+    """Its name for readers, such as `web.2`."""
     service: str
     life: Life
     application: Application

@@ -91,12 +91,15 @@ class Server:
         if name and self._application.names and name not in self._application.names:
             # The address has gone to another service, which would have other ports.
             raise ConnectionRefusedError
-        cause = await self._work(request)
+        result = await self._work(request)
+        cause = result if isinstance(result, Cause) else None
         _, _, asked = request.words[1].partition("size=")
         size = 0 if cause else int(messages.number(asked.partition("&")[0], messages.DEFAULT_SIZE))
         headers: dict[str, object] = {"content-length": size, messages.TASK: self._role.task}
         if cause:
             headers[messages.CAUSE] = json.dumps(cause._asdict())
+        elif messages.TO in request.headers:
+            headers[messages.UPSTREAM] = result
         if self._is_last(request):
             headers["connection"] = "close"
         status = "502 Bad Gateway" if cause else "200 OK"
@@ -108,8 +111,11 @@ class Server:
             unsent, left = b"", left - count
             await writer.drain()
 
-    async def _work(self, request: Head) -> Cause | None:
+    async def _work(self, request: Head) -> Cause | str:
         """Wait for a worker, take the time for a request, and make its calls.
+
+        Returns:
+            The cause of its failure, or else the service that answered the last call.
 
         Raises:
             TimeoutError: its sender gave up while it waited.
@@ -123,11 +129,14 @@ class Server:
             if not self._caller.outlook.has_quorum:
                 service = self._role.service
                 return Cause("", service, SERVER_ERROR, f"{service} has no quorum")
+            answerer = ""
             for call, port in self._calls(request):
-                cause = await self._caller.call(call, deadline, port)
-                if cause and not call.is_optional:
-                    return cause
-            return None
+                result = await self._caller.call(call, deadline, port)
+                if isinstance(result, str):
+                    answerer = result
+                elif not call.is_optional:
+                    return result
+            return answerer
         finally:
             self._workers.release()
 
