@@ -322,6 +322,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Add a record with the machine's time to the trace."""
         self.add_entry(node, Observed(time.monotonic_ns(), kind, tuple(fields.items())))
 
+    def add_step(self, node: str, step: object) -> None:
+        """Do nothing: a live run has no digest."""
+
     def add_entry(self, node: str, entry: Entry) -> None:
         """Handle an entry of a node's trace at its time."""
         self.env.call_at(max(entry.at, self.now), self._take, (node, entry))
