@@ -25,6 +25,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from types import NoneType
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 from simswarm.check.invariant import Invariant, stop
@@ -33,9 +34,11 @@ from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_conf
 from simswarm.runner.live.docker_swarm.limits import NOT_OBSERVABLE, observing
 from simswarm.runner.live.docker_swarm.polling import PERIOD
 from simswarm.runner.live.docker_swarm.world import DockerWorld
+from simswarm.runner.live.folders import folders_of
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.outlooks import Outlooks
-from simswarm.runner.live.support import live_differences
+from simswarm.runner.live.support import live_differences, services_of
+from simswarm.runner.results.guesses import image_entries, image_key
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
@@ -51,6 +54,7 @@ from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
+from simswarm.worlds.live.guest.orders import MakeFolders
 from simswarm.worlds.live.hosts.plan import version_note
 from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
 from simswarm.worlds.live.supervisor.state import StateFolder
@@ -111,6 +115,8 @@ class RealTimeRunner(ScenarioRunner):
             inferred, names = self.simulation.inferred, flow_names(scenario.traffic)
             self._traffic = LiveTraffic(world, view, inferred, names, entropy)
             self.simulation.traffic = self._traffic
+        if world.fleet is not None:
+            world.fleet.links.zones = {one.name: one.zone for one in scenario.cluster.machines}
         Outlooks(world, self.simulation.view, self.simulation.inferred).begin()
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
@@ -122,6 +128,7 @@ class RealTimeRunner(ScenarioRunner):
             FormationFailed, Unavailable: it does not come up.
             FailedPrecondition: it has services already, or somebody stopped a node of it.
         """
+        self._make_folders()
         with naming_host_faults(self._live):
             if self._live.record.origin:  # it was up before
                 self._take_over()
@@ -135,6 +142,15 @@ class RealTimeRunner(ScenarioRunner):
                         f"({', '.join(services)}): begin with a new one"
                     )
             super().form(progress)
+
+    def _make_folders(self) -> None:
+        """Give the hosts the sources of bind mounts, if those are allowed."""
+        fleet, cluster = self._live.fleet, self.scenario.cluster
+        if fleet is not None and self._options.allow_privileges:
+            services = [service for _, service in services_of(self.scenario)]
+            fleet.ask_all(
+                lambda host: MakeFolders(folders_of(host.name, cluster, services)), NoneType
+            )
 
     def _take_over(self) -> None:
         """Follow the nodes of a swarm that is up already."""
@@ -230,8 +246,16 @@ class RealTimeRunner(ScenarioRunner):
         """Do nothing: real timers never start at the same time."""
 
     def guesses(self) -> list[Guess]:
-        """Return only what was made up for the cluster: simulated times have no effect live."""
-        return [Guess(one.key, one.value, one.reason) for one in self.scenario.assumed]
+        """Return what was made up for the cluster, and the guesses that stand-ins act out."""
+        real = () if self._live.fleet is None else ("cluster.node.boot",)
+        assumed = [one for one in self.scenario.assumed if one.key not in real]
+        found = [Guess(one.key, one.value, one.reason) for one in assumed]
+        if replaced := self._live.stand_ins:
+            names = image_entries(replaced, self.scenario)
+            acted = [image_key(name, key) for name in names for key in ("listen", "sigterm")]
+            keys = ("applications.", "traffic.", *acted)
+            found += [one for one in super().guesses() if one.key.startswith(keys)]
+        return found
 
     def _result(self) -> Json:
         result = super()._result()
@@ -262,6 +286,7 @@ class RealTimeRunner(ScenarioRunner):
         if running and (note := version_note(self.scenario.cluster.engine, running)):
             found.append(note)
         found += live_differences(self.scenario, self._options, self._live.stand_ins)
+        found += self._live.fault_warnings
         found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
         return found
 
