@@ -6,6 +6,7 @@
 
 `LiveRunner` is a `ScenarioRunner` on another world. The steps of a node happen in another process,
 so invariants that need every frame or the memory of a manager aren't watched. All others are.
+`DockerRunner` plays on Docker's own swarm (`docker_swarm/`), where none is.
 
 Invariants:
     I1. A run passes or fails only if every node was observed until its end, or until the scenario
@@ -24,14 +25,20 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from types import NoneType
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 from simswarm.check.invariant import Invariant, stop
 from simswarm.check.raft.safety import WAL, FollowedLog, record_heads
 from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_configs
+from simswarm.runner.live.docker_swarm.limits import NOT_OBSERVABLE, observing
+from simswarm.runner.live.docker_swarm.polling import PERIOD
+from simswarm.runner.live.docker_swarm.world import DockerWorld
+from simswarm.runner.live.folders import folders_of
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.outlooks import Outlooks
-from simswarm.runner.live.support import live_differences
+from simswarm.runner.live.support import live_differences, services_of
+from simswarm.runner.results.guesses import image_entries, image_key
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
@@ -47,6 +54,7 @@ from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
+from simswarm.worlds.live.guest.orders import MakeFolders
 from simswarm.worlds.live.hosts.plan import version_note
 from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
 from simswarm.worlds.live.supervisor.state import StateFolder
@@ -57,6 +65,7 @@ from simswarm.worlds.sim.world import World
 if TYPE_CHECKING:
     from simswarm.runner.live.traffic import LiveTraffic
 
+AnyLiveWorld = LiveWorld | DockerWorld
 SETTLING_PERIOD: Duration = 100 * MILLISECOND
 """The period in which a run checks if the swarm has settled after a fault of the host."""
 SETTLED: Duration = SECOND
@@ -106,6 +115,8 @@ class RealTimeRunner(ScenarioRunner):
             inferred, names = self.simulation.inferred, flow_names(scenario.traffic)
             self._traffic = LiveTraffic(world, view, inferred, names, entropy)
             self.simulation.traffic = self._traffic
+        if world.fleet is not None:
+            world.fleet.links.zones = {one.name: one.zone for one in scenario.cluster.machines}
         Outlooks(world, self.simulation.view, self.simulation.inferred).begin()
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
@@ -117,6 +128,7 @@ class RealTimeRunner(ScenarioRunner):
             FormationFailed, Unavailable: it does not come up.
             FailedPrecondition: it has services already, or somebody stopped a node of it.
         """
+        self._make_folders()
         with naming_host_faults(self._live):
             if self._live.record.origin:  # it was up before
                 self._take_over()
@@ -130,6 +142,15 @@ class RealTimeRunner(ScenarioRunner):
                         f"({', '.join(services)}): begin with a new one"
                     )
             super().form(progress)
+
+    def _make_folders(self) -> None:
+        """Give the hosts the sources of bind mounts, if those are allowed."""
+        fleet, cluster = self._live.fleet, self.scenario.cluster
+        if fleet is not None and self._options.allow_privileges:
+            services = [service for _, service in services_of(self.scenario)]
+            fleet.ask_all(
+                lambda host: MakeFolders(folders_of(host.name, cluster, services)), NoneType
+            )
 
     def _take_over(self) -> None:
         """Follow the nodes of a swarm that is up already."""
@@ -225,8 +246,16 @@ class RealTimeRunner(ScenarioRunner):
         """Do nothing: real timers never start at the same time."""
 
     def guesses(self) -> list[Guess]:
-        """Return only what was made up for the cluster: simulated times have no effect live."""
-        return [Guess(one.key, one.value, one.reason) for one in self.scenario.assumed]
+        """Return what was made up for the cluster, and the guesses that stand-ins act out."""
+        real = () if self._live.fleet is None else ("cluster.node.boot",)
+        assumed = [one for one in self.scenario.assumed if one.key not in real]
+        found = [Guess(one.key, one.value, one.reason) for one in assumed]
+        if replaced := self._live.stand_ins:
+            names = image_entries(replaced, self.scenario)
+            acted = [image_key(name, key) for name in names for key in ("listen", "sigterm")]
+            keys = ("applications.", "traffic.", *acted)
+            found += [one for one in super().guesses() if one.key.startswith(keys)]
+        return found
 
     def _result(self) -> Json:
         result = super()._result()
@@ -257,6 +286,7 @@ class RealTimeRunner(ScenarioRunner):
         if running and (note := version_note(self.scenario.cluster.engine, running)):
             found.append(note)
         found += live_differences(self.scenario, self._options, self._live.stand_ins)
+        found += self._live.fault_warnings
         found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
         return found
 
@@ -298,10 +328,7 @@ class LiveRunner(RealTimeRunner):
         live = self._live
         for name in live.attach():
             if live.state.is_stopped(name):
-                raise FailedPrecondition(
-                    f"{name} of the live swarm '{live.state.name}' was stopped: begin with a new "
-                    f"one (simswarm live down --name {live.state.name})"
-                )
+                raise _stopped(live.state, name)
             live.boot(name)
         live.wait_booted()
 
@@ -345,7 +372,64 @@ class LiveRunner(RealTimeRunner):
         return [*found, f"invariants not watched in live runs: {', '.join(unwatched)}"]
 
 
-def take_over(state: StateFolder, cluster: Cluster, engine: str) -> LiveWorld:
+class DockerRunner(RealTimeRunner):
+    """Runs a scenario on Docker's own swarm."""
+
+    _live: DockerWorld
+
+    def __init__(
+        self,
+        scenario: Scenario,
+        world: DockerWorld,
+        *,
+        until: Duration | None = None,
+        allow_privileges: bool = False,
+    ) -> None:
+        super().__init__(scenario, world, until=until, allow_privileges=allow_privileges)
+        simulation = self.simulation
+        world.on_applied = lambda manager, changes, index: simulation.on_committed(changes, index)
+        simulation.expectations.checkers = [*map(observing, simulation.expectations.checkers)]
+        for invariant in simulation.monitor.invariants:
+            invariant.stopped, invariant.muted = NOT_OBSERVABLE, True
+
+    @property
+    def invariants(self) -> Sequence[Invariant]:
+        """None: each needs every committed change, and snapshots miss some."""
+        return ()
+
+    def _take_over(self) -> None:
+        if down := self._live.attach():
+            raise _stopped(self._live.state, down[0])
+
+    def _warnings(self) -> list[str]:
+        return [
+            *super()._warnings(),
+            f"Docker's swarm was polled every {PERIOD // MILLISECOND} ms: a state that lasted "
+            f"less may be missing, and no invariant was watched",
+        ]
+
+
+def live_runner(
+    scenario: Scenario,
+    world: AnyLiveWorld,
+    *,
+    until: Duration | None = None,
+    allow_privileges: bool = False,
+) -> RealTimeRunner:
+    """Return the runner for a world's kind of swarm."""
+    if isinstance(world, DockerWorld):
+        return DockerRunner(scenario, world, until=until, allow_privileges=allow_privileges)
+    return LiveRunner(scenario, world, until=until, allow_privileges=allow_privileges)
+
+
+def _stopped(state: StateFolder, node: str) -> FailedPrecondition:
+    return FailedPrecondition(
+        f"{node} of the live swarm '{state.name}' was stopped: begin with a new one "
+        f"(simswarm live down --name {state.name})"
+    )
+
+
+def take_over(state: StateFolder, cluster: Cluster, options: LiveOptions) -> AnyLiveWorld:
     """Take over a running live swarm, if it matches the scenario.
 
     Raises:
@@ -353,7 +437,11 @@ def take_over(state: StateFolder, cluster: Cluster, engine: str) -> LiveWorld:
         FailedPrecondition: it doesn't match the scenario.
     """
     record = state.load()
-    if record.engine != engine:  # The scenario was checked for `engine`.
+    if record.kind != options.kind:  # The scenario was checked for these options.
+        raise FailedPrecondition(
+            f"the live swarm '{state.name}' is of another kind: pass --swarm {record.kind}"
+        )
+    if record.engine != options.engine:
         raise FailedPrecondition(
             f"the live swarm '{state.name}' has another engine: pass --engine {record.engine}"
         )
@@ -365,7 +453,7 @@ def take_over(state: StateFolder, cluster: Cluster, engine: str) -> LiveWorld:
         raise FailedPrecondition(
             f"the live swarm '{state.name}' doesn't match the scenario: {difference}"
         )
-    world = LiveWorld(state)
+    world = DockerWorld(state) if record.kind == "docker" else LiveWorld(state)
     world.supervise(TAKE_OVER_SECONDS)
     return world
 
@@ -388,14 +476,14 @@ def _difference(found: list[NodeConfig], wanted: list[NodeConfig]) -> str:
     return ""
 
 
-def form_swarm(world: LiveWorld, cluster: Cluster) -> float:
+def form_swarm(world: AnyLiveWorld, cluster: Cluster) -> float:
     """Boot a new swarm and wait until it is ready; return the seconds that took.
 
     Raises:
         FormationFailed, Unavailable: it does not come up.
     """
     begun = time.monotonic()
-    runner = LiveRunner(Scenario(simswarm=1, name="up", cluster=cluster), world)
+    runner = live_runner(Scenario(simswarm=1, name="up", cluster=cluster), world)
     with naming_host_faults(world):
         SwarmBootstrap(runner.world, cluster, runner.simulation.view.committed).run()
     world.mark_origin()

@@ -1,12 +1,9 @@
 """Checks before a live run which parts of a scenario a live swarm can't carry out.
 
-    crash       SIGKILL of the process and of its containers
-    pause       SIGSTOP of the process
-    partition, link, heal       in each node's transport
+    faults      of links, power and disks (`fault_support.py`)
     unchanged   operator actions, docker command lines, notes
     containers  their images, applications and faults: `container_support.py`
-    refused     faults of disks and clocks; settings of simulated nodes and networks;
-                containers with power over the host, unless the user allows them
+    refused     plugins; containers with power over the host, unless the user allows them
     reported    settings that containers don't get (`live/container_settings.py`)
 
 Errors stop `live run`; warnings don't.
@@ -32,12 +29,14 @@ from simswarm.runner.live.container_support import (
     findings_without_hosts,
     stand_ins,
 )
+from simswarm.runner.live.docker_swarm.limits import docker_findings
+from simswarm.runner.live.fault_support import check_faults
+from simswarm.runner.live.folders import bind_sources
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.simulation import asks_about_gossip
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario, actions
-from simswarm.scenario.model.cluster import Network, NodeSettings
 from simswarm.scenario.model.stack import Stack
 from simswarm.swarm.agent.container import container_mounts
 from simswarm.swarm.base.time import SECOND
@@ -52,22 +51,19 @@ MAX_RATE = 100
 CAN_DO = (
     "deploy update scale rollback remove drain pause_node activate label docker · "
     "promote demote join leave · "
-    "crash (SIGKILL) restart pause (SIGSTOP) resume · partition link heal · "
+    "crash restart pause resume patch · partition link heal · "
     "image container · note · traffic (HTTP)"
 )
 UNSUPPORTED_ACTIONS = {
     "call": "a recorded request names the ids of its simulated swarm",
-    "patch": "a live node can't be shut down in order; use drain, crash and activate",
-    "disk": "a real disk can't be made wrong",
-    "clock": "this machine has one clock",
 }
 """Action → reason."""
 UNSUPPORTED_SETTINGS = {
-    "between_zones": "a live swarm's zones are on one machine",
     "volume_plugins": "volume plugins (CSI) can't be used live yet",
     "secret_drivers": "secret drivers can't be used live yet",
 }
 """Setting of the cluster → reason."""
+LOCAL_LOG_DRIVERS = ("", "json-file", "local", "none")
 _INSPECT = re.compile(r"(?<!node )(?<!network )(?<!volume )(?<!secret )\binspect\b")
 _Finding = tuple[str, Path, str, str]
 """Code, place, message and hint."""
@@ -84,7 +80,7 @@ def check_live(
         has_image: Tells if the engine has an image; None: images aren't checked.
     """
     found = [*_actions(reading.scenario, options), *_settings(reading.scenario, options)]
-    found += _left_out(reading.scenario)
+    found += _of_kind(reading.scenario, options)
     if options.has_hosts and not options.allow_privileges:
         found += _privileges(reading.scenario)
     found += _traffic(reading.scenario, has_engine=options.has_hosts)
@@ -99,9 +95,16 @@ def check_live(
 def live_differences(scenario: Scenario, options: LiveOptions, replaced: list[str]) -> list[str]:
     """Return the warnings of `check_live` as texts, for a run in which the stand-in has replaced
     these images."""
-    found = [*_actions(scenario, options), *_settings(scenario, options), *_left_out(scenario)]
+    found = [*_actions(scenario, options), *_settings(scenario, options)]
+    found += _of_kind(scenario, options)
     found += _containers(scenario, options, replaced)
     return list(dict.fromkeys(message for code, _, message, _ in found if code.startswith("W")))
+
+
+def _of_kind(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
+    if options.kind == "docker":
+        return docker_findings(scenario, services_of(scenario))
+    return _left_out(scenario, options)
 
 
 def _actions(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
@@ -115,17 +118,6 @@ def _actions(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
                     f"'{event.verb}' can't be done live",
                     UNSUPPORTED_ACTIONS[event.verb],
                 )
-            case actions.Partition(only=tuple()) | actions.LinkFault(only=tuple()):
-                hint = "a live fault affects all kinds of traffic"
-                yield "E401", (*path, "only"), "'only' can't be done live", hint
-            case actions.Crash(containers="stop"):
-                message = "a live node has no dockerd that could stop its containers later"
-                yield "E401", path, message, "containers: run"
-            case actions.Crash(graceful=True):
-                yield "E401", path, "a live node can only be killed", "lose: nothing"
-            case actions.Crash(lose="unsynced") if "lose" in event.action.model_fields_set:
-                message = "a killed process loses no writes: 'lose: unsynced' acts like 'nothing'"
-                yield "W401", path, message, ""
             case actions.Docker(command=line) if _prints_secrets(event.action):
                 message = (
                     f"the output of '{line}' will be in the run's bundle, and in a live run it can "
@@ -146,10 +138,8 @@ def _prints_secrets(action: actions.Docker) -> bool:
 
 def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
     cluster = scenario.cluster
-    if cluster.network not in (Network(profile="lan"), Network(profile="perfect")):
-        message = "a live swarm's network is this machine's loopback"
-        yield "E402", ("cluster", "network"), message, "use a link event"
-    if not cluster.lifeguard or asks_about_gossip(scenario):
+    yield from check_faults(scenario, options)
+    if not cluster.lifeguard or (options.kind == "simswarm" and asks_about_gossip(scenario)):
         yield "E402", ("cluster",), "gossip can't be tuned or observed live", "simulate it"
     for name, message in UNSUPPORTED_SETTINGS.items():
         if getattr(cluster, name):
@@ -159,14 +149,9 @@ def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
             message = f"the content of existing {name} isn't known"
             yield "E402", ("cluster", "existing", name), message, "create them with docker events"
     for name, settings in cluster.nodes.items():
-        if settings.service_time:
-            path: Path = ("cluster", "nodes", name, "service_time")
-            yield "E402", path, "the duration of steps can't be set in live runs", ""
-        if settings.folders is not None:
-            message = "all live nodes have the folders of this machine"
-            yield "E402", ("cluster", "nodes", name, "folders"), message, "simulate it"
-        if settings.clock != NodeSettings().clock:
-            yield "E402", ("cluster", "nodes", name, "clock"), UNSUPPORTED_ACTIONS["clock"], ""
+        if settings.folders is not None and not options.has_hosts:
+            message = "containers in memory have no files"
+            yield "E402", ("cluster", "nodes", name, "folders"), message, "use a Docker engine"
     for name in names_of(scenario).nodes:
         if not NODE_NAME.fullmatch(name):
             yield "E402", ("cluster",), f"a live node can't be called '{name}'", NODE_NAME_HINT
@@ -194,7 +179,7 @@ def _containers(
 
 
 def _privileges(scenario: Scenario) -> Iterator[_Finding]:
-    for path, service in _services(scenario):
+    for path, service in services_of(scenario):
         container = service.task.container
         if asked := privileges(container.options, container_mounts(container)):
             message = (
@@ -203,8 +188,12 @@ def _privileges(scenario: Scenario) -> Iterator[_Finding]:
             yield "E404", path, message, f"if you trust the file, pass {ALLOW_FLAG}"
 
 
-def _left_out(scenario: Scenario) -> Iterator[_Finding]:
-    for path, service in _services(scenario):
+def _left_out(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
+    if options.has_hosts:
+        yield from _missing_in_hosts(scenario)
+    if options.kind == "docker":
+        return
+    for path, service in services_of(scenario):
         if settings := ", ".join(left_out(service.task)):
             yield "W402", path, f"{_called(service.name)} runs live without {settings}", ""
     for path, stack in _stacks(scenario):
@@ -217,6 +206,17 @@ def _left_out(scenario: Scenario) -> Iterator[_Finding]:
             if keys:
                 listed = ", ".join(f"'{key}'" for key in keys)
                 yield "W402", path, f"{_called(config.name)} runs live without {listed}", ""
+
+
+def _missing_in_hosts(scenario: Scenario) -> Iterator[_Finding]:
+    for path, service in services_of(scenario):
+        called, driver = _called(service.name), service.task.log_driver
+        if sources := ", ".join(bind_sources(service)):
+            message = f"{called} mounts {sources} from its host, which lacks this machine's files"
+            yield "W401", path, message, "a host gets an empty folder; pass files as configs"
+        if driver not in LOCAL_LOG_DRIVERS:
+            message = f"{called} may not start: its log driver {driver} reaches no server in a host"
+            yield "W401", path, message, ""
 
 
 def _called(service: str) -> str:
@@ -233,7 +233,7 @@ def _stacks(scenario: Scenario) -> Iterator[tuple[Path, Stack]]:
                 yield ("events", index, event.verb), stack
 
 
-def _services(scenario: Scenario) -> Iterator[tuple[Path, ServiceSpec]]:
+def services_of(scenario: Scenario) -> Iterator[tuple[Path, ServiceSpec]]:
     """Yield every service that may run, with its path in the scenario.
 
     An update yields a service that has only what the update sets; its image may be empty.

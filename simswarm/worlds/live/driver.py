@@ -101,6 +101,8 @@ class Environment(NamedTuple):
     """The secret shared by the processes of this swarm (`live/sharedkey.py`)."""
     every_message: bool = False
     """Record every message in the trace."""
+    gossip_port: int = 0
+    """On a host, the port for streams of gossip."""
 
 
 class Driver:
@@ -127,7 +129,9 @@ class Driver:
         """Called after each series of steps."""
         self.disk = LiveDisk(environment.folder, self._on_written, waited=self.waited)
         entropy = environment.entropy.fork("transport")
-        self.transport = Transport(config.address, self, entropy, environment.key)
+        self.transport = Transport(
+            config.address, self, entropy, environment.key, environment.gossip_port
+        )
         self._https_client = HTTPSClient(self.transport.tls, self._feed)
 
     # ── life ─────────────────────────────────────────────────────────────────────────────────

@@ -23,8 +23,11 @@ from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import Now
 from simswarm.userfiles import appending
 from simswarm.worlds.live.background import spawn
-from simswarm.worlds.live.guest import container, orders, peers
-from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, count_gossip_peers, log_tail
+from simswarm.worlds.live.guest import container, lan, orders, peers
+from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, count_gossip_peers, log_file, log_tail
+from simswarm.worlds.live.guest.description import describe
+from simswarm.worlds.live.guest.engine_roles import read_roles
+from simswarm.worlds.live.guest.folders import make_folders
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 from simswarm.worlds.live.guest.power import NODE_SOCKET, NODE_TRACE, Power
 from simswarm.worlds.live.guest.requests import Requests
@@ -122,19 +125,25 @@ class Agent:
             case orders.PingPeers(numbers):
                 return await peers.largest_packets(numbers)
             case orders.UseFaults(faults):
-                await power.use_faults(faults)
+                await power.faults.use(faults)
+            case orders.MeasureRoundTrips(peer):
+                return await lan.measure_round_trips(peer)
+            case orders.SyncDisk():
+                return await power.sync_disk()
             case orders.StartEngine():
                 return await power.start_engine()
             case orders.StartNode():
                 await power.start_node(order)
-            case orders.PowerOff(lose):
-                await power.switch_off(lose)
+            case orders.PowerOff():
+                await power.switch_off(order)
                 return _trace_size()
             case orders.Kill(program):
                 await power.kill(program)
                 return _trace_size()
             case orders.Signal(program, name):
                 await power.send_signal(program, signal.Signals[name])
+            case orders.MakeFolders(paths):
+                await make_folders(paths)
             case orders.ListPrograms():
                 return [] if power.boot is None else power.boot.programs
             case orders.ReadLog(program):
@@ -145,6 +154,10 @@ class Agent:
                 return has_ipvs()
             case orders.CountGossipPeers():
                 return await asyncio.to_thread(count_gossip_peers)
+            case orders.Describe():
+                describe(order)
+            case orders.ReadRoles(position):
+                return read_roles(log_file("engine"), position)
             case _ if isinstance(order, orders.ContainerOrder):
                 await self._watcher.execute(order)
             case orders.Keep():

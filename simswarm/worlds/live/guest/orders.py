@@ -14,6 +14,7 @@ from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.live.stand_in.role import Application, Outlook
+from simswarm.worlds.sim.distributions import Distribution
 from simswarm.worlds.sim.machine.images import ImageBehaviour
 from simswarm.worlds.sim.network.faults import LinkFault, LinkKind
 
@@ -59,12 +60,27 @@ class IncomingFault(Value, frozen=True):
     peer: int
     kind: LinkKind
     fault: LinkFault
+    latency: Distribution | None = None
+    """The network's latency without faults, if it is slower than the LAN."""
+    own_latency: Duration = 0
+    """The part of `latency` that the LAN takes by itself."""
 
 
 class UseFaults(Value, frozen=True, tag="faults"):
     """Replace all faults of the links to this host. They last over boots."""
 
     faults: tuple[IncomingFault, ...]
+
+
+class MeasureRoundTrips(Value, frozen=True, tag="round_trips"):
+    """Ping a peer; return the seconds that each answer took."""
+
+    peer: int
+
+
+class SyncDisk(Value, frozen=True, tag="sync"):
+    """Make all writes so far durable. Return the reason why the disk can't lose later ones, or an
+    empty text."""
 
 
 class StartEngine(Value, frozen=True, tag="engine"):
@@ -81,10 +97,13 @@ class StartNode(Value, frozen=True, tag="node"):
 
 
 class PowerOff(Value, frozen=True, tag="off"):
-    """End the boot without a word to any peer; return the size of the node's trace in bytes."""
+    """End the boot; return the size of the node's trace in bytes."""
 
     lose: str
-    """`nothing`, `unsynced` or `disk`."""
+    """`unsynced` or `disk`: a power loss, of which no peer hears. `nothing`: only the processes
+    die, so the kernel closes their connections and refuses new ones."""
+    is_silent: bool = False
+    """Go silent even though nothing is lost."""
 
 
 class Kill(Value, frozen=True, tag="kill"):
@@ -98,6 +117,12 @@ class Signal(Value, frozen=True, tag="signal"):
 
     program: Program
     name: Literal["SIGSTOP", "SIGCONT", "SIGTERM"]
+
+
+class MakeFolders(Value, frozen=True, tag="folders"):
+    """Create folders for bind mounts, unless the host has these paths."""
+
+    paths: tuple[str, ...]
 
 
 class ListPrograms(Value, frozen=True, tag="programs"):
@@ -136,6 +161,8 @@ class RequestResult(Value, frozen=True):
     """The reason why the result says nothing about the swarm; empty if it does."""
     address: str = ""
     status: int = 0
+    upstream: str = ""
+    """The service to which a stand-in has passed it as a proxy."""
     cause: str = ""
     """The header in which a stand-in says why it has failed."""
     age: Duration = 0
@@ -152,6 +179,37 @@ class HasIPVS(Value, frozen=True, tag="ipvs"):
 
 class CountGossipPeers(Value, frozen=True, tag="peers"):
     """Return the number of nodes that Docker's node knows on `ingress`, with itself."""
+
+
+class Describe(Value, frozen=True, tag="describe"):
+    """Set the host name, and what dockerd reports in Docker's own swarm from its next start on."""
+
+    hostname: str
+    labels: tuple[str, ...]
+    """The engine's labels, as `KEY=VALUE`; likewise its `generic` resources."""
+    generic: tuple[str, ...]
+
+
+class ReadRoles(Value, frozen=True, tag="roles"):
+    """Return the `LoggedRoles` of dockerd's log after a position, in bytes."""
+
+    position: int
+
+
+class LoggedRole(Value, frozen=True):
+    """A manager of Docker's own swarm has taken a role in Raft; an empty one: it has stopped."""
+
+    time: str
+    """On the host's wall clock, in RFC 3339."""
+    role: str
+    term: int
+
+
+class LoggedRoles(Value, frozen=True):
+    """Roles in order of time, and the position from which to read on."""
+
+    roles: tuple[LoggedRole, ...]
+    position: int
 
 
 class Image(Value, frozen=True):
@@ -225,13 +283,18 @@ Order = (
     | JoinLAN
     | PingPeers
     | UseFaults
+    | MeasureRoundTrips
+    | SyncDisk
     | StartEngine
     | StartNode
     | PowerOff
     | Kill
     | Signal
+    | MakeFolders
     | ListPrograms
     | ReadLog
+    | Describe
+    | ReadRoles
     | SendRequest
     | HasIPVS
     | CountGossipPeers
