@@ -16,6 +16,10 @@ from pathlib import Path
 HERE = Path(__file__).parent
 IMAGE = "simswarm-stock-kernel"
 BOOT_SECONDS = 1200
+_KERNEL_OPTIONS = (
+    "root=/dev/vda rw console=ttyS0 mitigations=off systemd.service_watchdogs=0 "
+    f"systemd.default_timeout_start_sec={BOOT_SECONDS}"
+)
 _MAKE_DISK = """
 tar -c --one-file-system --exclude=./.dockerenv -C / . | tar -x -C /tree
 # Loading the image takes seconds here, and many minutes under emulation.
@@ -59,7 +63,7 @@ def booted(folder: Path) -> Iterator[str]:
     command = [
         *("qemu-system-x86_64", "-cpu", "max", "-smp", "2", "-m", "4G", "-display", "none"),
         *("-kernel", f"{folder}/kernel", "-initrd", f"{folder}/initrd"),
-        *("-append", "root=/dev/vda rw console=ttyS0 mitigations=off"),
+        *("-append", _KERNEL_OPTIONS),
         *("-drive", f"file={folder}/disk.img,format=raw,if=virtio,cache=unsafe"),
         *("-nic", f"user,model=virtio-net-pci,restrict=on,{forward}"),
         *("-serial", f"file:{console}"),
