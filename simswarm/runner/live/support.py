@@ -103,8 +103,8 @@ def live_differences(scenario: Scenario, options: LiveOptions, replaced: list[st
 
 def _of_kind(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
     if options.kind == "docker":
-        return docker_findings(scenario, services_of(scenario))
-    return _left_out(scenario, options)
+        yield from docker_findings(scenario, services_of(scenario))
+    yield from _left_out(scenario, options)
 
 
 def _actions(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:

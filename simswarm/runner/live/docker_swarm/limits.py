@@ -14,15 +14,13 @@ from collections.abc import Iterable, Iterator
 
 from simswarm.runner.expectations.checker import ExpectationChecker
 from simswarm.runner.expectations.checks import RaftStable
+from simswarm.runner.live.fault_support import Finding
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.model import Scenario, actions, expect
 from simswarm.scenario.model.cluster import RaftTuning
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.yamltext import Path
-
-Finding = tuple[str, Path, str, str]
-"""Code, place, message and hint."""
 
 UNOBSERVED_VARIABLES = (
     "gossip_members",
@@ -131,9 +129,6 @@ def _events(scenario: Scenario) -> Iterator[Finding]:
             yield "E401", ("events", index, "when"), f"{NOT_OBSERVABLE}: {part}", "use a time"
         path: Path = ("events", index, event.verb)
         match event.action:
-            case actions.Crash(containers="run"):
-                message = "in swarm mode, a dockerd that comes back stops its old containers"
-                yield "E401", path, message, "containers: stop"
             case actions.Docker(command=line) if found := _UNTRANSLATED.match(line):
                 message = f"simswarm can't send '{found[1] or found[2]}' to Docker's swarm"
                 yield "E401", path, message, "run it by hand after simswarm live env"

@@ -14,7 +14,6 @@ Invariants:
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -46,6 +45,7 @@ class PolledNode(Protocol):
     api: EngineAPI
     up: bool
     paused: bool
+    is_starting: bool
     last_end: Instant
     """The time at which its dockerd last ended."""
 
@@ -64,6 +64,8 @@ class Poller:
     _history: History
     _add: Callable[[str, Entry], None]
     """Called with each entry and its node's name."""
+    _on_started: Callable[[str, Instant], None]
+    """Called when a node's dockerd has started, with the time of that."""
     _on_host_fault: Callable[[str], None]
     observed_until: Instant = field(default_factory=time.monotonic_ns)
     _roles: dict[str, tuple[Instant, LoggedRole]] = field(default_factory=dict)
@@ -116,7 +118,11 @@ class Poller:
         if is_full:
             self._next_full = start + FULL_PERIOD
         managers = (*self._roles, *self._history.managers)
-        asked = [node for name, node in self._nodes.items() if is_full or name in managers]
+        asked = [
+            node
+            for name, node in self._nodes.items()
+            if is_full or name in managers or node.is_starting
+        ]
         try:
             await asyncio.gather(*map(self._read_roles, asked))
         except Unavailable as error:
@@ -133,6 +139,11 @@ class Poller:
     async def _read_roles(self, node: PolledNode) -> None:
         for logged in await node.read_roles():
             at, before = node.from_wall(parse_rfc3339(logged.time)), self._roles.get(node.name)
+            if logged.role == "started":
+                self._on_started(node.name, at)
+                continue
+            if not node.up and at > node.last_end > 0:
+                continue  # It was logged between the record of the crash and the crash itself.
             self._roles[node.name] = at, logged
             self._add(node.name, _role_record(at, node.name, logged, before and before[1]))
 
@@ -152,11 +163,9 @@ class Poller:
         self._failure = f"the leader {leader.name} has not answered"
         reading = asyncio.create_task(_take_snapshot(leader.api, is_full=is_full))
         self._snapshot = leader.name, reading
-        with contextlib.ExitStack() as stack:
-            stack.callback(reading.cancel)
-            await asyncio.wait([reading], timeout=LONGEST_SILENCE / SECOND)
-            if not reading.done() or reading.cancelled():
-                return False
+        await asyncio.wait([reading])
+        if reading.cancelled():
+            return False
         try:
             snapshot = reading.result()
         except (ApiError, OSError):
@@ -186,7 +195,7 @@ async def _take_snapshot(api: EngineAPI, *, is_full: bool) -> Snapshot:
 
 
 def _role_record(at: Instant, name: str, logged: LoggedRole, before: LoggedRole | None) -> Observed:
-    if not logged.role:
+    if logged.role == "stopped":
         return Observed(at, "node.manager", (("action", "stop"), ("raft_id", None)))
     previous = before.term if before is not None and before.role == logged.role else None
     leader = name if logged.role == "leader" else None

@@ -55,8 +55,8 @@ class DockerNode:
         self.up = self.paused = False
         self.boot_number = 0
         self.last_end: Instant = 0
-        self.is_stopping = False
-        """True if it was asked to end."""
+        self.is_starting = False
+        """True from `start` until dockerd has logged its start, unless it was running already."""
         self.has_empty_disk = False
         self.started: Future[str] | None = None
         """Done when the engine of this boot answers; None if another supervisor started it."""
@@ -69,13 +69,13 @@ class DockerNode:
 
     def start(self) -> None:
         """Switch the host on if it is off, and start dockerd."""
-        self.up = True
+        self.up, self.is_starting = True, self.boot_number > 0
         self.boot_number += 1
         self.started = self._host.ask(orders.StartEngine(), str)
 
     def on_ended(self) -> None:
         """Note that dockerd has ended."""
-        self.up = self.paused = self.is_stopping = False
+        self.up = self.paused = self.is_starting = False
         self.started, self.last_end = None, time.monotonic_ns()
         for id in list(self._calls):
             self.cancel_call(id)
@@ -150,7 +150,9 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         super().__init__(state)
         self._directory = Directory({name: one.address for name, one in self.fleet.hosts.items()})
         self._history = History(self._directory)
-        self._poller = Poller(self.hosts, self._history, self.add_entry, self._record_host_fault)
+        self._poller = Poller(
+            self.hosts, self._history, self.add_entry, self._on_started, self._record_host_fault
+        )
         for node in self.record.nodes:
             self._adopt(node.node)
 
@@ -192,8 +194,8 @@ class DockerWorld(RealTimeWorld[DockerNode]):
             return False
         self._without_power.discard(name)
         node.start()
-        kind = "process.restart" if node.boot_number > 1 else "process.boot"
-        self._fault(name, kind, boot=node.boot_number)
+        if not self.is_booting(name):
+            self._record_start(name)
         if node.has_empty_disk and node.config.join_token:
             self._loop.call_soon(spawn, node.rejoin())
         return True
@@ -210,8 +212,7 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         node = self.host(name)
         if not node.up:
             return False
-        more = {} if containers == "die" else {"containers": containers}
-        self._fault(name, "process.crash", lose=lose, reason="", **more)
+        self._record_crash(name, lose, containers=containers)
         node.has_empty_disk |= lose == "disk"
         self._end(node, orders.PowerOff(lose) if containers == "die" else orders.Kill("engine"))
         return True
@@ -220,15 +221,12 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         """Ask a node's dockerd to stop gracefully. False: it is down."""
         node = self.host(name)
         if node.up:
-            node.is_stopping = True
+            self._stopping.add(name)
             self.fleet.tell(name, orders.Signal("engine", "SIGTERM"))
         return node.up
 
     def _end(self, node: DockerNode, order: orders.PowerOff | orders.Kill) -> None:
-        try:
-            self.fleet.ask(node.name, order, int)
-        except Unavailable as error:
-            raise Unobserved(error.message) from None
+        self.when_done(self.fleet.hosts[node.name].ask(order, int), lambda _: None)
         node.on_ended()
         self._poller.stop_asking(node.name)
         self._calls.node_lost(node.name, time.monotonic_ns() - self.now)
@@ -240,11 +238,25 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         self._poller.stop_asking(name)
         return super().pause(name)
 
+    def is_registered(self, name: str) -> bool:
+        """True if a node's dockerd answers, which it does once the node has its session."""
+        started = self.host(name).started
+        return started is None or started.done()
+
     def missing(self) -> list[str]:
         """Return no node: one that ends by itself ends the run."""
         return []
 
     # ── observing ────────────────────────────────────────────────────────────────────────────
+
+    def _on_started(self, name: str, at: Instant) -> None:
+        """End a boot. Unlike simswarm's node, a dockerd that is early can't be made to wait."""
+        node = self.hosts[name]
+        if at > node.last_end:
+            node.is_starting = False
+            if self.is_booting(name):
+                self._on_ready(name)
+                self._record_start(name, at)
 
     def _on_answer(
         self, name: str, id: int, request: Value, results: Sequence[control.Result]
@@ -278,10 +290,10 @@ class DockerWorld(RealTimeWorld[DockerNode]):
 
     def _on_exited(self, name: str, exit: orders.Exited) -> None:
         node = self.hosts.get(name)
-        if node is None or not node.is_stopping:
+        if node is None or not self.is_stopping(name):
             log = self.fleet.ask(name, orders.ReadLog("engine"), str)
             raise Unobserved(f"the Docker engine of {name} has ended:\n{log}")
-        self._fault(name, "process.crash", lose="nothing", reason="shutdown")
+        self._record_crash(name, "nothing", reason="shutdown")
         self._end(node, orders.PowerOff("nothing"))
 
 

@@ -197,7 +197,8 @@ class ReadRoles(Value, frozen=True, tag="roles"):
 
 
 class LoggedRole(Value, frozen=True):
-    """A manager of Docker's own swarm has taken a role in Raft; an empty one: it has stopped."""
+    """A manager of Docker's own swarm has taken a role in Raft; or a dockerd has `started`, or
+    `stopped` its manager."""
 
     time: str
     """On the host's wall clock, in RFC 3339."""

@@ -188,11 +188,13 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         self.own_boot_time = time.monotonic_ns() - boot.began
         return max(self.now, boot.due)
 
-    def _record_start(self, name: str) -> None:
+    def _record_start(self, name: str, at: Instant | None = None) -> None:
         """Record that a node's process is started or, after a boot, that the node is up."""
         self._boots.pop(name, None)
         number = self.host(name).boot_number
-        self._fault(name, "process.restart" if number > 1 else "process.boot", boot=number)
+        kind = "process.restart" if number > 1 else "process.boot"
+        fields = ("targets", (name,)), ("boot", number)
+        self.add_entry(name, Observed(at or time.monotonic_ns(), kind, fields))
 
     def _record_crash(
         self, name: str, lose: str, *, reason: str = "", containers: str = "die"
