@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tools.realswarm.clients import enter, look_up
 from tools.servers.cases import Outcome, Request
+from tools.servers.namespaces import enter, look_up
 
 LOOKUP_TIMEOUT = 1.0
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]

@@ -2,7 +2,7 @@
 
     python -m tools.servers.record [NAME …] [--runs 3] [--nginx /] [--out tests/data/servers]
 
-Needs what `tools.realswarm` needs, Linux 6.5, `tc`, and Debian's nginx with its echo module
+Needs what `bed.py` needs, a Docker engine, Linux 6.5, `tc`, and Debian's nginx with its echo module
 (`nginx-light`), installed or unpacked below `--nginx`. A run of all cases takes about nine minutes.
 """
 
@@ -23,8 +23,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from tools.realswarm.bed import TestBed, run
-from tools.realswarm.situations import CREATE, UPDATE
+from tools.servers.bed import TestBed, run
 from tools.servers.cases import (
     CASES,
     PORT,
@@ -42,6 +41,8 @@ from tools.servers.cases import (
 )
 from tools.servers.client import Client
 
+CREATE = "service create --detach --no-resolve-image --name"
+UPDATE = "service update --detach --no-resolve-image"
 IMAGE = "lab/nginx:v1"
 NGINX, ECHO = "usr/sbin/nginx", "usr/lib/nginx/modules/ngx_http_echo_module.so"
 CONFIGURATION = """load_module /%s;
@@ -272,7 +273,7 @@ def main() -> None:
     if missing := [name for name in (NGINX, ECHO) if not (chosen.nginx / name).exists()]:
         parser.error(f"{chosen.nginx / missing[0]} is missing: install nginx-light, or use --nginx")
     with tempfile.TemporaryDirectory() as folder:
-        bed = TestBed(Path(folder), hosts=2, managers=1)
+        bed = TestBed(Path(folder))
         try:
             bed.up(build_image(Path(folder), chosen.nginx))
             bed.form()

@@ -73,6 +73,7 @@ class Poller:
     _term: int = 0
     """The term of the last snapshot."""
     _last_start: Instant = 0
+    _last_end: Instant = 0
     _next_full: Instant = 0
     _wanted: Instant = 0
     """Something waits for a poll that starts after this time."""
@@ -131,7 +132,8 @@ class Poller:
         if leader is not None and not await self._follow(leader, is_full=is_full):
             self._next_full = 0 if is_full else self._next_full
             return
-        silence = time.monotonic_ns() - self.observed_until
+        now = time.monotonic_ns()
+        silence, self._last_end = now - (self._last_end or start), now
         if silence > STALL + PERIOD:
             self._on_host_fault(f"the swarm wasn't observed for {silence / SECOND:.1f} s")
         self.observed_until, self._failure = start, ""
@@ -185,9 +187,8 @@ class Poller:
 
 async def _take_snapshot(api: EngineAPI, *, is_full: bool) -> Snapshot:
     """Read tasks first, so that the causes of their changes are never missing."""
-    snapshot = Snapshot(
-        await api.get("/tasks"), await api.get("/services"), await api.get("/nodes")
-    )
+    tasks = await api.get("/tasks")
+    snapshot = Snapshot(tasks, *await asyncio.gather(api.get("/services"), api.get("/nodes")))
     if not is_full:
         return snapshot
     # `/networks` would hide an error of the swarm, which `/swarm` then shows.

@@ -1,13 +1,12 @@
-"""A test bed: six Docker engines on one machine, each in its own namespaces.
+"""A test bed: a manager and a worker of a real swarm on one machine, each in its own namespaces.
 
-    node-1 … node-6     own network, mounts, host name and processes; 198.18.0.11 … 16
+    node-1, node-2      own network, mounts, host name and processes; 198.18.0.11 and 12
     lab0                the bridge that connects them
 
-If a host's first process dies, the host and all its containers die, too. Its images and its swarm
-state are in its folder and remain.
+Unlike the hosts of a live run, they have an ordinary link, which `tc` can shape. If a host's first
+process dies, the host and all its containers die, too.
 
-Needs root, `ip`, `nsenter`, `unshare`, `dockerd`, and a Docker engine on this machine to build the
-images. Not here: operations on the swarm (`situations.py`), recording (`watching.py`).
+Needs root, `ip`, `nsenter`, `unshare` and `dockerd`.
 """
 
 from __future__ import annotations
@@ -15,29 +14,16 @@ from __future__ import annotations
 import http.client
 import json
 import os
-import shutil
 import signal
 import socket
 import subprocess
 import time
-from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-HOSTS = 6
-MANAGERS = 3
 BRIDGE = "lab0"
 GATEWAY = "198.18.0.1"
 API = "/v1.41"
-COMMANDS = ("sh", "httpd", "sleep", "wait", "cat", "ls")
-SERVES = '#!/bin/sh\ntrap "exit 0" TERM\nhttpd -f -p 80 -h / &\nwait $!\n'
-FAILS = "#!/bin/sh\nsleep ${K:-2}\nexit ${CODE:-1}\n"
-IMAGES = {
-    **dict.fromkeys(("lab/web:v1", "lab/web:v2", "lab/web:v3"), "/bin/serves"),
-    **dict.fromkeys(("lab/web:bad", "lab/fail:v1"), "/bin/fails"),
-}
-"""Image → the command that it runs."""
 
 
 def run(line: str, *, check: bool = True) -> str:
@@ -66,15 +52,7 @@ class Host:
             run(f"ip -n {space} addr add {self.address}/24 dev eth0")
             run(f"ip -n {space} link set eth0 up && ip -n {space} link set lo up")
             run(f"ip -n {space} route add default via {GATEWAY}")
-        self.connect()
-
-    def connect(self) -> None:
-        """Connect the host to the bridge."""
-        run(f"ip link set lab0p{self._number} master {BRIDGE} up")
-
-    def cut_off(self) -> None:
-        """Disconnect the host from the bridge: packets vanish, but the link stays up."""
-        run(f"ip link set lab0p{self._number} nomaster")
+        run(f"ip link set {cable} master {BRIDGE} up")
 
     def boot(self) -> None:
         """Start the engine with the data in its folder."""
@@ -159,25 +137,21 @@ class Host:
 class TestBed:
     """All engines and their swarm."""
 
-    def __init__(self, folder: Path, hosts: int = HOSTS, managers: int = MANAGERS) -> None:
-        self._folder, self._managers = folder, managers
-        self.hosts = {f"node-{number}": Host(folder, number) for number in range(1, hosts + 1)}
-        self.worker_token = ""
+    def __init__(self, folder: Path) -> None:
+        self.hosts = {f"node-{number}": Host(folder, number) for number in (1, 2)}
 
-    def up(self, images: Path | None = None) -> None:
-        """Start all engines and load an archive of images; default: `IMAGES`."""
+    def up(self, images: Path) -> None:
+        """Start the engines, and load an archive of images."""
         run(f"ip link add {BRIDGE} type bridge", check=False)
         run(f"ip addr replace {GATEWAY}/24 dev {BRIDGE} && ip link set {BRIDGE} up")
         passes = f"FORWARD -i {BRIDGE} -o {BRIDGE} -j ACCEPT"
         run(f"iptables -C {passes} || iptables -I {passes}")
-        images = images or self._images()
         for host in self.hosts.values():
             host.wire()
             host.boot()
         for host in self.hosts.values():
             host.wait()
-            if not host.must_run("image ls --quiet lab/fail"):
-                host.must_run(f"image load --input {images}")
+            host.must_run(f"image load --input {images}")
 
     def down(self) -> None:
         """Stop all engines and remove the network."""
@@ -186,58 +160,12 @@ class TestBed:
             run(f"ip netns del lab{number}", check=False)
         run(f"ip link del {BRIDGE}", check=False)
 
-    def _images(self) -> Path:
-        archive, root = self._folder / "images.tar", self._folder / "image"
-        if archive.exists():
-            return archive
-        (root / "bin").mkdir(parents=True)
-        shutil.copy("/bin/busybox", root / "bin")
-        for command in COMMANDS:
-            (root / "bin" / command).symlink_to("busybox")
-        for name, text in (("serves", SERVES), ("fails", FAILS)):
-            (root / "bin" / name).write_text(text)
-            (root / "bin" / name).chmod(0o755)
-        for image, command in IMAGES.items():
-            # a message of its own gives each image a different id
-            options = f"--change 'CMD [\"{command}\"]' --message {image}"
-            run(f"tar -C {root} -c . | docker import {options} - {image}")
-        run(f"docker save {' '.join(IMAGES)} --output {archive}")
-        return archive
-
     def form(self) -> None:
-        """Create a new empty swarm: the managers, node-1 first, and then the workers."""
-        hosts = list(self.hosts.values())
-        with ThreadPoolExecutor(HOSTS) as pool:
-            list(pool.map(self._leave, hosts))
-        first = hosts[0]
-        first.must_run(f"swarm init --advertise-addr {first.address}")
-        tokens = [
-            first.must_run(f"swarm join-token --quiet {role}") for role in ("manager", "worker")
-        ]
-        self.worker_token = tokens[1]
-        for number, host in enumerate(hosts[1:], 1):
-            self.join(host, tokens[number >= self._managers])
-        while not _is_whole(first.ask("/nodes"), len(hosts), self._managers):
+        """Create the swarm, and wait until both nodes are ready."""
+        manager, worker = self.hosts.values()
+        manager.must_run(f"swarm init --advertise-addr {manager.address}")
+        token = manager.must_run("swarm join-token --quiet worker")
+        own = f"--advertise-addr {worker.address}"
+        worker.must_run(f"swarm join {own} --token {token} {manager.address}:2377")
+        while [node["Status"]["State"] for node in manager.ask("/nodes")] != ["ready", "ready"]:
             time.sleep(0.2)
-
-    def join(self, host: Host, token: str) -> None:
-        """Join a host to the swarm of node-1."""
-        to = self.hosts["node-1"].address
-        host.must_run(f"swarm join --advertise-addr {host.address} --token {token} {to}:2377")
-
-    @staticmethod
-    def _leave(host: Host) -> None:
-        host.connect()
-        host.kill()
-        host.boot()
-        host.wait()
-        host.docker("swarm leave --force")
-
-
-def _is_whole(nodes: Sequence[dict[str, Any]], hosts: int, reachable: int) -> bool:
-    managers = [node["ManagerStatus"] for node in nodes if "ManagerStatus" in node]
-    return (
-        len(nodes) == hosts
-        and all(node["Status"]["State"] == "ready" for node in nodes)
-        and [manager.get("Reachability") for manager in managers] == ["reachable"] * reachable
-    )

@@ -1,1 +1,0 @@
-"""Records a real swarm on one machine, for comparison with the simulation."""
