@@ -239,16 +239,17 @@ def _play(found: _Findings, scenario: Scenario, options: LiveOptions, name: str)
         with simulated_time("ran") as progress:
             done = play_live(scenario, folder, options, _say_indented, progress=progress)
     except InterruptedRun as interrupted:
-        _keep(found, interrupted.run, name)
+        _keep(found, interrupted.run, options, name)
         raise
-    _keep(found, done, name)
+    _keep(found, done, options, name)
 
 
-def _keep(found: _Findings, done: Run, name: str) -> None:
+def _keep(found: _Findings, done: Run, options: LiveOptions, name: str) -> None:
     from simswarm.experiments.validate.runs import read_real_run
     from simswarm.runner.results.bundle import Bundle
 
-    path = done.save(found.bundle(name), live=True, validation=found.mark)
+    load = None if options.on else round(os.getloadavg()[0] / (os.cpu_count() or 1), 1)
+    path = done.save(found.bundle(name), live=True, validation=found.mark, load=load)
     found.runs.append(read_real_run(Bundle(path)))
     say(f"  {done.verdict}{f' ({done.why_undecided})' if done.why_undecided else ''}: {path}")
 

@@ -26,7 +26,7 @@ from simswarm.runner.runner import play, require_swarm
 from simswarm.scenario.grammar.durations import Fixed
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.write import lock
-from simswarm.scenario.model import Scenario
+from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.text.files import read_text
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.worlds.sim.machine.images import entry_name
@@ -139,7 +139,19 @@ def as_it_ran(scenario: Scenario, result: Json, histories: Iterable[History]) ->
         image = images.get(entry, scenario.image(entry))
         if image.pull != "missing":
             images[entry] = image.model_copy(update={"pull": Fixed(0)})
-    return scenario.model_copy(update={"cluster": cluster, "images": images})
+    events = tuple(map(_without_pulls, scenario.events))
+    return scenario.model_copy(update={"cluster": cluster, "images": images, "events": events})
+
+
+def _without_pulls(event: Event) -> Event:
+    action = event.action
+    if not isinstance(action, actions.ChangeImages):
+        return event
+    images = {
+        name: one if one.pull in (None, "missing") else one.model_copy(update={"pull": Fixed(0)})
+        for name, one in action.images.items()
+    }
+    return event.model_copy(update={event.verb: action.model_copy(update={"root": images})})
 
 
 def sample(lock: str, seeds: Sequence[int], pool: Executor) -> list[History]:

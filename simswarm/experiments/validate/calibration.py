@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from statistics import median
 from typing import Any, NamedTuple
 
+from simswarm.experiments.compare.tolerances import TIMER
 from simswarm.experiments.validate.runs import RealRun, simulate_here
 from simswarm.experiments.validate.spans import Quantity, Span
 from simswarm.experiments.validate.validation import simulated_scenario
@@ -30,6 +31,7 @@ from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import as_file, lock, written
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.images import ImageBehaviour
+from simswarm.scenario.model.machines import DEFAULT_BOOT
 from simswarm.scenario.text.settings import assign
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration, format_duration
 from simswarm.worlds.sim.machine.images import entry_name
@@ -116,8 +118,8 @@ def calibrate(scenario: Scenario, runs: Sequence[RealRun]) -> Calibration:
             f"a stand-in played {', '.join(acted)}: create and start are this machine's times, "
             "but listen, healthy and stop need the real images on the engine"
         )
-    if disturbed := sum(bool(run.faults) for run in runs):
-        notes.append(f"the machine disturbed {disturbed} of these runs, so times may be too long")
+    if busy := sum(bool(run.faults) or run.is_overloaded for run in runs):
+        notes.append(f"the machine was overloaded in {busy} of these runs: times may be too long")
     return Calibration([*changes, *_boot(scenario, spans), *_network(scenario, runs)], notes)
 
 
@@ -207,8 +209,13 @@ def _sigterm(image: _Image) -> Iterator[Change]:
 
 
 def _boot(scenario: Scenario, spans: Sequence[Span]) -> Iterator[Change]:
-    if values := [span.seconds for span in spans if span.quantity == "boot"]:
-        before = format_duration(scenario.cluster.boot_time(""))
+    """Yield the time of a boot. A host waits for a written one, so only longer boots count then."""
+    cluster = scenario.cluster
+    own = [name for name, settings in cluster.nodes.items() if settings.boot is not None]
+    values = [span.seconds for span in spans if span.quantity == "boot" and span.node not in own]
+    given = cluster.node.boot
+    if values and (given is None or median(values) > given / SECOND + TIMER.above):
+        before = format_duration(DEFAULT_BOOT if given is None else given)
         after = format_duration(_rounded(median(values), MILLISECOND))
         remark = "the median; of a host, which has no firmware or kernel to start"
         yield Change("cluster.node.boot", before, after, len(values), remark)

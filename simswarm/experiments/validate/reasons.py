@@ -13,6 +13,7 @@ from simswarm.experiments.validate.spans import Quantity, Span
 
 NOTABLE = Tolerance(0.3, 0.3, 0.25)
 """Medians that are closer than this explain nothing."""
+LESS_LOAD = "stop other work on it, or spread the hosts with --on"
 OF_THE_MACHINE: dict[Quantity, str] = {
     "create": "creating a container",
     "start": "starting a container",
@@ -38,7 +39,7 @@ def likely_reasons(
     if not missed and not deciding:
         return reasons
     times = list(_other_times(samples, [run for run in runs if not run.lost]))
-    reasons = [*_of_swarm(deciding), *times, *reasons, *_close_limits(missed)]
+    reasons = [*_overload(runs), *_of_swarm(deciding), *times, *reasons, *_close_limits(missed)]
     only_docker = [
         one.name for one in missed if "live" in one.real and one.real["live"].predicted is True
     ]
@@ -104,11 +105,19 @@ def _contrast(
     return f"{' and '.join(parts)}, simulated {expected:.1f} s" if parts else ""
 
 
+def _overload(runs: Sequence[RealRun]) -> Iterator[str]:
+    if loads := [run.load for run in runs if run.is_overloaded]:
+        yield (
+            f"the machine was overloaded (a load of {max(loads):.1f} per CPU), which makes "
+            f"everything late: {LESS_LOAD}"
+        )
+
+
 def _disturbances(runs: Sequence[RealRun]) -> Iterator[str]:
     if disturbed := [run for run in runs if run.faults]:
         yield (
             f"the machine disturbed {len(disturbed)} of {len(runs)} real runs "
-            f"({disturbed[0].faults[0][1]}): stop other work on it, or spread the hosts with --on"
+            f"({disturbed[0].faults[0][1]}): {LESS_LOAD}"
         )
 
 

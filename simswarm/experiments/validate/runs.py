@@ -68,6 +68,13 @@ class RealRun:
     round_trips: tuple[float, ...] = field(default=(), repr=False)
     """Seconds, between hosts."""
     lost_trips: int = 0
+    load: float = 0.0
+    """The machine's load average per CPU at the end of the run; 0 if it isn't known."""
+
+    @property
+    def is_overloaded(self) -> bool:
+        """True if on average as many processes waited for a CPU as had one, or more."""
+        return self.load >= 2
 
     def fault_before(self, t: float | None) -> str:
         """Return the first fault of the machine up to a time (None: any), or an empty text."""
@@ -110,6 +117,7 @@ def _real_run(bundle: Bundle, history: History) -> RealRun:
         stand_ins=frozenset(map(plain_name, result["live"].get("stand_ins") or ())),
         round_trips=tuple(float(seconds) for one in trips for seconds in one["seconds"]),
         lost_trips=sum(int(one["lost"]) for one in trips),
+        load=float(bundle.meta.get("load") or 0),
     )
 
 

@@ -48,6 +48,8 @@ class Span:
     task: str = ""
     was_killed: bool = False
     """True for a stop that ended with SIGKILL."""
+    node: str = ""
+    """Of a boot."""
 
 
 def measure_spans(records: Iterable[Record]) -> tuple[Span, ...]:
@@ -125,6 +127,6 @@ def _boots(records: Iterable[Record]) -> Iterator[Span]:
         for node in record["targets"]:
             since = switched_on.pop(node, None)
             if record["kind"] == "process.restart" and since is not None:
-                yield Span("boot", record["t"] - since)
+                yield Span("boot", record["t"] - since, node=node)
             elif record.get("on"):
                 switched_on[node] = record["t"]

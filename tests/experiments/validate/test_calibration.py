@@ -74,6 +74,14 @@ def test_the_times_that_a_stand_in_has_acted_out_are_not_measured(tmp_path):
     assert keys == {"pull", "create", "start", "boot"}
 
 
+def test_a_boot_time_that_the_hosts_have_waited_for_is_not_measured(tmp_path):
+    text = UPDATE.replace("workers: 1", "workers: 1, node: {boot: 8s}")
+    changes = calibrate(
+        load_scenario(text), [saved(posing(text=text), tmp_path / "a.swrun")]
+    ).changes
+    assert {one.path.partition("[")[0] for one in changes} == {"images"}
+
+
 def test_a_lost_run_gives_nothing(tmp_path):
     assert measured(tmp_path, SLOW, undecided="the stream ended") == {}
 

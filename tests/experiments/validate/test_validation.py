@@ -8,10 +8,11 @@ import pytest
 
 from simswarm.cli import validate as command
 from simswarm.cli.app import run
-from simswarm.experiments.validate.runs import RealRun, simulate_here
+from simswarm.experiments.validate.runs import RealRun, read_real_run, simulate_here
 from simswarm.experiments.validate.validation import Validation, judge, simulated_scenario
 from simswarm.problems import Problem
 from simswarm.runner.live import session
+from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.grammar.durations import Fixed
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
@@ -62,10 +63,12 @@ def answer(capsys: pytest.CaptureFixture[str], code: int, *words: str) -> Any:
 
 def test_the_simulation_gets_the_conditions_of_the_real_run(here):
     real = saved(posing(engine_version="26.1.5+dfsg1"), here / "a.swrun")
-    written = {"images": {"gone:1": {"pull": "missing"}}}
+    written: dict[str, Any] = {"images": {"gone:1": {"pull": "missing"}}}
+    written |= {"events": [{"at": "1s", "image": {IMAGE: {"pull": "9s"}}}]}
     scenario = simulated_scenario(load_scenario(SCENARIO, written), [real])
     assert (scenario.cluster.gossip, scenario.cluster.engine) == (True, "26.1.5+dfsg1")
     assert (scenario.image(IMAGE).pull, scenario.image("gone:1").pull) == (Fixed(0), "missing")
+    assert "pull: 9s" not in lock(scenario)
 
 
 def test_all_seeds_have_the_random_faults_of_the_real_run(here):
@@ -109,6 +112,13 @@ def test_a_slow_start_in_docker_alone_is_named_as_the_reason(here):
     assert [one.predicted for one in found.expectations] == [True, False, True]
     assert found.reasons[0].startswith("starting a container took 8.0 s in Docker, simulated 0.5 s")
     assert "simswarm's model of Swarm differs" in found.reasons[-1]
+
+
+@pytest.mark.slow
+def test_an_overloaded_machine_is_the_first_reason_for_a_miss(here):
+    path = posing(settings={f"{OF_IMAGE}.start": "8s"}).save("a.swrun", load=3.5)
+    found = validated([read_real_run(Bundle(path))])
+    assert found.reasons[0].startswith("the machine was overloaded (a load of 3.5 per CPU)")
 
 
 @pytest.mark.slow
