@@ -43,6 +43,6 @@ def test_a_workers_crash_ends_alike_in_all_columns(machine, tmp_path, monkeypatc
         (path,) = answer["bundles"][column]
         assert milestones(path) == ["crash", "noticed", "replaced"]
     assert answer["stand_ins"] == [IMAGE]
-    assert list(Path(".simswarm/live").iterdir()) == []
+    assert list(Path(".simswarm").glob("live/*")) == []
     assert run(["calibrate", "last", "--out", "measured.yaml"]) == 0
     assert run(["live", "check", "measured.yaml"]) == 0
