@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import re
-from collections.abc import Awaitable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from ipaddress import ip_address
 from typing import Any, NamedTuple
@@ -95,55 +95,30 @@ class EngineApp:
         ]
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        http = Request(scope, receive)
-        with suppress(ClientDisconnect):
-            headers: Headers = []
-            response = await self._respond(http, headers)
-            response.raw_headers += headers
-            sending = response(scope, receive, send)
-            await (_while_connected(http, sending) if isinstance(response, Stream) else sending)
+        await respond(Request(scope, receive), send, self._handle)
 
-    async def _respond(self, http: Request, headers: Headers) -> Response:
-        try:
-            return await self._handle(http, headers)
-        except ApiError as refusal:
-            error = refusal
-        except Refusal as refusal:
-            error = api_error(refusal.error)
-        except InvalidSpec as invalid:
-            error = api_error(rpc_error(invalid.code, invalid.message))
-        except ScenarioErrors as invalid:
-            texts = (text for item in invalid.problems for text in (item.message, item.hint))
-            error = ApiError(400, "; ".join(filter(None, texts)))
-        except ClientDisconnect:
-            raise
-        except Exception as bug:
-            logging.getLogger(__name__).exception("%s %r", http.method, http.scope["path"])
-            error = ApiError(500, f"{BUG}: {bug!r}")
-        message = error.message.encode(errors="replace").decode()
-        return json_response({"message": message}, error.status)
-
-    async def _handle(self, http: Request, headers: Headers) -> Response:
+    async def _handle(self, http: Request, headers: Headers) -> object:
         """Answer a request. `headers` grows as in dockerd, with each check that is passed."""
         address, port = http.scope["server"]
         target = self._targets[address if port is None else "tcp"]
         _check_sender(http, target)
-        found = _VERSIONED.fullmatch(http.scope["path"])
-        version, path = found.groups() if found else (API_VERSION, http.scope["path"])
+        version, path = split_version(http)
         handler, ref = self._route(http.method, path)
         headers += _HEADERS
-        if _numbers(version) > _numbers(API_VERSION):
+        if version_numbers(version) > version_numbers(API_VERSION):
             limit = f"Maximum supported API version is {API_VERSION}"
             raise ApiError(400, f"client version {version} is too new. {limit}")
-        if _numbers(version) < _numbers(MIN_API_VERSION):
+        if version_numbers(version) < version_numbers(MIN_API_VERSION):
             limit = f"Minimum supported API version is {MIN_API_VERSION}"
             hint = "please upgrade your client to a newer version"
             return PlainTextResponse(f"client version {version} is too old. {limit}, {hint}\n", 400)
         headers.append((b"Docker-Experimental", b"false"))
-        content, engines = await _read_body(http), target.engines
+        content, engines = await read_body(http), target.engines
         engines.session.has_new_request = True
         node = target.node or engines.default_node()
-        request = ApiRequest(http, engines, node, path, _numbers(version), content, ref)
+        request = ApiRequest(
+            http, engines.state, node, path, version_numbers(version), content, ref, engines
+        )
         if path.startswith("/simswarm/"):
             result = await _while_connected(http, handler(request))
         else:
@@ -152,9 +127,7 @@ class EngineApp:
             if engines.node(node) is None:
                 raise request.no_answer()
             result = await handler(request)
-        if isinstance(result, Response):
-            return result
-        return Response() if result is None else json_response(result)
+        return result
 
     def _route(self, method: str, path: str) -> tuple[Handler, str]:
         for wanted, pattern, handler in self._routes:
@@ -165,11 +138,57 @@ class EngineApp:
         raise ApiError(404, "page not found")
 
 
+async def respond(
+    http: Request, send: Send, handle: Callable[[Request, Headers], Awaitable[object]]
+) -> None:
+    """Send what `handle` returns, as a `Handler` does, or its error in the words of dockerd.
+
+    `handle` may add headers to the list that it gets.
+    """
+    with suppress(ClientDisconnect):
+        headers: Headers = []
+        response = await _response(http, handle(http, headers))
+        response.raw_headers += headers
+        sending = response(http.scope, http.receive, send)
+        await (_while_connected(http, sending) if isinstance(response, Stream) else sending)
+
+
+async def _response(http: Request, handling: Awaitable[object]) -> Response:
+    try:
+        result = await handling
+        if isinstance(result, Response):
+            return result
+        return Response() if result is None else json_response(result)
+    except ApiError as refusal:
+        error = refusal
+    except Refusal as refusal:
+        error = api_error(refusal.error)
+    except InvalidSpec as invalid:
+        error = api_error(rpc_error(invalid.code, invalid.message))
+    except ScenarioErrors as invalid:
+        texts = (text for item in invalid.problems for text in (item.message, item.hint))
+        error = ApiError(400, "; ".join(filter(None, texts)))
+    except ClientDisconnect:
+        raise
+    except Exception as bug:
+        logging.getLogger(__name__).exception("%s %r", http.method, http.scope["path"])
+        error = ApiError(500, f"{BUG}: {bug!r}")
+    message = error.message.encode(errors="replace").decode()
+    return json_response({"message": message}, error.status)
+
+
+def split_version(http: Request) -> tuple[str, str]:
+    """Return a request's API version, and the rest of its path."""
+    found = _VERSIONED.fullmatch(http.scope["path"])
+    return (found[1], found[2]) if found else (API_VERSION, http.scope["path"])
+
+
 async def _refuse(request: ApiRequest) -> None:
     raise not_simulated(request.text)
 
 
-def _numbers(version: str) -> tuple[int, ...]:
+def version_numbers(version: str) -> tuple[int, ...]:
+    """Parse an API version."""
     return tuple(map(int, version.split(".")))
 
 
@@ -181,7 +200,8 @@ def _is_poll(request: ApiRequest) -> bool:
     return previous == request.path or _POLLED.fullmatch(request.path) is not None
 
 
-async def _read_body(http: Request) -> bytes:
+async def read_body(http: Request) -> bytes:
+    """Read a request's body; raise `ApiError` if it is too large."""
     content = bytearray()
     async for chunk in http.stream():
         content += chunk

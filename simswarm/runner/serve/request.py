@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, TypeAlias, TypeVar
@@ -18,11 +19,12 @@ from simswarm.docker.client.filters import Filters
 from simswarm.docker.client.script import expect_result
 from simswarm.docker.flags import FALSE, TRUE
 from simswarm.docker.units import moment
-from simswarm.runner.serve.daemons import Daemon, Engines
+from simswarm.runner.serve.daemons import ApiState, Daemon, Engines
 from simswarm.runner.serve.session import Session
 from simswarm.runner.serve.streams import json_line
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.values import Value
 from simswarm.swarm.manager.controlapi.api import ControlApi
 from simswarm.swarm.model import objects
 from simswarm.swarm.model.secrets_configs import KINDS
@@ -42,48 +44,24 @@ NEVER = "0001-01-01T00:00:00Z"
 
 
 @dataclass(eq=False)
-class ApiRequest:
-    """A request whose body has been read."""
+class SwarmRequest(ABC):
+    """A request to a node of a simulated or a live swarm, whose body has been read."""
 
     http: Request
-    engines: Engines
+    state: ApiState
     name: str
     """The node that receives the request."""
     path: str
     """The URL's path without the API version."""
     api_version: tuple[int, ...]
     content: bytes
-    ref: str = ""
+    ref: str
     """The name or id in the path."""
-
-    @property
-    def session(self) -> Session:
-        return self.engines.session
-
-    @property
-    def host(self) -> Host:
-        return self.engines.hosts[self.name]
-
-    @property
-    def daemon(self) -> Daemon:
-        return self.engines.state.daemons[self.name]
-
-    @property
-    def node(self) -> Node:
-        """The node's process; raises `ApiError` if it doesn't run."""
-        node = self.engines.node(self.name)
-        if node is None:
-            raise self.no_answer()
-        return node
 
     @property
     def text(self) -> str:
         """The request in short, for the trace."""
         return f"{self.http.method} {self.path[:200]}"
-
-    def no_answer(self) -> ApiError:
-        """Return the error for a node that is down."""
-        return ApiError(503, f"The simulated node {self.name} is down or paused.")
 
     # ── parameters ───────────────────────────────────────────────────────────────────────────
 
@@ -134,7 +112,7 @@ class ApiRequest:
         return tuple((key, value) for key, values in by_key.items() for value in values)
 
     def instant(self, key: str, prefix: str = "") -> Instant | None:
-        """Read a Unix time from the client, and convert it to simulated wall-clock time.
+        """Read a Unix time from the client, and convert it to the nodes' wall-clock time.
 
         `prefix` begins the message for an invalid value.
         """
@@ -149,18 +127,17 @@ class ApiRequest:
 
     # ── time ─────────────────────────────────────────────────────────────────────────────────
 
+    @abstractmethod
+    def current_shift(self) -> Duration:
+        """Return the real time minus that of the nodes' wall clocks."""
+
     @cached_property
     def shift(self) -> Duration:
-        """Real time minus simulated wall-clock time; the same for all timestamps of one answer."""
-        return self.session.shift()
-
-    @property
-    def wall(self) -> Instant:
-        """The time of the node's wall clock."""
-        return self.host.wall(self.session.world.now)
+        """The same shift for all timestamps of one answer."""
+        return self.current_shift()
 
     def timestamp(self, wall: Instant) -> str:
-        """Convert a simulated wall-clock time to real time, and format it."""
+        """Convert a time of the nodes' wall clocks to real time, and format it."""
         return moment(max(0, wall + self.shift))
 
     def metadata(self, item: objects.StoredObject) -> Json:
@@ -169,16 +146,101 @@ class ApiRequest:
 
     # ── the swarm ────────────────────────────────────────────────────────────────────────────
 
-    def require_manager(self) -> None:
-        """Refuse the request unless the node is a manager."""
-        if self.node.manager is None:
-            raise ApiError(503, self.node.lifecycle.refusal)
-
     async def ask(
         self, message: control.Request | control.LocalRequest, expected: type[ResultT]
     ) -> ResultT:
         """Send a request to the node; raise `Refusal` unless it is answered as expected."""
         return expect_result(await self.send(message), expected)
+
+    @abstractmethod
+    async def send(self, message: control.Request | control.LocalRequest) -> control.Result:
+        """Send a request to the node, and return its answer."""
+
+    @abstractmethod
+    def follow(
+        self, message: Value, *, is_endless: bool
+    ) -> AsyncGenerator[control.Result | None, None]:
+        """Yield the parts of an answer. The caller recognises the last one, and closes this."""
+
+    @abstractmethod
+    def require_manager(self) -> None:
+        """Refuse the request unless the node is a manager."""
+
+    @abstractmethod
+    def address(self, node: str) -> str:
+        """Return a node's IP address."""
+
+    @abstractmethod
+    def manager_address(self, node: str) -> str:
+        """Return the address and port at which a node accepts others."""
+
+    def hide(self, payload: bytes) -> bytes:
+        """Return what the swarm gets as the content of a secret or config."""
+        return payload
+
+    def has_secret_driver(self, name: str) -> bool:
+        """True if a plugin of this name provides secrets."""
+        return False
+
+
+@dataclass(eq=False)
+class ApiRequest(SwarmRequest):
+    """A request to the engine of a simulated node."""
+
+    engines: Engines
+
+    @property
+    def session(self) -> Session:
+        return self.engines.session
+
+    @property
+    def host(self) -> Host:
+        return self.engines.hosts[self.name]
+
+    @property
+    def daemon(self) -> Daemon:
+        return self.engines.state.daemons[self.name]
+
+    @property
+    def node(self) -> Node:
+        """The node's process; raises `ApiError` if it doesn't run."""
+        node = self.engines.node(self.name)
+        if node is None:
+            raise self.no_answer()
+        return node
+
+    def no_answer(self) -> ApiError:
+        """Return the error for a node that is down."""
+        return ApiError(503, f"The simulated node {self.name} is down or paused.")
+
+    def current_shift(self) -> Duration:
+        return self.session.shift()
+
+    @property
+    def wall(self) -> Instant:
+        """The time of the node's wall clock."""
+        return self.host.wall(self.session.world.now)
+
+    def address(self, node: str) -> str:
+        return self.engines.address(node)
+
+    def manager_address(self, node: str) -> str:
+        return self.engines.manager_address(node)
+
+    def hide(self, payload: bytes) -> bytes:
+        return self.state.hide(payload)
+
+    def has_secret_driver(self, name: str) -> bool:
+        return name in self.session.runner.scenario.cluster.secret_drivers
+
+    def require_manager(self) -> None:
+        if self.node.manager is None:
+            raise ApiError(503, self.node.lifecycle.refusal)
+
+    def follow(
+        self, message: Value, *, is_endless: bool
+    ) -> AsyncGenerator[control.Result | None, None]:
+        return self.session.follow(self.name, message, self.text, is_endless=is_endless)
 
     async def send(self, message: control.Request | control.LocalRequest) -> control.Result:
         """Send a request to the node, and return its answer.
@@ -227,6 +289,9 @@ Handler: TypeAlias = Callable[[ApiRequest], Awaitable[Any]]
 """Returns a response, a value to send as JSON, or None for an empty answer."""
 Routes: TypeAlias = Mapping[str, Handler]
 """Handlers by method and path: `GET /nodes/{ref}`. The first one that matches is used."""
+SwarmHandler: TypeAlias = Callable[[SwarmRequest], Awaitable[Any]]
+SwarmRoutes: TypeAlias = Mapping[str, SwarmHandler]
+"""Routes that need nothing but the swarm's control API, and so serve a live swarm too."""
 
 
 def json_response(value: object, status: int = 200) -> Response:

@@ -20,6 +20,7 @@ from urllib.parse import quote
 
 import uvicorn
 from starlette.responses import Response
+from starlette.types import ASGIApp
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from simswarm.docker.api.errors import ApiError
@@ -85,8 +86,26 @@ class _Connection(H11Protocol):
         return reader, asyncio.StreamWriter(self.transport, protocol, reader, self.loop)
 
 
-class _Listener(uvicorn.Server):
-    """One of several uvicorn servers in a process; signals are left to `Server`."""
+class Listener(uvicorn.Server):
+    """One of several uvicorn servers in a process; signals are left to its owner."""
+
+    def __init__(self, app: ASGIApp, **tls: Any) -> None:
+        config = uvicorn.Config(
+            app,
+            http=_Connection,
+            ws="none",
+            lifespan="off",
+            log_config=None,
+            log_level="error",
+            access_log=False,
+            server_header=False,
+            proxy_headers=False,
+            timeout_keep_alive=IDLE_SECONDS,
+            backlog=BACKLOG,
+            **tls,
+        )
+        config.load()
+        super().__init__(config)
 
     @contextmanager
     def capture_signals(self) -> Iterator[None]:
@@ -112,7 +131,7 @@ class Server:
         self._engines, self._addresses = Engines(session), addresses
         self._targets: dict[str, Target] = {}
         self._app = EngineApp(self._targets, {"POST /simswarm/fork": self._fork})
-        self._listeners: dict[_Listener, asyncio.Task[None]] = {}
+        self._listeners: dict[Listener, asyncio.Task[None]] = {}
         self._clocks: list[asyncio.Task[None]] = []
         self._cleanup = ExitStack()
         _raise_open_files_limit()
@@ -218,22 +237,7 @@ class Server:
         return listening
 
     def _listen(self, sockets: Sequence[socket.socket], **tls: Any) -> None:
-        config = uvicorn.Config(
-            self._app,
-            http=_Connection,
-            ws="none",
-            lifespan="off",
-            log_config=None,
-            log_level="error",
-            access_log=False,
-            server_header=False,
-            proxy_headers=False,
-            timeout_keep_alive=IDLE_SECONDS,
-            backlog=BACKLOG,
-            **tls,
-        )
-        config.load()
-        listener = _Listener(config)
+        listener = Listener(self._app, **tls)
         self._listeners[listener] = asyncio.create_task(listener.serve(list(sockets)))
 
     async def _fork(self, request: ApiRequest) -> Response:

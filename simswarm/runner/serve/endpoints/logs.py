@@ -13,7 +13,7 @@ from simswarm.docker.units import log_time
 from simswarm.runner.serve.daemons import LocalContainer
 from simswarm.runner.serve.endpoints.container_views import find_container
 from simswarm.runner.serve.endpoints.services import find_service, find_task
-from simswarm.runner.serve.request import ApiRequest, Routes
+from simswarm.runner.serve.request import ApiRequest, Routes, SwarmRequest, SwarmRoutes
 from simswarm.runner.serve.streams import (
     ENGINE_ERROR,
     POLL_SECONDS,
@@ -31,7 +31,7 @@ from simswarm.swarm.wire.control import CallFailed
 from simswarm.swarm.wire.logs import LogLines, LogOptions, LogSelector, SubscribeLogs
 
 
-def _options(request: ApiRequest, *, is_of_swarm: bool) -> LogOptions:
+def _options(request: SwarmRequest, *, is_of_swarm: bool) -> LogOptions:
     if not (request.flag("stdout") or request.flag("stderr")):
         status = 500 if is_of_swarm else 400
         raise ApiError(status, "Bad parameters: you must choose at least one stream")
@@ -44,34 +44,34 @@ def _options(request: ApiRequest, *, is_of_swarm: bool) -> LogOptions:
     return LogOptions(request.flag("follow"), tail, since or 0)
 
 
-def _encode(request: ApiRequest, line: LogLine, details: str, *, tty: bool) -> bytes:
+def _encode(request: SwarmRequest, line: LogLine, details: str, *, tty: bool) -> bytes:
     if not request.flag("stderr" if line.is_error and not tty else "stdout"):
         return b""
-    words = [log_time(line.at + request.session.shift())] if request.flag("timestamps") else []
+    words = [log_time(line.at + request.current_shift())] if request.flag("timestamps") else []
     words += [details] if request.flag("details") else []
     prefix, stream = (
         "".join(f"{word} " for word in words).encode(),
         STDERR if line.is_error else STDOUT,
     )
-    texts = request.engines.state.reveal(line.text.encode()).splitlines() or [b""]
+    texts = request.state.reveal(line.text.encode()).splitlines() or [b""]
     return b"".join(frame(stream, prefix + text + b"\n", tty=tty) for text in texts)
 
 
-async def _of_service(request: ApiRequest) -> Response:
+async def _of_service(request: SwarmRequest) -> Response:
     options, service = _options(request, is_of_swarm=True), await find_service(request, request.ref)
     subscription = SubscribeLogs(LogSelector(services=(service.id,)), options)
     return Stream(_from_swarm(request, subscription, service.spec.task))
 
 
-async def _of_task(request: ApiRequest) -> Response:
+async def _of_task(request: SwarmRequest) -> Response:
     options, task = _options(request, is_of_swarm=True), await find_task(request)
     subscription = SubscribeLogs(LogSelector(tasks=(task.id,)), options)
     return Stream(_from_swarm(request, subscription, task.spec))
 
 
-async def _from_swarm(request: ApiRequest, subscription: SubscribeLogs, spec: TaskSpec) -> Chunks:
+async def _from_swarm(request: SwarmRequest, subscription: SubscribeLogs, spec: TaskSpec) -> Chunks:
     tty, follows = spec.container.options.tty, subscription.options.follow
-    parts = request.session.follow(request.name, subscription, request.text, is_endless=follows)
+    parts = request.follow(subscription, is_endless=follows)
     async with aclosing(parts):
         async for part in parts:
             if isinstance(part, CallFailed):
@@ -121,9 +121,12 @@ async def _from_container(
             await asyncio.sleep(POLL_SECONDS)
 
 
-ROUTES: Routes = {
+SWARM_ROUTES: SwarmRoutes = {
     "GET /services/{ref}/logs": _of_service,
     "GET /tasks/{ref}/logs": _of_task,
+}
+ROUTES: Routes = {
+    **SWARM_ROUTES,
     "GET /containers/{ref}/logs": _of_container,
     "POST /containers/{ref}/attach": _attach,
 }

@@ -5,6 +5,7 @@ Source: moby daemon/network.go and daemon/cluster/convert/network.go, as recorde
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from ipaddress import ip_interface, ip_network
 
@@ -13,7 +14,7 @@ from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json, network_json, omit_empty
 from simswarm.docker.errors import Refusal
 from simswarm.runner.serve.daemons import LocalContainer, NetworkSummary, long_id
-from simswarm.runner.serve.request import ApiRequest
+from simswarm.runner.serve.request import ApiRequest, SwarmRequest
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.networks import OVERLAY, AddressPlan, Attachment, Driver
@@ -99,9 +100,14 @@ async def visible_networks(request: ApiRequest, *, to_attach: bool = False) -> l
     if request.node.manager is not None:
         with suppress(Refusal):
             found = list((await request.ask(ListNetworks(), NetworkList)).networks)
-    return local_networks(request) + [
+    return local_networks(request) + swarm_networks(request, found)
+
+
+def swarm_networks(request: SwarmRequest, networks: Sequence[Network]) -> list[Json]:
+    """Convert the networks of the swarm that clients see."""
+    return [
         network_json(network) | {"Created": request.timestamp(network.meta.created_at)}
-        for network in found
+        for network in networks
         if not network.spec.is_predefined
     ]
 
@@ -133,7 +139,7 @@ async def find_network(
     raise ApiError(404, f"network {ref} not found")
 
 
-def attached_network_json(request: ApiRequest, network: Network) -> Json:
+def attached_network_json(request: SwarmRequest, network: Network) -> Json:
     """Convert a network as a task's attachment has it."""
     spec = network.spec
     shown: Json = {"Name": spec.name, "Labels": dict(spec.labels)}

@@ -75,7 +75,8 @@ async def _inspect(request: ApiRequest) -> Json:
     return views.inspect_network(request, network, verbose=verbose)
 
 
-def _spec(body: Json) -> NetworkSpec:
+def network_spec(body: Json) -> NetworkSpec:
+    """Convert a decoded `NetworkCreateRequest`."""
     plan, source = None, body["ConfigFrom"]["Network"]
     if (ipam := body.get("IPAM")) is not None:
         subnets = tuple(
@@ -114,7 +115,7 @@ async def _create(request: ApiRequest) -> Response:
         raise ApiError(403, f'only one instance of "{driver}" network is allowed')
     if driver == OVERLAY and body["Scope"] == "local":
         raise ApiError(403, "cannot downgrade network scope for overlay networks")
-    spec = _spec(body)
+    spec = network_spec(body)
     check_network(spec)
     if body["ConfigOnly"] or (driver != OVERLAY and body["Scope"] != "swarm"):
         id = request.daemon.new_id()

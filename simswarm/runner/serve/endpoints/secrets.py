@@ -10,7 +10,12 @@ from simswarm.docker.api.errors import api_error
 from simswarm.docker.api.object_json import Json, secret_or_config_json
 from simswarm.docker.client.filters import SECRETS_AND_CONFIGS, select
 from simswarm.docker.errors import rpc_error
-from simswarm.runner.serve.request import ApiRequest, Routes, json_response, resolve
+from simswarm.runner.serve.request import (
+    SwarmRequest,
+    SwarmRoutes,
+    json_response,
+    resolve,
+)
 from simswarm.swarm.base.values import labels, replace
 from simswarm.swarm.manager.controlapi.secrets_configs import validate_secret_or_config
 from simswarm.swarm.model.objects import SecretOrConfig
@@ -18,17 +23,17 @@ from simswarm.swarm.model.secrets_configs import KINDS, SecretOrConfigKind, Secr
 from simswarm.swarm.wire import control
 
 
-async def _all(kind: SecretOrConfigKind, request: ApiRequest) -> tuple[SecretOrConfig, ...]:
+async def _all(kind: SecretOrConfigKind, request: SwarmRequest) -> tuple[SecretOrConfig, ...]:
     found = await request.ask(control.ListSecretsOrConfigs(kind), control.SecretOrConfigList)
     return found.secrets_and_configs
 
 
-def _json(request: ApiRequest, item: SecretOrConfig) -> Json:
-    spec = replace(item.spec, data=request.engines.state.reveal(item.spec.data))
+def _json(request: SwarmRequest, item: SecretOrConfig) -> Json:
+    spec = replace(item.spec, data=request.state.reveal(item.spec.data))
     return secret_or_config_json(replace(item, spec=spec)) | request.metadata(item)
 
 
-def _spec(kind: SecretOrConfigKind, request: ApiRequest) -> SecretOrConfigSpec:
+def _spec(kind: SecretOrConfigKind, request: SwarmRequest) -> SecretOrConfigSpec:
     body = request.body(f"{kind.title()}Spec")
     if "Driver" in body and "Name" not in body["Driver"]:
         raise api_error(rpc_error("invalid argument", "secret driver must have a name"))
@@ -38,7 +43,7 @@ def _spec(kind: SecretOrConfigKind, request: ApiRequest) -> SecretOrConfigSpec:
     )
 
 
-async def _list(kind: SecretOrConfigKind, request: ApiRequest) -> object:
+async def _list(kind: SecretOrConfigKind, request: SwarmRequest) -> object:
     """List the objects that have all the labels, and any of the names or ids."""
     tests = dict(SECRETS_AND_CONFIGS)
     if kind == "secret":
@@ -51,37 +56,37 @@ async def _list(kind: SecretOrConfigKind, request: ApiRequest) -> object:
     return select(shown, tuple(pair for pair in filters if pair[0] == "label"), tests)
 
 
-async def _inspect(kind: SecretOrConfigKind, request: ApiRequest) -> Json:
+async def _inspect(kind: SecretOrConfigKind, request: SwarmRequest) -> Json:
     return _json(request, resolve(kind, request.ref, await _all(kind, request)))
 
 
-async def _create(kind: SecretOrConfigKind, request: ApiRequest) -> Response:
+async def _create(kind: SecretOrConfigKind, request: SwarmRequest) -> Response:
     spec = _spec(kind, request)
     request.require_manager()
     validate_secret_or_config(kind, spec)
-    if spec.driver and spec.driver not in request.session.runner.scenario.cluster.secret_drivers:
+    if spec.driver and not request.has_secret_driver(spec.driver):
         raise api_error(rpc_error("unknown", f'plugin "{spec.driver}" not found'))
-    spec = replace(spec, data=request.engines.state.hide(spec.data))
+    spec = replace(spec, data=request.hide(spec.data))
     made = await request.ask(control.CreateSecretOrConfig(kind, spec), control.SecretOrConfigResult)
     return json_response({"ID": made.item.id}, 201)
 
 
-async def _update(kind: SecretOrConfigKind, request: ApiRequest) -> None:
+async def _update(kind: SecretOrConfigKind, request: SwarmRequest) -> None:
     spec, version = _spec(kind, request), request.object_version(kind)
     item = resolve(kind, request.ref, await _all(kind, request))
     if spec.data != item.spec.data:
-        spec = replace(spec, data=request.engines.state.hide(spec.data))
+        spec = replace(spec, data=request.hide(spec.data))
     update = control.UpdateSecretOrConfig(kind, item.id, version, spec)
     await request.ask(update, control.SecretOrConfigResult)
 
 
-async def _remove(kind: SecretOrConfigKind, request: ApiRequest) -> Response:
+async def _remove(kind: SecretOrConfigKind, request: SwarmRequest) -> Response:
     item = resolve(kind, request.ref, await _all(kind, request))
     await request.ask(control.RemoveSecretOrConfig(kind, item.id), control.Removed)
     return Response(status_code=204)
 
 
-ROUTES: Routes = {
+ROUTES: SwarmRoutes = {
     route: partial(handler, kind)
     for kind in KINDS
     for route, handler in (

@@ -6,6 +6,7 @@ Source: moby daemon/cluster/services.go and tasks.go, as recorded.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 from starlette.responses import Response
 
@@ -15,7 +16,7 @@ from simswarm.docker.api.object_json import Json, omit_empty
 from simswarm.docker.api.service_json import port_json, service_json, task_json
 from simswarm.docker.api.service_specs import drop_newer_fields, service_spec, with_defaults
 from simswarm.docker.client.filters import SERVICES, TASKS, Test, select
-from simswarm.docker.errors import rpc_error
+from simswarm.docker.errors import Refusal, rpc_error
 from simswarm.runner.serve.endpoints.images import image_digest, is_in_registry
 from simswarm.runner.serve.endpoints.network_views import (
     PREDEFINED,
@@ -24,11 +25,17 @@ from simswarm.runner.serve.endpoints.network_views import (
     local_networks,
 )
 from simswarm.runner.serve.endpoints.nodes import find_node
-from simswarm.runner.serve.request import ApiRequest, Routes, json_response, resolve
+from simswarm.runner.serve.request import (
+    ApiRequest,
+    SwarmRequest,
+    SwarmRoutes,
+    json_response,
+    resolve,
+)
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.orchestrator.tasks import is_dirty
 from simswarm.swarm.model.image_names import is_image_name, tagged
-from simswarm.swarm.model.objects import STATE_NAMES, Network, Node, Service, Task, TaskState
+from simswarm.swarm.model.objects import STATE_NAMES, Service, Task, TaskState
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.swarm.wire import control
 
@@ -46,24 +53,24 @@ _NOT_PINNED = (
 )
 
 
-async def find_service(request: ApiRequest, ref: str) -> Service:
+async def find_service(request: SwarmRequest, ref: str) -> Service:
     """Look a service up by id, name or prefix."""
     found = await request.ask(control.ListServices((ref,), (), (ref,)), control.ServiceList)
     return resolve("service", ref, found.services)
 
 
-async def find_task(request: ApiRequest) -> Task:
+async def find_task(request: SwarmRequest) -> Task:
     """Look up the task that the path names."""
     found = await request.ask(control.ListTasks(), control.TaskList)
     return resolve("task", request.ref, found.tasks)
 
 
-def _json(request: ApiRequest, service: Service, tasks: Sequence[Task] | None = None) -> Json:
+def _json(request: SwarmRequest, service: Service, tasks: Sequence[Task] | None = None) -> Json:
     shown = service_json(service, tasks=tasks) | request.metadata(service)
     versions = {"Spec": service.spec_version, "PreviousSpec": service.previous_spec_version}
     for key, version in versions.items():
         if key in shown:
-            shown[key] = request.engines.state.specs.get((service.id, version), shown[key])
+            shown[key] = request.state.specs.get((service.id, version), shown[key])
     if (status := service.update_status) is not None:
         times = omit_empty(StartedAt=status.started_at, CompletedAt=status.completed_at)
         shown["UpdateStatus"] |= {key: request.timestamp(at) for key, at in times.items()}
@@ -72,7 +79,7 @@ def _json(request: ApiRequest, service: Service, tasks: Sequence[Task] | None = 
     return shown
 
 
-async def _list(request: ApiRequest) -> object:
+async def _list(request: SwarmRequest) -> object:
     filters = request.filters(_SERVICE_FILTERS, 400)
     with_status = request.api_version >= (1, 41) and request.strict_flag("status")
     services = (await request.ask(control.ListServices(), control.ServiceList)).services
@@ -85,7 +92,7 @@ async def _list(request: ApiRequest) -> object:
     return select(shown, filters, _SERVICE_FILTERS)
 
 
-async def _inspect(request: ApiRequest) -> Json:
+async def _inspect(request: SwarmRequest) -> Json:
     inserts_defaults = request.strict_flag("insertDefaults")
     shown = _json(request, await find_service(request, request.ref))
     if inserts_defaults:
@@ -93,7 +100,7 @@ async def _inspect(request: ApiRequest) -> Json:
     return shown
 
 
-async def _network_id(request: ApiRequest, ref: str) -> str:
+async def _network_id(request: SwarmRequest, ref: str) -> str:
     known = (await request.ask(control.ListNetworks(), control.NetworkList)).networks
     try:
         return resolve("network", ref, known).id
@@ -103,13 +110,13 @@ async def _network_id(request: ApiRequest, ref: str) -> str:
         missing = error.message
     if ref in PREDEFINED:
         raise ApiError(404, f"could not find the corresponding predefined swarm network: {missing}")
-    for network in local_networks(request):
+    for network in local_networks(request) if isinstance(request, ApiRequest) else ():
         if network["Name"] == ref or network["Id"].startswith(ref):
             raise ApiError(403, _LOCAL_NETWORK.format(network["Name"]))
     raise ApiError(500, missing)
 
 
-async def _prepare(request: ApiRequest, body: Json) -> tuple[ServiceSpec, list[str]]:
+async def _prepare(request: SwarmRequest, body: Json) -> tuple[ServiceSpec, list[str]]:
     """Resolve a spec's networks and, for old clients, its image. Return it with warnings."""
     request.require_manager()
     drop_newer_fields(body, request.api_version)
@@ -118,42 +125,42 @@ async def _prepare(request: ApiRequest, body: Json) -> tuple[ServiceSpec, list[s
         reference["Target"] = await _network_id(request, reference["Target"])
     image = task.get("ContainerSpec", {}).get("Image", "")
     if request.api_version < (1, 30) and is_image_name(image) and "@" not in image:
-        if is_in_registry(request, image):
+        if isinstance(request, ApiRequest) and is_in_registry(request, image):
             task["ContainerSpec"]["Image"] = f"{tagged(image)}@{image_digest(image)}"
         else:
             warnings.append(_NOT_PINNED.format(image))
     return service_spec(body), warnings
 
 
-def _remember(request: ApiRequest, service: Service, body: Json) -> None:
+async def _remember(request: SwarmRequest, service: Service, body: Json) -> None:
     """Keep a spec as it was sent, and now and then drop those that nothing refers to."""
-    state = request.engines.state
+    state = request.state
     if len(state.specs) >= state.prune_specs_at:
-        used = set()
-        for node in map(request.engines.node, request.engines.hosts):
-            if node is not None and node.manager is not None:
-                store = node.manager.store
-                used |= {(task.service_id, task.spec_version) for task in store.find(Task)}
-                for known in store.find(Service):
-                    used |= {
-                        (known.id, known.spec_version),
-                        (known.id, known.previous_spec_version),
-                    }
-        state.specs = {key: spec for key, spec in state.specs.items() if key in used}
-        state.prune_specs_at = 2 * len(state.specs) + 100
+        with suppress(Refusal, ApiError):  # The write has succeeded; the next one tries again.
+            used = await _used_spec_versions(request)
+            state.specs = {key: spec for key, spec in state.specs.items() if key in used}
+            state.prune_specs_at = 2 * len(state.specs) + 100
     named = body | {"Name": service.spec.name}
     state.specs[service.id, service.spec_version] = decode(named, "ServiceSpec")
 
 
-async def _create(request: ApiRequest) -> Response:
+async def _used_spec_versions(request: SwarmRequest) -> set[tuple[str, int | None]]:
+    tasks = (await request.ask(control.ListTasks(), control.TaskList)).tasks
+    used = {(task.service_id, task.spec_version) for task in tasks}
+    for service in (await request.ask(control.ListServices(), control.ServiceList)).services:
+        used |= {(service.id, service.spec_version), (service.id, service.previous_spec_version)}
+    return used
+
+
+async def _create(request: SwarmRequest) -> Response:
     body = request.body("ServiceSpec")
     spec, warnings = await _prepare(request, body)
     created = await request.ask(control.CreateService(spec, name_it=True), control.ServiceResult)
-    _remember(request, created.service, body)
+    await _remember(request, created.service, body)
     return json_response(omit_empty(ID=created.service.id, Warnings=warnings), 201)
 
 
-async def _update(request: ApiRequest) -> Json:
+async def _update(request: SwarmRequest) -> Json:
     body, version = request.body("ServiceSpec"), request.object_version("service")
     spec, warnings = await _prepare(request, body)
     service = await find_service(request, request.ref)
@@ -176,11 +183,11 @@ async def _update(request: ApiRequest) -> Json:
         update = replace(update, spec=replace(spec, task=service.spec.task))
     updated = await request.ask(update, control.ServiceResult)
     if not update.rollback:
-        _remember(request, updated.service, body)
+        await _remember(request, updated.service, body)
     return {"Warnings": warnings or None}
 
 
-async def _remove(request: ApiRequest) -> None:
+async def _remove(request: SwarmRequest) -> None:
     service = await find_service(request, request.ref)
     await request.ask(control.RemoveService(service.id), control.Removed)
 
@@ -188,14 +195,10 @@ async def _remove(request: ApiRequest) -> None:
 # ── tasks ────────────────────────────────────────────────────────────────────────────────────
 
 
-def _tasks_json(request: ApiRequest, tasks: Sequence[Task]) -> list[Json]:
-    store = request.store
+async def _tasks_json(request: SwarmRequest, tasks: Sequence[Task]) -> list[Json]:
     used = {attachment.network_id for task in tasks for attachment in task.networks}
-    networks = {
-        id: attached_network_json(request, network)
-        for id in used
-        if store is not None and (network := store.get(Network, id)) is not None
-    }
+    known = (await request.ask(control.ListNetworks(), control.NetworkList)).networks
+    networks = {one.id: attached_network_json(request, one) for one in known if one.id in used}
     versions = {(task.service_id, task.spec_version): task for task in tasks}
     specs = {version: _sent_spec(request, task) for version, task in versions.items()}
     return [
@@ -204,13 +207,13 @@ def _tasks_json(request: ApiRequest, tasks: Sequence[Task]) -> list[Json]:
     ]
 
 
-def _sent_spec(request: ApiRequest, task: Task) -> Json | None:
+def _sent_spec(request: SwarmRequest, task: Task) -> Json | None:
     """Return a task's spec as a client has sent it; None if it comes from the scenario."""
-    sent = request.engines.state.specs.get((task.service_id, task.spec_version))
+    sent = request.state.specs.get((task.service_id, task.spec_version))
     return sent and {key: item for key, item in sent["TaskTemplate"].items() if key != "Runtime"}
 
 
-def _task_json(request: ApiRequest, task: Task, spec: Json | None, networks: Json) -> Json:
+def _task_json(request: SwarmRequest, task: Task, spec: Json | None, networks: Json) -> Json:
     shown = task_json(task, spec, request.shift)
     if task.status.state < TaskState.STARTING:
         shown["Status"].pop("ContainerStatus", None)
@@ -221,7 +224,7 @@ def _task_json(request: ApiRequest, task: Task, spec: Json | None, networks: Jso
     return shown
 
 
-async def _list_tasks(request: ApiRequest) -> object:
+async def _list_tasks(request: SwarmRequest) -> object:
     filters = request.filters((*_TASK_FILTERS, "service", "node", "_up-to-date"))
     services = [await find_service(request, ref) for key, ref in filters if key == "service"]
     nodes = [(await find_node(request, ref))[0] for key, ref in filters if key == "node"]
@@ -238,30 +241,37 @@ async def _list_tasks(request: ApiRequest) -> object:
         for task in (await request.ask(wanted, control.TaskList)).tasks
         if task.desired_state is not TaskState.REMOVE or task.status.state <= TaskState.RUNNING
     ]
-    if "_up-to-date" in dict(filters) and (store := request.store) is not None:
-        current = {service.id: service for service in services or store.find(Service)}
-        tasks = [
-            task
-            for task in tasks
-            if task.service_id in current
-            and not is_dirty(current[task.service_id], task, store.get(Node, task.node_id))
-        ]
+    if "_up-to-date" in dict(filters):
+        tasks = await _up_to_date(request, tasks)
     rest = tuple(pair for pair in filters if pair[0] in _TASK_FILTERS)
     if not rest:
-        return _tasks_json(request, tasks)
+        return await _tasks_json(request, tasks)
     rows = [
         {"ID": task.id, "Name": task.name, "ServiceLabels": dict(task.service_labels)}
         | {"DesiredState": STATE_NAMES[task.desired_state], "Task": task}
         for task in tasks
     ]
-    return _tasks_json(request, [row["Task"] for row in select(rows, rest, _TASK_FILTERS)])
+    return await _tasks_json(request, [row["Task"] for row in select(rows, rest, _TASK_FILTERS)])
 
 
-async def _inspect_task(request: ApiRequest) -> Json:
-    return _tasks_json(request, [await find_task(request)])[0]
+async def _up_to_date(request: SwarmRequest, tasks: Sequence[Task]) -> list[Task]:
+    """Return the tasks that have their service's present spec."""
+    services = (await request.ask(control.ListServices(), control.ServiceList)).services
+    nodes = (await request.ask(control.ListNodes(), control.NodeList)).nodes
+    service_by_id, node_by_id = {one.id: one for one in services}, {one.id: one for one in nodes}
+    return [
+        task
+        for task in tasks
+        if task.service_id in service_by_id
+        and not is_dirty(service_by_id[task.service_id], task, node_by_id.get(task.node_id))
+    ]
 
 
-ROUTES: Routes = {
+async def _inspect_task(request: SwarmRequest) -> Json:
+    return (await _tasks_json(request, [await find_task(request)]))[0]
+
+
+ROUTES: SwarmRoutes = {
     "GET /services": _list,
     "POST /services/create": _create,
     "GET /services/{ref}": _inspect,
