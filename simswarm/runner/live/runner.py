@@ -22,9 +22,9 @@ Not here: what a live swarm can't do (`live_support.py`), starting and stopping 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Literal, cast
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 from simswarm.check.invariant import Invariant, stop
 from simswarm.check.raft.safety import WAL, FollowedLog, record_heads
@@ -32,6 +32,7 @@ from simswarm.runner.bootstrap import FormationFailed, SwarmBootstrap, node_conf
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.support import live_differences
 from simswarm.runner.results.result import Json
+from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.loading.lint import NO_EFFECT
@@ -39,18 +40,21 @@ from simswarm.scenario.model import Cluster, Scenario
 from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.effects import Write
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.errors import FailedPrecondition
+from simswarm.swarm.base.errors import FailedPrecondition, Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.raft import Role
-from simswarm.worlds.live.supervisor.following import Unobserved
+from simswarm.worlds.live.hosts.plan import version_note
+from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
 from simswarm.worlds.live.supervisor.state import StateFolder
 from simswarm.worlds.live.supervisor.world import LiveWorld
-from simswarm.worlds.live.transport import LOOPBACK
 from simswarm.worlds.live.watch import RaftBooted, RaftSeen, RaftStepped, RaftWrote
 from simswarm.worlds.sim.world import World
+
+if TYPE_CHECKING:
+    from simswarm.runner.live.traffic import LiveTraffic
 
 SETTLING_PERIOD: Duration = 100 * MILLISECOND
 """The period in which a run checks if the swarm has settled after a fault of the host."""
@@ -58,15 +62,24 @@ SETTLED: Duration = SECOND
 """The swarm must be settled for this time."""
 TAKE_OVER_SECONDS = 30.0
 """The timeout for taking over a swarm whose keeper is restarting a node."""
+INTERRUPTED = "the run was interrupted"
 
 
-class LiveRunner(ScenarioRunner):
-    """Runs a scenario on a live swarm."""
+class InterruptedRun(KeyboardInterrupt):
+    """Ctrl-C or SIGTERM has ended a live run; `run` is the part that was observed."""
+
+    def __init__(self, run: Run) -> None:
+        super().__init__("interrupted")
+        self.run = run
+
+
+class RealTimeRunner(ScenarioRunner):
+    """Runs a scenario on a live swarm of either kind."""
 
     def __init__(
         self,
         scenario: Scenario,
-        world: LiveWorld,
+        world: RealTimeWorld[Any],
         *,
         until: Duration | None = None,
         allow_privileges: bool = False,
@@ -77,40 +90,23 @@ class LiveRunner(ScenarioRunner):
         self._live = world
         engine: Literal["docker", "none"] = "none" if world.fleet is None else "docker"
         self._options = LiveOptions(world.record.kind, engine, allow_privileges=allow_privileges)
-        self._names: dict[str, str] = {}
-        """The name of each manager in the invariants."""
-        self._logs: dict[str, FollowedLog] = {}
-        self._leader: str = ""
-        """The manager that was elected last, while it leads."""
         self.undecided_reason = ""
         """The reason why there is no verdict; empty if there is one."""
         self._last_host_fault = ""
         self._disturbed_until: Instant = 0
         self._failed_commands: dict[str, str] = {}
         """Commands whose last try failed during a fault of this machine, with the error."""
-        self._closed_ports: dict[str, dict[str, None]] = {}
-        """The published ports that couldn't be opened, by reason."""
-        if scenario.traffic:
+        self._origin_moved: Duration = 0
+        self._traffic: LiveTraffic | None = None
+        if world.fleet is not None:
             from simswarm.runner.live.traffic import LiveTraffic  # needs the extra `live`
 
             view, entropy = self.simulation.view, Entropy(self.seed)
             inferred, names = self.simulation.inferred, flow_names(scenario.traffic)
-            self.simulation.traffic = LiveTraffic(world, view, inferred, names, entropy)
+            self._traffic = LiveTraffic(world, view, inferred, names, entropy)
+            self.simulation.traffic = self._traffic
         world.observers.append(self)
         world.on_host_fault = self._on_host_fault
-        world.on_applied = self.simulation.monitor.stream.applied
-        world.on_raft = self._on_raft
-        world.configure_containers(scenario.x_live.images, allow_privileges=allow_privileges)
-        for invariant in self.simulation.monitor.timed:
-            invariant.stopped = "not watched live"
-
-    @property
-    def invariants(self) -> Sequence[Invariant]:
-        """The invariants that can be watched in a live swarm."""
-        monitor = self.simulation.monitor
-        return tuple(
-            invariant for invariant in monitor.invariants if invariant not in monitor.inside
-        )
 
     def form(self, progress: Progress | None = None) -> None:
         """Bring the swarm up, or take it over, and begin: t = 0.
@@ -134,27 +130,48 @@ class LiveRunner(ScenarioRunner):
             super().form(progress)
 
     def _take_over(self) -> None:
-        live = self._live
-        for name in live.attach():
-            if live.state.is_stopped(name):
-                raise FailedPrecondition(
-                    f"{name} of the live swarm '{live.state.name}' was stopped: begin with a new "
-                    f"one (simswarm live down --name {live.state.name})"
-                )
-            live.boot(name)
-        live.wait_booted()
+        """Follow the nodes of a swarm that is up already."""
+        raise NotImplementedError
 
-    def play(self, progress: Progress | None = None) -> None:
-        """Run to the end, or until something can't be observed any more."""
+    def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> None:
+        if self._traffic is not None:
+            self._traffic.wait_for_gossip()
+
+    def _wait_until_ready(self, progress: Progress | None) -> None:
+        """Also let no fault of this machine from before the new t = 0 excuse a later failure."""
+        origin, view = self._live.origin, self.simulation.view
+        super()._wait_until_ready(progress)
+        if not self.begin_failure:
+            self._origin_moved = self._live.origin - origin
+            self._live.host_faults.move_origin(self._origin_moved)
+            view.host_fault = view.past_host_fault = self._last_host_fault = ""
+            self._disturbed_until = 0
+        elif self._last_host_fault:
+            self.undecided_reason = f"{self.begin_failure}, perhaps because {self._last_host_fault}"
+
+    def run(self, progress: Progress | None = None) -> Run:
+        """Form the swarm, and run to the end or until something can't be observed any more.
+
+        Raises:
+            InterruptedRun: Ctrl-C has ended the run after the swarm was up.
+        """
         try:
-            super().play(progress)
-        except Unobserved as error:
+            self.form(progress)
+            self.play(progress)
+        except (Unavailable, KeyboardInterrupt) as error:
+            if not self._live.has_origin:
+                raise
             self.end = max(self.end, self._live.t)
-            self.undecided_reason = error.message
+            self.undecided_reason = error.message if isinstance(error, Unavailable) else INTERRUPTED
         else:
             self.undecided_reason = self.undecided_reason or self._unfinished_work()
         if self.undecided_reason:
             self.interrupt(self.undecided_reason)
+        done = self.finish()
+        if self.undecided_reason == INTERRUPTED:
+            done.result["interrupted"] = True
+            raise InterruptedRun(done)
+        return done
 
     def _unfinished_work(self) -> str:
         """Describe what a fault of this machine kept from happening; empty if nothing."""
@@ -174,15 +191,8 @@ class LiveRunner(ScenarioRunner):
         return f"{left}, perhaps because {self._last_host_fault}"
 
     def on_record(self, record: TraceRecord) -> None:
-        """Follow which commands of the scenario failed, and which ports couldn't be opened."""
-        if record.kind == "live.port" and record.get("error"):
-            port, address, reason = map(record.get, ("port", "address", "error"))
-            text = f"port {port} can't be opened on {address}: {reason}"
-            if address == LOOPBACK:
-                self._closed_ports.setdefault(str(reason), {})[str(port)] = None
-            elif self.scenario.traffic:  # Its requests fail, or reach another program.
-                self.undecided_reason = text
-        elif record.kind == "call":
+        """Follow which commands of the scenario failed."""
+        if record.kind == "call":
             method, error = str(record.get("method")), record.get("error")
             if error is None:
                 self._failed_commands.pop(method, None)
@@ -194,7 +204,7 @@ class LiveRunner(ScenarioRunner):
         self._last_host_fault = f"{text} (at {at / SECOND:.1f} s)"
         self._disturbed_until = max(self._disturbed_until, at)
         stalls = self.simulation.monitor.stalls
-        stalls.until = max(stalls.until, at)
+        stalls.until = max(stalls.until, at + self._origin_moved)
         view = self.simulation.view
         if not view.host_fault:
             self._live.env.call_in(SETTLING_PERIOD, self._end_disturbance, None)
@@ -211,6 +221,86 @@ class LiveRunner(ScenarioRunner):
 
     def _desynchronise_timers(self) -> None:
         """Do nothing: real timers never start at the same time."""
+
+    def guesses(self) -> list[Guess]:
+        """Return only what was made up for the cluster: simulated times have no effect live."""
+        return [Guess(one.key, one.value, one.reason) for one in self.scenario.assumed]
+
+    def _result(self) -> Json:
+        result = super()._result()
+        record = self._live.record
+        result["live"] = {
+            "swarm": record.label,
+            "engine": record.engine,
+            "kind": record.kind,
+            "engine_version": record.engine_version or None,
+        }
+        if (fleet := self._live.fleet) is not None:
+            plan = fleet.plan
+            result["live"]["machines"] = {
+                one.name: list(plan.hosts_on(one)) for one in plan.machines
+            }
+            result["live"]["clock_precision_seconds"] = fleet.clock_precision / SECOND
+        if self.undecided_reason:
+            result["verdict"] = "undecided"
+            result["live"]["undecided"] = self.undecided_reason
+        return result
+
+    def _warnings(self) -> list[str]:
+        found = super()._warnings()
+        if self._live.record.engine == "docker":  # Real networks and ports do have an effect.
+            found = [text for text in found if text != NO_EFFECT]
+        running = self._live.record.engine_version
+        if running and (note := version_note(self.scenario.cluster.engine, running)):
+            found.append(note)
+        found += live_differences(self.scenario, self._options)
+        found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
+        return found
+
+
+class LiveRunner(RealTimeRunner):
+    """Runs a scenario on a live swarm of simswarm's nodes."""
+
+    _live: LiveWorld
+
+    def __init__(
+        self,
+        scenario: Scenario,
+        world: LiveWorld,
+        *,
+        until: Duration | None = None,
+        allow_privileges: bool = False,
+    ) -> None:
+        super().__init__(scenario, world, until=until, allow_privileges=allow_privileges)
+        self._names: dict[str, str] = {}
+        """The name of each manager in the invariants."""
+        self._logs: dict[str, FollowedLog] = {}
+        self._leader: str = ""
+        """The manager that was elected last, while it leads."""
+        world.on_applied = self.simulation.monitor.stream.applied
+        world.on_raft = self._on_raft
+        world.configure_containers(scenario.x_live.images, allow_privileges=allow_privileges)
+        for invariant in self.simulation.monitor.timed:
+            invariant.stopped = "not watched live"
+
+    @property
+    def invariants(self) -> Sequence[Invariant]:
+        """The invariants that can be watched in a live swarm."""
+        monitor = self.simulation.monitor
+        return tuple(
+            invariant for invariant in monitor.invariants if invariant not in monitor.inside
+        )
+
+    def _take_over(self) -> None:
+        live = self._live
+        for name in live.attach():
+            if live.state.is_stopped(name):
+                raise FailedPrecondition(
+                    f"{name} of the live swarm '{live.state.name}' was stopped: begin with a new "
+                    f"one (simswarm live down --name {live.state.name})"
+                )
+            live.boot(name)
+        live.wait_booted()
 
     def advance(self, to: Instant) -> None:
         """Run up to a time, and check the deadlines that have passed."""
@@ -246,27 +336,8 @@ class LiveRunner(ScenarioRunner):
         except Exception as error:  # as in `check/monitor.py`: the run goes on and says so
             stop(raft.invariants, error)
 
-    def guesses(self) -> list[Guess]:
-        """Return only what was made up for the cluster: simulated times have no effect live."""
-        return [Guess(one.key, one.value, one.reason) for one in self.scenario.assumed]
-
-    def _result(self) -> Json:
-        result = super()._result()
-        result["live"] = {"swarm": self._live.record.label, "engine": self._live.record.engine}
-        if self.undecided_reason:
-            result["verdict"] = "undecided"
-            result["live"]["undecided"] = self.undecided_reason
-        return result
-
     def _warnings(self) -> list[str]:
         found = super()._warnings()
-        if self._live.record.engine == "docker":  # Real networks and ports do have an effect.
-            found = [text for text in found if text != NO_EFFECT]
-        found += live_differences(self.scenario, self._options)
-        found += [f"fault of this machine: {text}" for text in self._live.host_faults.lines()]
-        for reason, (first, *others) in self._closed_ports.items():
-            ports = f"port {first} and {len(others)} more" if others else f"port {first}"
-            found.append(f"{ports} can't be opened on {LOOPBACK}: {reason}")
         unwatched = [invariant.name for invariant in self.simulation.monitor.inside]
         return [*found, f"invariants not watched in live runs: {', '.join(unwatched)}"]
 
@@ -329,7 +400,7 @@ def form_swarm(world: LiveWorld, cluster: Cluster) -> float:
 
 
 @contextmanager
-def naming_host_faults(world: LiveWorld) -> Iterator[None]:
+def naming_host_faults(world: RealTimeWorld[Any]) -> Iterator[None]:
     """Add the last fault of this machine to the error of a swarm that fails to form."""
     try:
         yield

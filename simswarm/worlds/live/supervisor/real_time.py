@@ -36,6 +36,7 @@ from simswarm.worlds.sim.base_world import AnyMachine, BaseWorld
 from simswarm.worlds.sim.calls import Calls
 from simswarm.worlds.sim.digest import Digest
 from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
 from simswarm.worlds.sim.network.faults import NetworkFaults
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.recorder import Recorder, RecordSink
@@ -87,6 +88,8 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """The last fault that this machine has caused."""
         self.host_faults = RepeatedNotes()
         """All faults that this machine has caused since the swarm was up."""
+        self.images = Images()
+        """The images as the scenario describes them."""
         self.resources = contextlib.ExitStack()
         """Closed with this world."""
         self._without_power: set[str] = set()
@@ -106,6 +109,20 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def _on_exited(self, name: str, exit: Exited) -> None:
         """Handle a program of a host that has ended by itself."""
         raise NotImplementedError
+
+    def missing(self) -> list[str]:
+        """Return the nodes that should run but don't."""
+        raise NotImplementedError
+
+    def start_engines(self) -> str:
+        """Start the engines of new hosts, and return their version of Docker.
+
+        Raises:
+            Unavailable: an engine doesn't start.
+        """
+        assert self.fleet is not None, "only hosts have engines"
+        self._save(engine_version=self.fleet.start_engines())
+        return self.record.engine_version
 
     def _save(self, **changes: Any) -> None:
         self.record = replace(self.record, **changes)
@@ -129,8 +146,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Raise `Unsupported`: a real container's health is up to its program."""
         raise Unsupported("a real container can't be told to fail its health check")
 
-    def set_image(self, name: str, behaviour: object) -> None:
-        """Do nothing: the behaviour of real images can't be changed."""
+    def set_image(self, name: str, behaviour: ImageBehaviour) -> None:
+        """Note what the scenario says of an image, such as that it never listens."""
+        self.images.set(name, behaviour)
 
     def use_profile(self, profile: object) -> None:
         """Do nothing: the network is this machine's."""
@@ -156,6 +174,11 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def wall_origin(self) -> Instant:
         """The time of the machine's wall clock at t = 0, in nanoseconds since 1970."""
         return time.time_ns() - (time.monotonic_ns() - self.origin)
+
+    @property
+    def has_origin(self) -> bool:
+        """True once t = 0 is set."""
+        return self._recorder.origin is not None
 
     def mark_origin(self) -> None:
         """Set the current observed time as t = 0, because the swarm is up."""
