@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import functools
 import os
+import shlex
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -172,7 +173,7 @@ def _backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
 
 
 def _image_lookup(options: LiveOptions) -> Callable[[str], bool] | None:
-    """Return a function that tells whether the first machine has an image; None: nobody knows."""
+    """Return a function that tells whether hosts can get an image; None: nobody knows."""
     from simswarm.swarm.base.errors import Unavailable
     from simswarm.swarm.base.extras import MissingExtra, needed_by
 
@@ -180,13 +181,12 @@ def _image_lookup(options: LiveOptions) -> Callable[[str], bool] | None:
         return None
     try:
         with needed_by("simswarm live"):
-            from simswarm.worlds.live.docker import has_image
             from simswarm.worlds.live.hosts.choice import find_machines
-            from simswarm.worlds.live.hosts.machine import Machine
-        client = Machine(find_machines(options.on)[0]).client
+            from simswarm.worlds.live.hosts.task_images import is_available
+        machines = find_machines(options.on)
     except (Unavailable, MissingExtra):
         return None
-    return functools.partial(has_image, client)
+    return functools.partial(is_available, machines)
 
 
 def live_options(
@@ -203,6 +203,13 @@ def live_options(
     if engine == "none" and (contexts or swarm == "docker"):
         raise InvalidUsage("--on and --swarm docker need hosts, which --engine none doesn't have")
     return LiveOptions(swarm, engine, contexts, allow_privileges)
+
+
+def check_before_run(
+    file: str, settings: dict[str, Any], options: LiveOptions
+) -> tuple[Scenario, list[Problem]]:
+    """Load a scenario, and check it for a kind of swarm and for the images of its machines."""
+    return load_and_check(file, settings, options, _image_lookup(options))
 
 
 def load_and_check(
@@ -396,6 +403,7 @@ def run(
     show.header(scenario, scenario.seed)
     again = [] if engine == "docker" else ["--engine", engine]
     again += ["--on", on] if on else []
+    again += [] if swarm == "simswarm" else ["--swarm", swarm]
     again += ["--allow-privileges"] if allow_privileges else []
     arguments = repeat_arguments(file, set, env, env_file)
     try:
@@ -450,6 +458,8 @@ def _report_run(
         say(f"  note  {unsaved}", style="bold red")
     else:
         say(f"  trace     simswarm trace {path}")
+        if done.result["live"]["engine"] != "none":
+            say(f"  compare   simswarm validate {shlex.join([*arguments, '--bundle', str(path)])}")
     show.json_result(done)
 
 

@@ -44,6 +44,8 @@ class ProcessConfig(Value, frozen=True):
     """The folder of the node's disk; default: in `folder`."""
     endpoint: Endpoint = ("127.0.0.1", 0)
     """The address at which the node listens; port 0 is any free one."""
+    gossip_port: int = 0
+    """On a host, the port for streams of gossip, so that a firewall can tell them apart."""
 
 
 class Start(Value, frozen=True, tag="start"):
@@ -82,12 +84,6 @@ class CancelCall(Value, frozen=True, tag="cancel"):
     id: int
 
 
-class UseImages(Value, frozen=True, tag="images"):
-    """Pairs of (image in a service's spec, real image to run in its place)."""
-
-    images: tuple[tuple[str, str], ...]
-
-
 class AllowPrivileges(Value, frozen=True, tag="privileges"):
     """Allow or forbid containers with power over the host (`live/container_settings.py`).
 
@@ -101,7 +97,7 @@ class Stop(Value, frozen=True, tag="stop"):
     """Stop gracefully."""
 
 
-Order = Start | Moved | Links | Mark | ClientCall | CancelCall | UseImages | AllowPrivileges | Stop
+Order = Start | Moved | Links | Mark | ClientCall | CancelCall | AllowPrivileges | Stop
 
 
 class Listening(Value, frozen=True, tag="listening"):

@@ -23,6 +23,7 @@ import msgspec
 
 from simswarm.swarm.base.effects import Address, Channel
 from simswarm.swarm.base.errors import RemoteProtocolError
+from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.live.sharedkey import MAC_BYTES, mac
 
@@ -54,6 +55,8 @@ class Hello(Value, frozen=True):
     channel: Channel
     chain: bytes = b""
     """The sender's certificate chain, in PEM."""
+    age: Duration = 0
+    """The time for which the sender's process has been running."""
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -78,9 +81,9 @@ async def read_frame(reader: asyncio.StreamReader, limit: int = MAX_FRAME_BYTES)
     return await reader.readexactly(length)
 
 
-def hello(name: Address, channel: Channel, chain: bytes = b"") -> bytes:
+def hello(name: Address, channel: Channel, chain: bytes = b"", age: Duration = 0) -> bytes:
     """Encode the first frame of a stream."""
-    return _encode(Hello(MAGIC, VERSION, name, channel, chain))
+    return _encode(Hello(MAGIC, VERSION, name, channel, chain, age))
 
 
 def read_hello(payload: bytes) -> Hello:
@@ -101,14 +104,17 @@ def read_hello(payload: bytes) -> Hello:
     return greeting
 
 
-def datagram(name: Address, payload: bytes, key: bytes = b"") -> bytes:
-    """Encode a frame and its sender as one datagram, signed with the swarm's shared key."""
-    head = hello(name, Channel.DATAGRAM)
+def datagram(name: Address, payload: bytes, key: bytes = b"", chain: bytes = b"") -> bytes:
+    """Encode a frame and its sender as one datagram, signed with the swarm's shared key.
+
+    A datagram of gossip has the sender's certificates, `chain`.
+    """
+    head = hello(name, Channel.GOSSIP if chain else Channel.DATAGRAM, chain)
     content = _HELLO_LENGTH.pack(len(head)) + head + payload
     return mac(key, content) + content
 
 
-def read_datagram(data: bytes, key: bytes = b"") -> tuple[Address, bytes]:
+def read_datagram(data: bytes, key: bytes = b"") -> tuple[Hello, bytes]:
     """Decode a datagram into its sender and frame.
 
     Raises:
@@ -121,4 +127,4 @@ def read_datagram(data: bytes, key: bytes = b"") -> tuple[Address, bytes]:
         raise RemoteProtocolError("datagram without a hello")
     (length,) = _HELLO_LENGTH.unpack_from(content)
     end = _HELLO_LENGTH.size + length
-    return read_hello(content[_HELLO_LENGTH.size : end]).name, content[end:]
+    return read_hello(content[_HELLO_LENGTH.size : end]), content[end:]

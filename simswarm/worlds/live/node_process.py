@@ -58,7 +58,6 @@ from simswarm.worlds.live.control import (
     Report,
     Start,
     Stop,
-    UseImages,
     line,
     read_config,
     read_order,
@@ -124,6 +123,7 @@ class NodeProcess:
             port=config.endpoint[1],
             key=shared_key(Path(config.socket).with_name(KEY_FILE)),
             every_message=self._full,
+            gossip_port=config.gossip_port,
         )
         self._driver = Driver(config.node, environment, self, self._boot_node)
 
@@ -300,8 +300,6 @@ class NodeProcess:
                         del self._calls[call]
                         self._driver.cancel_call(call)
                         break
-            case UseImages(images):
-                self._engine.use_images(dict(images))
             case AllowPrivileges(allowed):
                 self._engine.allow_privileges(allowed=allowed)
             case Stop():

@@ -23,12 +23,16 @@ from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import Now
 from simswarm.userfiles import appending
 from simswarm.worlds.live.background import spawn
-from simswarm.worlds.live.guest import container, orders, peers
-from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, count_gossip_peers, log_tail
+from simswarm.worlds.live.guest import container, lan, orders, peers
+from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, count_gossip_peers, log_file, log_tail
+from simswarm.worlds.live.guest.description import describe
+from simswarm.worlds.live.guest.engine_roles import read_roles
+from simswarm.worlds.live.guest.folders import make_folders
 from simswarm.worlds.live.guest.multiplexer import CHUNK_BYTES, Multiplexer
 from simswarm.worlds.live.guest.power import NODE_SOCKET, NODE_TRACE, Power
 from simswarm.worlds.live.guest.requests import Requests
 from simswarm.worlds.live.guest.sockets import has_ipvs
+from simswarm.worlds.live.guest.watcher import Watcher
 
 ORPHAN_SECONDS = 600.0
 
@@ -38,7 +42,8 @@ class Agent:
 
     def __init__(self) -> None:
         self._power = Power(self._on_exit)
-        self._requests = Requests(lambda task: None)
+        self._watcher = Watcher(self._power, self._tell_all)
+        self._requests = Requests(self._watcher.process_of)
         self._supervisors: list[asyncio.StreamWriter] = []
         self._last_heard = time.monotonic()
         self._is_kept = False
@@ -47,6 +52,7 @@ class Agent:
         """Serve supervisors until they have been gone for too long."""
         await container.prepare()
         appending(NODE_TRACE).close()
+        spawn(self._watcher.run())
         await asyncio.start_unix_server(self._serve_stream, orders.AGENT_SOCKET)
         while self._is_kept or time.monotonic() - self._last_heard < ORPHAN_SECONDS:
             await asyncio.sleep(1)
@@ -119,19 +125,25 @@ class Agent:
             case orders.PingPeers(numbers):
                 return await peers.largest_packets(numbers)
             case orders.UseFaults(faults):
-                await power.use_faults(faults)
+                await power.faults.use(faults)
+            case orders.MeasureRoundTrips(peer):
+                return await lan.measure_round_trips(peer)
+            case orders.SyncDisk():
+                return await power.sync_disk()
             case orders.StartEngine():
                 return await power.start_engine()
             case orders.StartNode():
                 await power.start_node(order)
-            case orders.PowerOff(lose):
-                await power.switch_off(lose)
+            case orders.PowerOff():
+                await power.switch_off(order)
                 return _trace_size()
             case orders.Kill(program):
                 await power.kill(program)
                 return _trace_size()
             case orders.Signal(program, name):
                 await power.send_signal(program, signal.Signals[name])
+            case orders.MakeFolders(paths):
+                await make_folders(paths)
             case orders.ListPrograms():
                 return [] if power.boot is None else power.boot.programs
             case orders.ReadLog(program):
@@ -142,6 +154,12 @@ class Agent:
                 return has_ipvs()
             case orders.CountGossipPeers():
                 return await asyncio.to_thread(count_gossip_peers)
+            case orders.Describe():
+                describe(order)
+            case orders.ReadRoles(position):
+                return read_roles(log_file("engine"), position)
+            case _ if isinstance(order, orders.ContainerOrder):
+                await self._watcher.execute(order)
             case orders.Keep():
                 self._is_kept = True
             case _:

@@ -17,7 +17,8 @@ import contextlib
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, TypeVar
+from statistics import median
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
@@ -25,9 +26,19 @@ from simswarm.swarm.base.extras import needed_by
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.store import Change
-from simswarm.worlds.live.guest.orders import Exited
+from simswarm.worlds.live.guest.lan import ROUND_TRIPS
+from simswarm.worlds.live.guest.orders import (
+    ExitContainer,
+    Exited,
+    MakeUnhealthy,
+    MeasureRoundTrips,
+    PowerOff,
+    SyncDisk,
+)
+from simswarm.worlds.live.hosts.links import measured_pairs
 from simswarm.worlds.live.supervisor.following import STALL, Unobserved
 from simswarm.worlds.live.supervisor.interrupts import deferred_interrupts
+from simswarm.worlds.live.supervisor.listens import EarlyListens
 from simswarm.worlds.live.supervisor.notes import RepeatedNotes
 from simswarm.worlds.live.supervisor.state import StateFolder
 from simswarm.worlds.live.traces import Applied, Entry, Observed, Seen
@@ -38,11 +49,13 @@ from simswarm.worlds.sim.digest import Digest
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
 from simswarm.worlds.sim.network.faults import NetworkFaults
+from simswarm.worlds.sim.network.profiles import Profile, perfect
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.recorder import Recorder, RecordSink
 
 if TYPE_CHECKING:
     from simswarm.worlds.live.hosts.fleet import Fleet
+    from simswarm.worlds.live.hosts.task_images import TaskImages
 
 T = TypeVar("T")
 LAG: Duration = 30 * MILLISECOND
@@ -50,6 +63,12 @@ LAG: Duration = 30 * MILLISECOND
 TURN_SECONDS = 0.01
 """Interval for reading traces and running due callbacks."""
 READ_PERIOD: Duration = 10 * MILLISECOND
+
+
+class _Boot(NamedTuple):
+    began: Instant
+    due: Instant
+    """The observed time before which the node shouldn't be up."""
 
 
 class RealTimeWorld(BaseWorld[AnyMachine]):
@@ -66,11 +85,14 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         state.refuse_special_files()
         self.fleet: Fleet | None = None
         """The hosts; None if the nodes are processes of this machine."""
+        self.task_images: TaskImages | None = None
         if self.record.hosts is not None:
             with needed_by("simswarm live"):
                 from simswarm.worlds.live.hosts.fleet import Fleet
+                from simswarm.worlds.live.hosts.task_images import TaskImages
 
             self.fleet = Fleet(self.record.label, self.record.hosts)
+            self.task_images = TaskImages(self.fleet)
         # The trace of a swarm that is up already is read from its beginning.
         env = SimEnvironment(0 if self.record.origin else time.monotonic_ns() - LAG)
         self.observers: list[RecordSink] = []
@@ -94,6 +116,17 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Closed with this world."""
         self._without_power: set[str] = set()
         """The nodes whose containers have ended with them, as far as the trace has come."""
+        self.own_boot_time = None if self.fleet is None else 0
+        self._engine_start: Duration = 0
+        """The time that the first start of the hosts' engines took; 0 if it isn't known."""
+        self._boots: dict[str, _Boot] = {}
+        """The hosts that were off, and whose nodes are starting."""
+        self._stopping: set[str] = set()
+        self._keeps_writes: dict[str, str] = {}
+        """By host: the reason why its disk can't lose unsynced writes, or an empty text."""
+        self.fault_warnings: dict[str, None] = {}
+        """The faults that were weaker than the scenario asked for."""
+        self._early_listens = EarlyListens()
         self._last_turn = 0
         self._loop = asyncio.new_event_loop()
         self._loop.set_exception_handler(self._on_bug)
@@ -121,7 +154,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
             Unavailable: an engine doesn't start.
         """
         assert self.fleet is not None, "only hosts have engines"
+        began = time.monotonic_ns()
         self._save(engine_version=self.fleet.start_engines())
+        self.own_boot_time = self._engine_start = time.monotonic_ns() - began
         return self.record.engine_version
 
     def _save(self, **changes: Any) -> None:
@@ -136,22 +171,112 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """
         self.resources.enter_context(self.state.supervised(timeout))
 
+    # ── power ────────────────────────────────────────────────────────────────────────────────
+
+    def begin_boot(self, name: str, at_least: Duration) -> None:
+        self._boots[name] = _Boot(time.monotonic_ns(), self.now + at_least)
+
+    def is_booting(self, name: str) -> bool:
+        return name in self._boots
+
+    def is_stopping(self, name: str) -> bool:
+        return name in self._stopping
+
+    def _on_ready(self, name: str) -> Instant:
+        """Note that a booting host could run its node now; return the time at which it should."""
+        boot = self._boots[name]
+        self.own_boot_time = time.monotonic_ns() - boot.began
+        return max(self.now, boot.due)
+
+    def _record_start(self, name: str) -> None:
+        """Record that a node's process is started or, after a boot, that the node is up."""
+        self._boots.pop(name, None)
+        number = self.host(name).boot_number
+        self._fault(name, "process.restart" if number > 1 else "process.boot", boot=number)
+
+    def _record_crash(
+        self, name: str, lose: str, *, reason: str = "", containers: str = "die"
+    ) -> None:
+        """Record the end of a node. One that was still booting has been down all the time."""
+        self._stopping.discard(name)
+        if self._boots.pop(name, None) is not None and lose == "unsynced":
+            return
+        more = {} if containers == "die" else {"containers": containers}
+        self._fault(name, "process.crash", lose=lose, reason=reason, **more)
+        if lose == "unsynced" and (why := self._keeps_writes.get(name)):
+            self.observe(name, "live.nothing_lost", reason=why)
+            text = f"the crash of {name} lost no unsynced writes: its host has no loop device"
+            self.fault_warnings[f"{text} ({why})"] = None
+
+    def power_off(self, name: str) -> None:
+        """Switch off a host whose node is down: it doesn't even refuse connections any more."""
+        assert self.fleet is not None, "only hosts have power"
+        off = self.fleet.hosts[name].ask(PowerOff("nothing", is_silent=True), int)
+        self.when_done(off, lambda _: None)
+
+    def is_registered(self, name: str) -> bool:
+        """Return True: as for an operator, only the managers' list of nodes tells."""
+        return True
+
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
     def exit_container(self, node: str, task: str, code: int) -> bool:
-        """Raise `Unsupported`."""
-        raise Unsupported("a real container can't be told to exit")
+        """Let a task's container exit. Only a stand-in can have another code than 137."""
+        self._tell_host(node, ExitContainer(task, code))
+        return True
 
     def make_unhealthy(self, node: str, task: str) -> None:
-        """Raise `Unsupported`: a real container's health is up to its program."""
-        raise Unsupported("a real container can't be told to fail its health check")
+        """Let a task's stand-in fail all further health checks."""
+        self._tell_host(node, MakeUnhealthy(task))
+
+    def _tell_host(self, node: str, order: ExitContainer | MakeUnhealthy) -> None:
+        if self.fleet is None:
+            raise Unsupported("containers in memory take no orders")
+        self.fleet.tell(node, order)
 
     def set_image(self, name: str, behaviour: ImageBehaviour) -> None:
-        """Note what the scenario says of an image, such as that it never listens."""
+        """Change an image's behaviour for the containers that are created or started later."""
         self.images.set(name, behaviour)
+        if self.task_images is not None:
+            self.task_images.follow(self.images)
 
-    def use_profile(self, profile: object) -> None:
-        """Do nothing: the network is this machine's."""
+    @property
+    def stand_ins(self) -> list[str]:
+        """The images that the stand-in replaces."""
+        return [] if self.task_images is None else self.task_images.stand_ins
+
+    def use_profile(self, profile: Profile) -> None:
+        """Measure the hosts' LAN and sync their disks; then act the network of a profile.
+
+        Raises:
+            Unavailable: a host fails to do so.
+        """
+        fleet = self.fleet
+        if fleet is None:
+            return
+        synced = {name: host.ask(SyncDisk(), str) for name, host in fleet.hosts.items()}
+        self._keeps_writes = {name: self._wait_for(why) for name, why in synced.items()}
+        pings = {
+            (one, other): fleet.hosts[one].ask(
+                MeasureRoundTrips(fleet.plan.number(other)), tuple[float, ...]
+            )
+            for one, other in measured_pairs(fleet.plan)
+        }
+        for (one, other), ping in pings.items():
+            seconds = self._wait_for(ping)
+            fields = ("target", other), ("seconds", seconds), ("lost", ROUND_TRIPS - len(seconds))
+            self._recorder.record(one, "live.round_trips", fields)
+            if seconds:
+                fleet.links.use_own_latency(one, other, round(median(seconds) * SECOND / 2))
+        fleet.links.profile = profile
+        self._apply_faults()
+        self.run(time.monotonic_ns())
+
+    def _wait_for(self, answer: Future[T]) -> T:
+        """Let time pass until a host has answered."""
+        while not answer.done():
+            self.run(time.monotonic_ns())
+        return answer.result()
 
     def _apply_faults(self) -> None:
         if self.fleet is not None:
@@ -160,6 +285,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def undo_faults(self) -> None:
         """End all link faults and pauses."""
         self.use_topology(PhysicalNetwork())
+        if self.fleet is not None:
+            self.fleet.links.profile = perfect()
+            self._apply_faults()
         if self._faults.in_force:
             self.heal()
         for name in self.hosts:
@@ -194,6 +322,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Add a record with the machine's time to the trace."""
         self.add_entry(node, Observed(time.monotonic_ns(), kind, tuple(fields.items())))
 
+    def add_step(self, node: str, step: object) -> None:
+        """Do nothing: a live run has no digest."""
+
     def add_entry(self, node: str, entry: Entry) -> None:
         """Handle an entry of a node's trace at its time."""
         self.env.call_at(max(entry.at, self.now), self._take, (node, entry))
@@ -207,8 +338,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
                 self.on_raft(node, seen)
             case Observed(kind=kind) if node in self._without_power and kind.startswith("engine."):
                 pass  # It happened between the record of the crash and the crash itself.
-            case Observed(kind=kind, fields=fields):
-                self._recorder.record(node, kind, fields)
+            case Observed():
+                for one in self._early_listens.in_order(entry):
+                    self._recorder.record(node, one.kind, one.fields)
 
     def when_done(self, work: Future[T], on_result: Callable[[T], object]) -> None:
         """Pass on the result of another thread, at the observed time at which it ended."""
