@@ -3,6 +3,7 @@
     live check FILE   the parts of a scenario that can't run live
     live up           one process per node, formed into a swarm
     live run FILE     a scenario on it, or on one of its own that is removed afterwards
+    live env          the variables with which the docker client reaches it
     live watch        its trace, as it grows
     live down         nothing is left: processes, containers, files
 
@@ -19,6 +20,7 @@ import os
 import shlex
 import time
 from collections.abc import Callable
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 
@@ -288,6 +290,27 @@ def _print_nodes(world: LiveWorld, took: float) -> None:
     say("next      simswarm live run FILE · simswarm live watch · simswarm live down")
 
 
+@app.command("env")
+@live
+def env(
+    node: Annotated[str, typer.Argument(help="The node to talk to; default: the first.")] = "",
+    name: NAME = "default",
+    dir: FOLDER = None,
+    allow_privileges: ALLOW_PRIVILEGES = False,
+) -> None:
+    """Point the docker client at a live swarm: eval "$(simswarm live env)"."""
+    import_module("simswarm.runner.live.api.server")  # Name a missing extra here, not in its log.
+    from simswarm.runner.live.api.sockets import serve_api
+
+    host = f"unix://{serve_api(_folder(name, dir), node, allow_privileges=allow_privileges)}"
+    if state.format != "text":
+        put_json({"host": host})
+        return
+    # By the second variable, simswarm knows that this DOCKER_HOST is no machine for more hosts.
+    put(f"export DOCKER_HOST={shlex.quote(host)} SIMSWARM_LIVE_HOST={shlex.quote(host)}")
+    put("unset DOCKER_CONTEXT DOCKER_TLS_VERIFY")
+
+
 @app.command("down")
 @live
 def down(
@@ -301,6 +324,8 @@ def down(
 
     names = StateFolder.all(dir or DEFAULT_ROOT) if all else [name]
     failed = [each for each in names if not _take_down(_folder(each, dir), keep=keep)]
+    if os.environ.get("SIMSWARM_LIVE_HOST", "-") == os.environ.get("DOCKER_HOST"):
+        say("next      unset DOCKER_HOST SIMSWARM_LIVE_HOST")
     if failed:
         raise typer.Exit(LIVE)
 

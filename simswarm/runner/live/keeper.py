@@ -21,11 +21,15 @@ import contextlib
 import os
 import time
 from pathlib import Path
+from types import NoneType
+from typing import TYPE_CHECKING
 
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import FailedPrecondition, SimswarmError
 from simswarm.swarm.base.time import SECOND
 from simswarm.userfiles import appending
+from simswarm.worlds.live.guest.orders import Keep, ListPrograms, Program
+from simswarm.worlds.live.hosts.plan import HostPlan
 from simswarm.worlds.live.supervisor.processes import KEEPER_MODULE, start_process
 from simswarm.worlds.live.supervisor.restarts import Restarts
 from simswarm.worlds.live.supervisor.state import StateFolder
@@ -38,6 +42,9 @@ from simswarm.worlds.live.supervisor.takedown import (
 from simswarm.worlds.live.supervisor.world import LiveWorld
 from simswarm.worlds.live.traces import Observed, TraceWriter
 
+if TYPE_CHECKING:
+    from simswarm.worlds.live.hosts.fleet import Fleet
+
 LOG_FILE = "keeper.log"
 POLL_SECONDS = 0.25
 
@@ -45,6 +52,9 @@ POLL_SECONDS = 0.25
 def start_keeper(state: StateFolder) -> None:
     """Start the process that restarts a swarm's dead nodes until the swarm is taken down."""
     record = state.load()
+    if record.hosts is not None:
+        with contextlib.closing(_connect(record.label, record.hosts)) as fleet:
+            fleet.ask_all(lambda host: Keep(), NoneType)
     arguments = [str(state.path)]  # The path is for people who read `ps`.
     try:
         with appending(state.path / LOG_FILE, private=True) as file:
@@ -65,12 +75,12 @@ class Keeper:
         """Keep the swarm whose folder is the current one."""
         self._restarts = Restarts()
         self._pids: dict[str, int] = {}
+        self._fleet: Fleet | None = None
 
     @property
     def _state(self) -> StateFolder:
         """The swarm's folder, under the name that it has now."""
-        folder = Path.cwd()
-        return StateFolder(folder.name, folder.parent)
+        return StateFolder.current()
 
     def run(self) -> None:
         """Keep the swarm up while it has a folder."""
@@ -95,10 +105,29 @@ class Keeper:
 
     def _dead_nodes(self) -> list[str]:
         """Return the nodes that have no process."""
-        names = [config.node.name for config in self._state.load().nodes]
+        record = self._state.load()
+        names = [config.node.name for config in record.nodes]
+        if record.kind == "docker":
+            return []  # Nothing restarts a dockerd; the keeper only waits for the folder's end.
+        if record.hosts is not None:
+            programs = self._programs(record.label, record.hosts)
+            return [name for name in names if "node" not in programs[name]]
         if not all(name in self._pids and is_running(self._pids[name]) for name in names):
             self._pids = {name: pid for pid, name in self._state.processes().items()}
         return [name for name in names if name not in self._pids]
+
+    def _programs(self, label: str, plan: HostPlan) -> dict[str, list[Program]]:
+        """Return the programs that run in each host. A stream that is lost is opened again."""
+        if self._fleet is None:
+            self._fleet = _connect(label, plan)
+        for host in self._fleet.hosts.values():
+            host.news.clear()
+        try:
+            return self._fleet.ask_all(lambda host: ListPrograms(), list[Program])
+        except SimswarmError:
+            self._fleet.close()
+            self._fleet = None
+            raise
 
     def _schedule_restart(self, name: str, why: str) -> None:
         delay = self._restarts.plan(name, time.monotonic_ns())
@@ -124,11 +153,19 @@ class Keeper:
 
     def _record(self, name: str, kind: str, **fields: Field) -> None:
         """Write to the trace of a node that can't do so itself, if that can be done."""
+        if self._fleet is not None:
+            return  # Its trace is in its host.
         with contextlib.suppress(OSError):
             trace = TraceWriter(self._state.trace_file(name))
             pairs = (("targets", (name,)), *fields.items())
             trace.add(Observed(time.monotonic_ns(), kind, pairs))
             trace.close()
+
+
+def _connect(label: str, plan: HostPlan) -> Fleet:
+    from simswarm.worlds.live.hosts.fleet import Fleet  # needs the extra `live`
+
+    return Fleet(label, plan)
 
 
 def _log(text: str) -> None:
@@ -137,6 +174,6 @@ def _log(text: str) -> None:
 
 
 if __name__ == "__main__":
-    swarm = StateFolder(Path.cwd().name, Path.cwd().parent).load()
+    swarm = StateFolder.current().load()
     Keeper().run()
     end_swarm(swarm.label, swarm.hosts, gently=False)

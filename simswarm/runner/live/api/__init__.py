@@ -1,8 +1,8 @@
 """The Docker Engine API of a live swarm, for `simswarm live env`.
 
-    docker ──> api/m1.sock ──┬── services, tasks, nodes, networks, secrets ──> simswarm's node
-                             └── everything else ──> the dockerd of the node's host
+    docker ──> a node's socket ──┬── services, tasks, nodes, networks, secrets ──> simswarm's node
+                                 └── everything else ──> the dockerd of the node's host
 
-In Docker's own swarm, dockerd gets everything. A process of its own serves the sockets (`server.py`)
-until the swarm is taken down.
+In Docker's own swarm, dockerd gets everything. A process of its own serves the sockets until the
+swarm is taken down.
 """

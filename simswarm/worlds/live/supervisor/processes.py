@@ -21,6 +21,7 @@ from pathlib import Path
 
 NODE_MODULE = "simswarm.worlds.live.node_process"
 KEEPER_MODULE = "simswarm.runner.live.keeper"
+API_MODULE = "simswarm.runner.live.api.server"
 
 
 def start_process(
@@ -47,6 +48,11 @@ def node_processes(label: str) -> dict[int, str]:
 def keeper_processes(label: str) -> list[int]:
     """Return the process ids of a swarm's keepers, except for the calling process."""
     return [pid for pid, _ in _find(KEEPER_MODULE, label) if pid != os.getpid()]
+
+
+def api_processes(label: str) -> dict[int, str]:
+    """Return the process ids of the servers of a swarm's Engine API, with their arguments."""
+    return dict(_find(API_MODULE, label))
 
 
 def _find(module: str, label: str) -> Iterator[tuple[int, str]]:

@@ -5,7 +5,8 @@
         keeper.log          nodes that died and were restarted (`runner/live/keeper.py`)
         journal.ndjson      one line before and after each start or end of a process
         nodes/m1/           config.json, disk/, trace.ndjson, log; `stopped` if it must stay down
-        sockets/            control sockets
+        api.log             the log of the Engine API of `live env`
+        sockets/            control sockets, and those of the Engine API
 
 Invariants:
     I1. `swarm.json`, with the label of all containers, is on disk before anything starts.
@@ -105,6 +106,12 @@ class StateFolder:
         self._not_links = [self.path]
         if root == DEFAULT_ROOT:
             self._not_links += [root.parent.absolute(), root.absolute()]
+
+    @classmethod
+    def current(cls) -> StateFolder:
+        """Return the folder in which this process works, under the name that it has now."""
+        folder = Path.cwd()
+        return cls(folder.name, folder.parent)
 
     @property
     def exists(self) -> bool:

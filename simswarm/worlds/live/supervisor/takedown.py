@@ -23,7 +23,11 @@ from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.extras import MissingExtra, needed_by
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.live.hosts.plan import HostPlan, MachineRecord
-from simswarm.worlds.live.supervisor.processes import keeper_processes, node_processes
+from simswarm.worlds.live.supervisor.processes import (
+    api_processes,
+    keeper_processes,
+    node_processes,
+)
 from simswarm.worlds.live.supervisor.state import StateFolder
 
 STOP_SECONDS = 5.0
@@ -89,7 +93,8 @@ def _remove_hosts(label: str, record: MachineRecord) -> int:
 
 def _end_processes(label: str, *, gently: bool) -> list[int]:
     """End a swarm's processes; return those that are left."""
-    for pid in keeper_processes(label):  # Keepers first, because they restart nodes.
+    # Keepers before nodes, because they restart nodes.
+    for pid in (*keeper_processes(label), *api_processes(label)):
         send_signal(pid, signal.SIGKILL)
     kill_at = time.monotonic()
     if gently:
@@ -97,7 +102,7 @@ def _end_processes(label: str, *, gently: bool) -> list[int]:
         for pid in node_processes(label):
             send_signal(pid, signal.SIGCONT)
             send_signal(pid, signal.SIGTERM)
-    while left := [*keeper_processes(label), *node_processes(label)]:
+    while left := [*keeper_processes(label), *api_processes(label), *node_processes(label)]:
         if time.monotonic() > kill_at + KILL_SECONDS:
             break
         if time.monotonic() >= kill_at:
