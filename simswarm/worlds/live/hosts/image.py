@@ -10,6 +10,7 @@ import contextlib
 import hashlib
 import io
 import os
+import re
 import tarfile
 import time
 from collections.abc import Callable, Iterator
@@ -30,6 +31,7 @@ SOURCES = ("__init__.py", "userfiles.py", "swarm/**/*.py", "worlds/**/*.py")
 LIBRARIES = ("cryptography", "dnslib", "docker", "msgspec", "simpy")
 """A host gets the versions that the supervisor has."""
 SHOWN_LINES = 8
+_SLOW_STEP = re.compile(r"(apt-get|pip) install")
 KEPT_SECONDS = 7 * 24 * 3600
 """The age from which a new image replaces others: another installation may still use those."""
 
@@ -48,7 +50,7 @@ def host_image(machine: Machine, release: str, say: Callable[[str], None]) -> st
             base = _base_image(machine, release, say)
             place = machine.record.name
             say(f"building {name} from {base} on {place}; the first time takes a few minutes")
-            _build(machine, name, base, {**files, "pip.pem": _pip_certificates()})
+            _build(machine, name, base, {**files, "pip.pem": _pip_certificates()}, say)
             _remove_superseded(machine, name)
     return name
 
@@ -103,7 +105,9 @@ def _base_image(machine: Machine, release: str, say: Callable[[str], None]) -> s
     return base
 
 
-def _build(machine: Machine, name: str, base: str, files: dict[str, bytes]) -> None:
+def _build(
+    machine: Machine, name: str, base: str, files: dict[str, bytes], say: Callable[[str], None]
+) -> None:
     context = io.BytesIO()
     with tarfile.open(fileobj=context, mode="w") as archive:
         for path, content in files.items():
@@ -119,9 +123,14 @@ def _build(machine: Machine, name: str, base: str, files: dict[str, bytes]) -> N
         forcerm=True,
         decode=True,
     )
-    output = ""
-    for step in steps:
-        output += step.get("stream", "")
-        if "error" in step:
-            last_lines = "\n".join(output.splitlines()[-SHOWN_LINES:])
-            raise Unavailable(f"{name} can't be built: {step['error']}\n{last_lines}")
+    output, error, current = "", "", ""
+    for step in steps:  # To the end, which closes the connection.
+        text = step.get("stream", "")
+        output, error = output + text, step.get("error", error)
+        if text.startswith("Step "):
+            current = text
+        elif "Running in" in text and (slow := _SLOW_STEP.search(current)):
+            say(f"  installing packages with {slow[1]}")
+    if error:
+        last_lines = "\n".join(output.splitlines()[-SHOWN_LINES:])
+        raise Unavailable(f"{name} can't be built: {error}\n{last_lines}")
