@@ -34,10 +34,10 @@ from simswarm.cli.variables import ENV, ENV_FILE
 if TYPE_CHECKING:
     from simswarm.problems import Problem
     from simswarm.runner.live.options import LiveOptions
+    from simswarm.runner.live.runner import AnyLiveWorld
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
     from simswarm.worlds.live.supervisor.state import StateFolder
-    from simswarm.worlds.live.supervisor.world import LiveWorld
 
 P = ParamSpec("P")
 EngineName = Literal["docker", "none"]
@@ -250,7 +250,7 @@ def up(
     engine: ENGINE = "docker",
     tick: Annotated[str, typer.Option(help="Raft's tick, such as 200ms.")] = "1s",
 ) -> None:
-    """Start one process per node and form a swarm of them."""
+    """Start a host for each node, and form a swarm of them."""
     from simswarm.runner.live.keeper import start_keeper
     from simswarm.runner.live.runner import form_swarm
     from simswarm.runner.live.session import start_swarm, taken_down_on_error
@@ -274,20 +274,30 @@ def up(
         start_keeper(folder)
 
 
-def _print_nodes(world: LiveWorld, took: float) -> None:
-    nodes = {
-        host.name: {"pid": host.pid, "address": host.endpoint} for host in world.hosts.values()
-    }
+def _print_nodes(world: AnyLiveWorld, took: float) -> None:
+    nodes = {name: _place_of(world, name) for name in world.hosts}
     if state.format != "text":
         label = world.record.label
         put_json({"name": world.record.name, "label": label, "nodes": nodes, "seconds": took})
         return
     put(f"live swarm '{world.record.name}' is up: {len(nodes)} nodes in {took:.1f} s")
-    for host in world.hosts.values():
-        where = "{}:{}".format(*host.endpoint) if host.endpoint else "nowhere"
-        put(f"  {host.name:<6} pid {host.pid:<8} {where}")
-    put(f"containers carry the label simswarm.swarm={world.record.label}")
-    say("next      simswarm live run FILE · simswarm live watch · simswarm live down")
+    for name, place in nodes.items():
+        put(f"  {name:<6} " + "  ".join(f"{key} {value}" for key, value in place.items()))
+    first = 'eval "$(simswarm live env)" · ' if world.fleet is not None else ""
+    say(f"next      {first}simswarm live run FILE · simswarm live watch · simswarm live down")
+
+
+def _place_of(world: AnyLiveWorld, name: str) -> dict[str, object]:
+    from simswarm.worlds.live.supervisor.node import LiveNode
+
+    if world.fleet is not None:
+        host = world.fleet.hosts[name]
+        machine = host.machine.record.name
+        return {"address": host.address, "container": host.container[:12], "machine": machine}
+    node = world.hosts[name]
+    assert isinstance(node, LiveNode)
+    assert node.endpoint is not None, "it has joined the swarm"
+    return {"address": "{}:{}".format(*node.endpoint), "pid": node.pid}
 
 
 @app.command("env")
@@ -359,14 +369,18 @@ def watch(
         str | None, typer.Option("--for", help="Stop after this time, such as 30s.")
     ] = None,
 ) -> None:
-    """Print a live swarm's trace as it grows, from its beginning. Touches nothing."""
+    """Print a live swarm's trace as it grows. Touches nothing."""
+    from simswarm.runner.live.docker_swarm.world import DockerWorld
     from simswarm.worlds.live.supervisor.world import LiveWorld
 
-    world = LiveWorld(_folder(name, dir))
+    folder = _folder(name, dir)
+    world = DockerWorld(folder) if folder.load().kind == "docker" else LiveWorld(folder)
     world.observers.append(_Printer(kind, node))
     world.use_origin()
     duration = FOREVER if for_ is None else duration_option(for_, "--for")
     try:
+        if isinstance(world, DockerWorld):
+            world.attach()
         world.run(time.monotonic_ns() + duration)
     except KeyboardInterrupt:
         pass  # the way to end it

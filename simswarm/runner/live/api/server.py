@@ -72,8 +72,9 @@ class LiveApi:
         while Path("swarm.json").exists() and not any(host.lost for host in hosts):
             for host in hosts:
                 host.news.clear()
-            if (await asyncio.wait([serving], timeout=1))[0]:
-                return serving.result()
+            await asyncio.wait([serving], timeout=1)
+            if serving.done():
+                serving.result()  # It ends only with an error, which this raises.
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await respond(Request(scope, receive), send, self._handle)
