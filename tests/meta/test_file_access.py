@@ -49,7 +49,11 @@ OTHER_WRITERS = {
         {"symlink_to", "shutil.rmtree"},
         "a short path to a socket, in a new folder; a node's disk in the swarm's folder",
     ),
-    "worlds/live/guest/power.py": ({"shutil.rmtree"}, "the disk of the host in which it runs"),
+    "worlds/live/guest/container.py": ({"rmdir"}, "control groups of the host in which it runs"),
+    "worlds/live/guest/disk.py": (
+        {"os.open", "shutil.disk_usage"},
+        "the loop device of the host in which it runs",
+    ),
     "worlds/live/guest/stand_in_image.py": ({"tarfile.open"}, "an archive in memory"),
     "worlds/live/hosts/image.py": ({"tarfile.open"}, "an archive in memory"),
     "worlds/live/supervisor/state.py": (

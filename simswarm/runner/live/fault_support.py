@@ -57,9 +57,6 @@ def _crash(crash: actions.Crash, path: Path, options: LiveOptions) -> Iterator[F
     if crash.at_effect is not None:
         message = "a real node can't be stopped between two of its effects"
         yield "E401", (*path, "at_effect"), message, "leave it out"
-    if crash.containers == "stop" and options.kind == "simswarm":
-        message = "simswarm's node starts after dockerd, so it wouldn't see these containers stop"
-        yield "E401", path, message, "containers: run"
     if crash.containers == "run" and options.kind == "docker":
         message = "in Swarm mode, dockerd stops the containers that it finds when it starts"
         yield "E401", path, message, "containers: stop"
@@ -67,6 +64,9 @@ def _crash(crash: actions.Crash, path: Path, options: LiveOptions) -> Iterator[F
         return
     if crash.graceful:
         yield "E401", path, "a node without a host can only be killed", "lose: nothing"
+    elif crash.containers == "stop":
+        message = "a node without a host has no dockerd that could stop its containers later"
+        yield "E401", path, message, "containers: run"
     elif crash.lose == "unsynced" and "lose" in crash.model_fields_set:
         message = "a killed process loses no writes: 'lose: unsynced' acts like 'nothing'"
         yield "W401", path, message, ""

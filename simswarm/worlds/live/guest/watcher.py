@@ -195,7 +195,7 @@ class Watcher:
         container = self.running.get(task)
         if container is not None:
             self._forget(task)
-            if container.is_of_docker:
+            if container.is_of_docker or at is None:  # Without dockerd, no node has seen it.
                 self._record("engine.container", container.config, at, action="die", exit_code=code)
 
     def _forget(self, task: str) -> None:

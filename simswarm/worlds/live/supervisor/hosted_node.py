@@ -91,11 +91,13 @@ class HostedNode(LiveNode):
             self._suspend()
         return self._host.open_channel("node")
 
-    def _kill_process(self, lose: str, *, with_containers: bool) -> None:
-        order = orders.PowerOff(lose) if with_containers else orders.Kill("node")
+    def _kill_process(self, lose: str, containers: str) -> None:
+        order = orders.PowerOff(lose) if containers == "die" else orders.Kill("node")
         now = time.monotonic_ns()
         reached = self.reached if self.is_followed else now
         self._kills.append(_Kill(now, reached, self._host.ask(order, int)))
+        if containers == "stop":  # The next dockerd stops them.
+            self._kills.append(_Kill(now, reached, self._host.ask(orders.Kill("engine"), int)))
 
     def complete_until(self, now: Instant) -> Instant:
         """Return the time up to which the traces of killed processes have been read.

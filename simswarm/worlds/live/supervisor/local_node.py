@@ -65,7 +65,7 @@ class LocalNode(LiveNode):
                 return _connect_to(self._state.path / self.process_config.socket)
             await asyncio.sleep(_POLL_SECONDS)
 
-    def _kill_process(self, lose: str, *, with_containers: bool) -> None:
+    def _kill_process(self, lose: str, containers: str) -> None:
         send_signal(self.pid, signal.SIGKILL)
         self._collect("killed")
         if lose == "disk":

@@ -134,10 +134,10 @@ class LiveNode(ABC):
         self.pid, self.up, self.should_run = pid, True, True
         self._link = loop.create_task(self._read_reports())
 
-    def kill(self, lose: str, *, with_containers: bool) -> None:
+    def kill(self, lose: str, containers: str) -> None:
         """End the process at once; the node stays down until somebody starts it."""
         self._state.mark_stopped(self.name)
-        self._kill_process(lose, with_containers=with_containers)
+        self._kill_process(lose, containers)
         self._on_exit()
 
     def pause(self) -> None:
@@ -201,7 +201,7 @@ class LiveNode(ABC):
         """Wait until the control socket is open, and connect to it."""
 
     @abstractmethod
-    def _kill_process(self, lose: str, *, with_containers: bool) -> None: ...
+    def _kill_process(self, lose: str, containers: str) -> None: ...
 
     @abstractmethod
     def _suspend(self) -> None: ...

@@ -168,7 +168,7 @@ class LiveWorld(RealTimeWorld[LiveNode]):
             name: The node.
             lose: `disk`: delete its files, too. `unsynced` loses nothing without a host.
             silent: Ignored: a host goes silent unless it loses nothing, a process never does.
-            containers: `run`: only the node's process ends.
+            containers: `run`: only the node's process ends. `stop`: dockerd does too.
         """
         host = self.host(name)
         host.should_run = False
@@ -177,7 +177,7 @@ class LiveWorld(RealTimeWorld[LiveNode]):
             self.state.mark_stopped(name)
             return False
         self._record_crash(name, lose, containers=containers)
-        host.kill(lose, with_containers=containers == "die")
+        host.kill(lose, containers)
         self._ended(host, containers=containers)
         return True
 
