@@ -118,6 +118,8 @@ def _totals(run: Run) -> str:
     """Count expectations and invariants: `1 of 2 expectations failed; 56 of 56 invariants held`."""
     used = [one for one in run.invariants if one.checked or not one.holds]
     invariants = f"{sum(one.holds for one in used)} of {plural(len(used), 'invariant')} held"
+    if not run.invariants:
+        invariants = "no invariant was watched"
     if unused := len(run.invariants) - len(used):
         invariants += f" ({unused} more had nothing to check)"
     found = [outcome.verdict for outcome in run.expectations]
@@ -130,7 +132,7 @@ def _totals(run: Run) -> str:
         return f"{failed} of {expectations} failed{others}; {invariants}"
     if undecided:
         return f"{undecided} of {expectations} undecided; {invariants}"
-    return f"{len(found)} of {expectations} and {invariants}"
+    return f"{len(found)} of {expectations}{' and' if run.invariants else ';'} {invariants}"
 
 
 def _verdict(verdict: str, text: str) -> None:

@@ -29,6 +29,7 @@ from simswarm.runner.live.container_support import (
     findings_without_hosts,
     stand_ins,
 )
+from simswarm.runner.live.docker_swarm.limits import docker_findings
 from simswarm.runner.live.fault_support import check_faults
 from simswarm.runner.live.folders import bind_sources
 from simswarm.runner.live.options import LiveOptions
@@ -79,7 +80,7 @@ def check_live(
         has_image: Tells if the engine has an image; None: images aren't checked.
     """
     found = [*_actions(reading.scenario, options), *_settings(reading.scenario, options)]
-    found += _left_out(reading.scenario, options)
+    found += _of_kind(reading.scenario, options)
     if options.has_hosts and not options.allow_privileges:
         found += _privileges(reading.scenario)
     found += _traffic(reading.scenario, has_engine=options.has_hosts)
@@ -94,13 +95,16 @@ def check_live(
 def live_differences(scenario: Scenario, options: LiveOptions, replaced: list[str]) -> list[str]:
     """Return the warnings of `check_live` as texts, for a run in which the stand-in has replaced
     these images."""
-    found = [
-        *_actions(scenario, options),
-        *_settings(scenario, options),
-        *_left_out(scenario, options),
-    ]
+    found = [*_actions(scenario, options), *_settings(scenario, options)]
+    found += _of_kind(scenario, options)
     found += _containers(scenario, options, replaced)
     return list(dict.fromkeys(message for code, _, message, _ in found if code.startswith("W")))
+
+
+def _of_kind(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
+    if options.kind == "docker":
+        return docker_findings(scenario, services_of(scenario))
+    return _left_out(scenario, options)
 
 
 def _actions(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
@@ -135,7 +139,7 @@ def _prints_secrets(action: actions.Docker) -> bool:
 def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
     cluster = scenario.cluster
     yield from check_faults(scenario, options)
-    if not cluster.lifeguard or asks_about_gossip(scenario):
+    if not cluster.lifeguard or (options.kind == "simswarm" and asks_about_gossip(scenario)):
         yield "E402", ("cluster",), "gossip can't be tuned or observed live", "simulate it"
     for name, message in UNSUPPORTED_SETTINGS.items():
         if getattr(cluster, name):
