@@ -278,7 +278,7 @@ class EventExecutor:
         truth, world = self._view.truth, self._world
         by_verb: dict[str, tuple[Callable[[str], bool], str, Callable[[str], object]]] = {
             "crash": (
-                lambda name: name not in truth.down or name in truth.booting,
+                lambda name: name not in truth.down or self.boots.is_booting(name),
                 "down already",
                 partial(self._crash, action),
             ),

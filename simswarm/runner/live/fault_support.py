@@ -3,7 +3,8 @@
 A host's kernel acts nearly all of them. Without hosts, each node's transport acts some faults of
 links, and a crash is SIGKILL.
 
-Not here: all other parts of a scenario (`support.py`).
+Not here: the limits of Docker's own swarm (`docker_swarm/limits.py`), all other parts of a scenario
+(`support.py`).
 """
 
 from __future__ import annotations
@@ -57,9 +58,6 @@ def _crash(crash: actions.Crash, path: Path, options: LiveOptions) -> Iterator[F
     if crash.at_effect is not None:
         message = "a real node can't be stopped between two of its effects"
         yield "E401", (*path, "at_effect"), message, "leave it out"
-    if crash.containers == "run" and options.kind == "docker":
-        message = "in Swarm mode, dockerd stops the containers that it finds when it starts"
-        yield "E401", path, message, "containers: stop"
     if options.has_hosts:
         return
     if crash.graceful:

@@ -25,7 +25,6 @@ def codes(text: str) -> tuple[str, ...]:
         ("crash: {target: w1, lose: unsynced}", ("", "", "W401")),
         ("crash: {target: w1, graceful: true}", ("", "", "E401")),
         ("crash: {target: w1, containers: stop}", ("", "", "E401")),
-        ("crash: {target: w1, containers: run}", ("", "E401", "")),
         ("crash: {target: w1, at_effect: 3}", ("E401",) * 3),
         ("patch: w1", ("", "", "E401")),
         ("slow: {target: w1, service_time: 1ms}", ("E401",) * 3),

@@ -55,8 +55,6 @@ class DockerNode:
         self.up = self.paused = False
         self.boot_number = 0
         self.last_end: Instant = 0
-        self.is_stopping = False
-        """True if it was asked to end."""
         self.has_empty_disk = False
         self.started: Future[str] | None = None
         """Done when the engine of this boot answers; None if another supervisor started it."""
@@ -75,7 +73,7 @@ class DockerNode:
 
     def on_ended(self) -> None:
         """Note that dockerd has ended."""
-        self.up = self.paused = self.is_stopping = False
+        self.up = self.paused = False
         self.started, self.last_end = None, time.monotonic_ns()
         for id in list(self._calls):
             self.cancel_call(id)
@@ -192,8 +190,8 @@ class DockerWorld(RealTimeWorld[DockerNode]):
             return False
         self._without_power.discard(name)
         node.start()
-        kind = "process.restart" if node.boot_number > 1 else "process.boot"
-        self._fault(name, kind, boot=node.boot_number)
+        if not self.is_booting(name):
+            self._record_start(name)
         if node.has_empty_disk and node.config.join_token:
             self._loop.call_soon(spawn, node.rejoin())
         return True
@@ -210,8 +208,7 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         node = self.host(name)
         if not node.up:
             return False
-        more = {} if containers == "die" else {"containers": containers}
-        self._fault(name, "process.crash", lose=lose, reason="", **more)
+        self._record_crash(name, lose, containers=containers)
         node.has_empty_disk |= lose == "disk"
         self._end(node, orders.PowerOff(lose) if containers == "die" else orders.Kill("engine"))
         return True
@@ -220,15 +217,12 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         """Ask a node's dockerd to stop gracefully. False: it is down."""
         node = self.host(name)
         if node.up:
-            node.is_stopping = True
+            self._stopping.add(name)
             self.fleet.tell(name, orders.Signal("engine", "SIGTERM"))
         return node.up
 
     def _end(self, node: DockerNode, order: orders.PowerOff | orders.Kill) -> None:
-        try:
-            self.fleet.ask(node.name, order, int)
-        except Unavailable as error:
-            raise Unobserved(error.message) from None
+        self.fleet.tell(node.name, order)
         node.on_ended()
         self._poller.stop_asking(node.name)
         self._calls.node_lost(node.name, time.monotonic_ns() - self.now)
@@ -269,19 +263,24 @@ class DockerWorld(RealTimeWorld[DockerNode]):
 
     def _collect(self, now: Instant, due: float) -> Instant:
         for name, node in self.hosts.items():
-            if node.started is not None and node.started.done() and node.started.exception():
+            if node.started is None or not node.started.done():
+                continue
+            if node.started.exception():
                 raise Unobserved(
                     f"the Docker engine of {name} didn't start: {node.started.exception()}"
                 )
+            if self.is_booting(name):  # dockerd is the node, so it can't be held back.
+                self._on_ready(name)
+                self._record_start(name)
         self._poller.step(now, due)
         return self._poller.observed_until
 
     def _on_exited(self, name: str, exit: orders.Exited) -> None:
         node = self.hosts.get(name)
-        if node is None or not node.is_stopping:
+        if node is None or not self.is_stopping(name):
             log = self.fleet.ask(name, orders.ReadLog("engine"), str)
             raise Unobserved(f"the Docker engine of {name} has ended:\n{log}")
-        self._fault(name, "process.crash", lose="nothing", reason="shutdown")
+        self._record_crash(name, "nothing", reason="shutdown")
         self._end(node, orders.PowerOff("nothing"))
 
 

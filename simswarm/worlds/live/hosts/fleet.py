@@ -50,7 +50,7 @@ class Fleet:
         self.clock_precision: Duration = 0
         """The largest possible error of a host's time, in all checks so far."""
         self._bridge_addresses: dict[str, str] = {}
-        self._told: list[Future[None]] = []
+        self._told: list[Future[object]] = []
         """Orders for whose answer nobody waits."""
         with contextlib.ExitStack() as resources:
             self._connect(label, resources)
@@ -122,8 +122,8 @@ class Fleet:
         return _result(host, host.ask(order, result_type), ANSWER_SECONDS)
 
     def tell(self, name: str, order: orders.Order) -> None:
-        """Send an order that has no result; if it fails, `check` raises the error."""
-        self._told.append(self.hosts[name].ask(order, NoneType))
+        """Send an order without waiting for it; if it fails, `check` raises the error."""
+        self._told.append(self.hosts[name].ask(order, object))
 
     def check(self, now: Instant) -> None:
         """Check that all hosts are there, and have carried out what they were told.

@@ -17,7 +17,7 @@ import contextlib
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
-from statistics import median
+from statistics import median, median_low
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from simswarm.swarm.base.effects import Field
@@ -119,6 +119,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         self.own_boot_time = None if self.fleet is None else 0
         self._engine_start: Duration = 0
         """The time that the first start of the hosts' engines took; 0 if it isn't known."""
+        self._own_boot_times: list[Duration] = []
         self._boots: dict[str, _Boot] = {}
         """The hosts that were off, and whose nodes are starting."""
         self._stopping: set[str] = set()
@@ -185,7 +186,11 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def _on_ready(self, name: str) -> Instant:
         """Note that a booting host could run its node now; return the time at which it should."""
         boot = self._boots[name]
-        self.own_boot_time = time.monotonic_ns() - boot.began
+        if not self._own_boot_times and self.own_boot_time:
+            self._own_boot_times.append(self.own_boot_time)
+        self._own_boot_times.append(time.monotonic_ns() - boot.began)
+        # Not the last one: a manager's dockerd that finds no leader answers only after 20 s.
+        self.own_boot_time = median_low(self._own_boot_times)
         return max(self.now, boot.due)
 
     def _record_start(self, name: str) -> None:
@@ -211,8 +216,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def power_off(self, name: str) -> None:
         """Switch off a host whose node is down: it doesn't even refuse connections any more."""
         assert self.fleet is not None, "only hosts have power"
-        off = self.fleet.hosts[name].ask(PowerOff("nothing", is_silent=True), int)
-        self.when_done(off, lambda _: None)
+        self.fleet.tell(name, PowerOff("nothing", is_silent=True))
 
     def is_registered(self, name: str) -> bool:
         """Return True: as for an operator, only the managers' list of nodes tells."""
