@@ -309,10 +309,15 @@ def env(
     allow_privileges: ALLOW_PRIVILEGES = False,
 ) -> None:
     """Point the docker client at a live swarm: eval "$(simswarm live env)"."""
-    import_module("simswarm.runner.live.api.server")  # Name a missing extra here, not in its log.
-    from simswarm.runner.live.api.sockets import serve_api
+    try:
+        import_module("simswarm.runner.live.api.server")  # Name a missing extra here, not in a log.
+        from simswarm.runner.live.api.sockets import serve_api
 
-    host = f"unix://{serve_api(_folder(name, dir), node, allow_privileges=allow_privileges)}"
+        host = f"unix://{serve_api(_folder(name, dir), node, allow_privileges=allow_privileges)}"
+    except BaseException:
+        if state.format == "text":
+            put("false")  # Or `eval … && docker stack deploy` would reach the user's own engine.
+        raise
     if state.format != "text":
         put_json({"host": host})
         return

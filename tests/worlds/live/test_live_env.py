@@ -70,5 +70,7 @@ def test_the_docker_client_deploys_a_stack(
 
 def test_a_swarm_without_hosts_has_no_engine_api(tmp_path: Path, capsys: Any) -> None:
     StateFolder("default", tmp_path).create("none")
-    assert simswarm(["--format", "json", "live", "env", "--dir", str(tmp_path)]) == 6
-    assert "`simswarm serve` has an Engine API" in capsys.readouterr().err
+    assert simswarm(["live", "env", "--dir", str(tmp_path)]) == 6
+    printed = capsys.readouterr()
+    assert "`simswarm serve` has an Engine API" in printed.err
+    assert printed.out == "false\n", "`eval` must fail, so that no deploy follows it"

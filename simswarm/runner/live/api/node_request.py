@@ -23,9 +23,9 @@ from simswarm.swarm.model.networks import OVERLAY
 from simswarm.swarm.model.objects import Network
 from simswarm.swarm.wire import codec, control
 from simswarm.worlds.live.control import Answer, ClientCall, line, read_report
+from simswarm.worlds.live.guest.lan import NODE_PORT
 from simswarm.worlds.live.hosts.fleet import Fleet
 from simswarm.worlds.live.node_process import MAX_LINE_BYTES
-from simswarm.worlds.live.supervisor.hosted_node import PORT
 
 
 @dataclass(eq=False)
@@ -46,7 +46,7 @@ class NodeRequest(SwarmRequest):
         return self.fleet.hosts[node].address
 
     def manager_address(self, node: str) -> str:
-        return f"{self.address(node)}:{PORT}"
+        return f"{self.address(node)}:{NODE_PORT}"
 
     async def send(self, message: control.Request | control.LocalRequest) -> control.Result:
         with suppress(TimeoutError):
