@@ -115,7 +115,7 @@ class Poller:
             self._polling = asyncio.get_running_loop().create_task(self._poll(now))
 
     async def _poll(self, start: Instant) -> None:
-        is_full = start >= self._next_full
+        is_full = start >= self._next_full or not self._term
         if is_full:
             self._next_full = start + FULL_PERIOD
         managers = (*self._roles, *self._history.managers)

@@ -226,7 +226,7 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         return node.up
 
     def _end(self, node: DockerNode, order: orders.PowerOff | orders.Kill) -> None:
-        self.when_done(self.fleet.hosts[node.name].ask(order, int), lambda _: None)
+        self.fleet.tell(node.name, order)
         node.on_ended()
         self._poller.stop_asking(node.name)
         self._calls.node_lost(node.name, time.monotonic_ns() - self.now)
