@@ -18,6 +18,7 @@ from typing import Any, cast
 from simswarm.runner.live.client import NOT_MEASURED, LiveClient, Upstream
 from simswarm.runner.live.tables import KnownTasks
 from simswarm.runner.state.dependencies import called_virtual_ip, has_virtual_ip
+from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic import FlowState, Sent, TrafficRunner, container_port
 from simswarm.runner.waiting import GOSSIP_PATIENCE, POLL_INTERVAL, is_ready
@@ -173,7 +174,10 @@ class LiveTraffic(TrafficRunner):
     def _gossip_group_sizes(self) -> list[int]:
         if self._live.record.kind == "docker":
             return [self._fleet.ask(node, CountGossipPeers(), int) for node in self._view.nodes]
-        return [self._view.truth.gossip_group_size(node) for node in self._view.nodes]
+        truth = GroundTruth()
+        for record in self._live.early_records("gossip.member"):
+            truth.on_record(record)
+        return [truth.gossip_group_size(node) for node in self._view.nodes]
 
     def begin(self) -> None:
         """Start to send, and note the flows whose probes were given up."""

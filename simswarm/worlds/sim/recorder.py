@@ -82,6 +82,10 @@ class Recorder:
         else:
             self._keep(record_of(self._env.now - self.origin, node, kind, fields))
 
+    def buffered(self, kind: str) -> list[TraceRecord]:
+        """Return the records of a kind that wait for t = 0, with the kernel's times."""
+        return [record_of(*one) for one in self._buffer if one.kind == kind]
+
     def mark_origin(self) -> None:
         """Set the current time as t = 0."""
         assert self.origin is None, "t = 0 is marked once"

@@ -37,6 +37,7 @@ from simswarm.swarm.model.objects import (
 )
 from simswarm.swarm.store import Change, Created, Deleted, Updated
 from simswarm.swarm.store.tables import T
+from simswarm.worlds.live.network_names import with_scenario_name
 
 Record = tuple[str, tuple[tuple[str, Field], ...]]
 """The kind and the fields of a trace record."""
@@ -125,7 +126,7 @@ class History:
             yield answers.read_cluster(snapshot.cluster)
         for item in snapshot.networks or ():
             if item["Scope"] == "swarm" and item["Driver"] and item["Id"] not in self._objects:
-                yield answers.read_network(item)
+                yield answers.read_network(with_scenario_name(item))
         for item in snapshot.nodes:
             if not self._is_known(item) and (item.get("Description") or {}).get("Hostname"):
                 yield self._directory.read_node(item)

@@ -42,6 +42,7 @@ from simswarm.swarm.model.specs import ClusterSpec, NodeSpec
 from simswarm.swarm.wire import control
 from simswarm.swarm.wire.logs import LogLines, LogsEnded, SubscribeLogs
 from simswarm.worlds.live.guest.lan import MTU
+from simswarm.worlds.live.network_names import name_in_engine, with_scenario_name
 
 T = TypeVar("T", bound=objects.Service | objects.Node | objects.Network | objects.SecretOrConfig)
 RETRY_SECONDS = 0.1
@@ -211,7 +212,7 @@ class Translator:
         await self._api.get("/swarm")
         found = [item for item in await self._api.get("/networks") if item["Scope"] == "swarm"]
         found += [await self._api.get(f"/networks/{one.name}", scope="swarm") for one in PREDEFINED]
-        return [answers.read_network(item) for item in found]
+        return [answers.read_network(with_scenario_name(item)) for item in found]
 
     async def _replace_ingress(self) -> None:
         """Create the ingress network of a new swarm again, with the MTU of the LAN."""
@@ -280,7 +281,8 @@ def network_body(spec: NetworkSpec) -> Json:
         for one in plan.subnets
     ]
     ipam = omit_empty(Options=plan.driver and dict(plan.driver.options), Config=subnets)
-    return {"Name": spec.name, "Driver": spec.driver_name, "Scope": "swarm"} | omit_empty(
+    name = name_in_engine(spec.name)
+    return {"Name": name, "Driver": spec.driver_name, "Scope": "swarm"} | omit_empty(
         IPAM=ipam and {"Driver": "default", **ipam},
         Options=options,
         Labels=not spec.config_from and dict(spec.labels),

@@ -16,6 +16,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.overlay import mac_of
 from simswarm.swarm.model.networks import MTU_OPTION, OVERLAY
 from simswarm.swarm.model.objects import Task
+from simswarm.worlds.live.network_names import name_in_engine, name_in_scenario
 from simswarm.worlds.live.overlay.forwarding import MTU, Overlay
 from simswarm.worlds.live.overlay.scripts import RESOLVER
 
@@ -28,14 +29,17 @@ DEFAULT_DNS_OPTION = "timeout:5"
 def list_bridges(client: Any) -> set[Overlay]:
     """Return the overlays for which the engine has a network."""
     found = client.networks(filters={"label": ID})
-    return {Overlay(one["Labels"][ID], one["Name"], one["Labels"][ADDRESS]) for one in found}
+    return {
+        Overlay(one["Labels"][ID], name_in_scenario(one["Name"]), one["Labels"][ADDRESS])
+        for one in found
+    }
 
 
 def create_bridge(client: Any, overlay: Overlay) -> None:
     """Create the engine's network for an overlay."""
     pool = types.IPAMPool(subnet=overlay.subnet, gateway=overlay.gateway)
     client.create_network(
-        overlay.name,
+        name_in_engine(overlay.name),
         "bridge",
         options={"com.docker.network.bridge.name": overlay.bridge, MTU_OPTION: str(MTU)},
         ipam=types.IPAMConfig(pool_configs=[pool]),
@@ -67,7 +71,7 @@ class ContainerNetworks(NamedTuple):
                     f"network {one.name}: simswarm's nodes can't use the driver {one.driver}"
                 )
         addresses = tuple(
-            (one.name, one.addresses[0].partition("/")[0])
+            (name_in_engine(one.name), one.addresses[0].partition("/")[0])
             for one in task.networks
             if one.driver == OVERLAY
         )

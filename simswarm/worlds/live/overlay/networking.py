@@ -26,6 +26,7 @@ from simswarm.swarm.model.objects import Task
 from simswarm.swarm.node.node import Node
 from simswarm.worlds.live.docker import engine_errors
 from simswarm.worlds.live.guest.commands import run
+from simswarm.worlds.live.network_names import name_in_engine
 from simswarm.worlds.live.overlay import resolver, scripts
 from simswarm.worlds.live.overlay.conntrack import forget_connections
 from simswarm.worlds.live.overlay.engine_networks import (
@@ -199,7 +200,7 @@ class Networking:
         self._bridges.remove(overlay)
         try:
             with engine_errors():
-                await asyncio.to_thread(self._client.remove_network, overlay.name)
+                await asyncio.to_thread(self._client.remove_network, name_in_engine(overlay.name))
         except Unavailable:
             self._bridges.add(overlay)
 

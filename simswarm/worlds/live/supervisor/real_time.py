@@ -24,6 +24,7 @@ from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
 from simswarm.swarm.base.extras import needed_by
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.store import Change
 from simswarm.worlds.live.guest.lan import ROUND_TRIPS
@@ -325,6 +326,10 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def observe(self, node: str, kind: str, **fields: Field) -> None:
         """Add a record with the machine's time to the trace."""
         self.add_entry(node, Observed(time.monotonic_ns(), kind, tuple(fields.items())))
+
+    def early_records(self, kind: str) -> list[TraceRecord]:
+        """Return the records of a kind that observers will get only once t = 0 is marked."""
+        return self._recorder.buffered(kind)
 
     def add_step(self, node: str, step: object) -> None:
         """Do nothing: a live run has no digest."""
