@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from types import NoneType
 from typing import TYPE_CHECKING, Any, Literal
 
-from simswarm.docker.client.commands.service import CreateCommand
+from simswarm.runner.live.specs import services_of
 from simswarm.runner.sim_settings import simulated_image
 from simswarm.scenario.grammar.targets import write_target
 from simswarm.scenario.inference import flow_targets, infer, named_hosts
@@ -85,12 +85,15 @@ def _prepare(
 
 
 def known_services(scenario: Scenario) -> list[KnownService]:
-    """Return all services that a scenario can run; those that Docker names have no name."""
+    """Return all services that a scenario can run.
+
+    Those whose name isn't known beforehand have none, such as one that Docker names.
+    """
     found = list(Services(scenario))
-    for number, event in enumerate(scenario.events, 1):
-        match event.action:
-            case actions.Docker(parsed=(_, CreateCommand(spec=spec))) if not spec.name:
-                found.append(KnownService(orders.ANY_SERVICE, number, [spec]))
+    images = {one.image for service in found for one in containers_of(service)}
+    for _, spec in services_of(scenario):
+        if not spec.name or spec.task.container.image not in ("", *images):
+            found.append(KnownService(orders.ANY_SERVICE, 0, [spec]))
     return found
 
 

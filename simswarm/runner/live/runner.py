@@ -37,7 +37,8 @@ from simswarm.runner.live.docker_swarm.world import DockerWorld
 from simswarm.runner.live.folders import folders_of
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.outlooks import Outlooks
-from simswarm.runner.live.support import live_differences, services_of
+from simswarm.runner.live.specs import services_of
+from simswarm.runner.live.support import live_differences
 from simswarm.runner.results.guesses import image_entries, image_key
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run

@@ -13,16 +13,12 @@ Not here: running it (`live.py`), what no run supports yet (`scenario/loading/su
 
 from __future__ import annotations
 
-import contextlib
 import re
 from collections.abc import Callable, Iterator
 
 from simswarm.docker.client.command import Scripted
-from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
 from simswarm.docker.client.commands.service_logs import LogsCommand
 from simswarm.docker.client.commands.stack import ConfigCommand
-from simswarm.docker.client.spec_changes import ServiceChange, changed_service
-from simswarm.docker.errors import Refusal
 from simswarm.problems import Problem, sorted_problems
 from simswarm.runner.live.container_support import (
     container_findings,
@@ -33,15 +29,13 @@ from simswarm.runner.live.docker_swarm.limits import docker_findings
 from simswarm.runner.live.fault_support import check_faults
 from simswarm.runner.live.folders import bind_sources
 from simswarm.runner.live.options import LiveOptions
+from simswarm.runner.live.specs import services_of, stacks_of
 from simswarm.runner.simulation import asks_about_gossip
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario, actions
-from simswarm.scenario.model.stack import Stack
 from simswarm.swarm.agent.container import container_mounts
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.values import replace
-from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, left_out, privileges
 from simswarm.worlds.live.supervisor.state import NODE_NAME, NODE_NAME_HINT
 from simswarm.yamltext import Path
@@ -196,7 +190,7 @@ def _left_out(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
     for path, service in services_of(scenario):
         if settings := ", ".join(left_out(service.task)):
             yield "W402", path, f"{_called(service.name)} runs live without {settings}", ""
-    for path, stack in _stacks(scenario):
+    for path, stack in stacks_of(scenario):
         for config in stack.config.services:
             keys = [key for key, _ in config.unused if not key.startswith("x-")]
             if "env_file" in keys:  # Its variables are in the service's environment by now.
@@ -221,40 +215,3 @@ def _missing_in_hosts(scenario: Scenario) -> Iterator[_Finding]:
 
 def _called(service: str) -> str:
     return f"service '{service}'" if service else "a service"
-
-
-def _stacks(scenario: Scenario) -> Iterator[tuple[Path, Stack]]:
-    """Yield every stack that may be deployed, with its path in the scenario."""
-    for stack in scenario.stack:
-        yield ("stack",), stack
-    for index, event in enumerate(scenario.events):
-        match event.action:
-            case actions.Deploy(stack=stack) | actions.Docker(stack=Stack() as stack):
-                yield ("events", index, event.verb), stack
-
-
-def services_of(scenario: Scenario) -> Iterator[tuple[Path, ServiceSpec]]:
-    """Yield every service that may run, with its path in the scenario.
-
-    An update yields a service that has only what the update sets; its image may be empty.
-    """
-    for path, stack in _stacks(scenario):
-        for service in stack.services:
-            yield path, service
-    for index, event in enumerate(scenario.events):
-        path = ("events", index, event.verb)
-        match event.action:
-            case actions.Update(service=name, image=str(image)):
-                yield path, ServiceSpec(name, TaskSpec(ContainerSpec(image)))
-            case actions.Docker(parsed=(_, CreateCommand(spec=service))):
-                yield path, service
-            case actions.Docker(parsed=(_, UpdateCommand(name, change, rollback=False))):
-                with contextlib.suppress(Refusal):  # Docker refuses it, so it changes nothing.
-                    yield path, _additions(name, change)
-
-
-def _additions(name: str, change: ServiceChange) -> ServiceSpec:
-    """Apply what a change sets and adds to an empty service."""
-    lists = {path: replace(items, rm=()) for path, items in change.lists.items()}
-    empty = ServiceSpec(name, TaskSpec(ContainerSpec("")))
-    return changed_service(empty, replace(change, lists=lists))

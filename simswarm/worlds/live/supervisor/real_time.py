@@ -364,7 +364,11 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         def schedule(done: Future[T]) -> None:
             self.env.call_at(time.monotonic_ns(), deliver, done)
 
-        work.add_done_callback(lambda done: self._loop.call_soon_threadsafe(schedule, done))
+        def hand_over(done: Future[T]) -> None:
+            with contextlib.suppress(RuntimeError):  # The world has been closed.
+                self._loop.call_soon_threadsafe(schedule, done)
+
+        work.add_done_callback(hand_over)
 
     def run(self, until: Instant) -> None:
         """Let time pass until the observed time is `until`."""
