@@ -153,16 +153,16 @@ def _backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
     """Check the machines that would run a scenario, and describe them."""
     from simswarm.runner.live.session import plan_hosts
     from simswarm.swarm.base.errors import Unavailable
-    from simswarm.swarm.base.extras import MissingExtra
+    from simswarm.swarm.base.extras import MissingExtra, needed_by
 
     found = {"engine": options.engine, "reachable": True, "usable": True, "lacks": []}
     if not options.has_hosts:
         return found | {"text": "none: containers in memory"}
     try:
-        plan = plan_hosts(scenario, options)
-        from simswarm.worlds.live.hosts.start import survey
+        with needed_by("simswarm live"):
+            from simswarm.worlds.live.hosts.start import survey
 
-        surveys = list(survey(plan))
+        surveys = list(survey(plan_hosts(scenario, options)))
     except (Unavailable, MissingExtra) as error:
         return found | {"reachable": False, "usable": False, "text": error.message}
     lacks = [
