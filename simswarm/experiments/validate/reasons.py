@@ -39,12 +39,18 @@ def likely_reasons(
     if not missed and not deciding:
         return reasons
     times = list(_other_times(samples, [run for run in runs if not run.lost]))
-    reasons = [*_overload(runs), *_of_swarm(deciding), *times, *reasons, *_close_limits(missed)]
+    columns = {fact.column for fact in deciding}
+    columns |= {
+        name for one in missed for name, cell in one.real.items() if cell.predicted is False
+    }
+    deviations = _deviations([run for run in runs if run.column in columns])
+    reasons = [*_of_swarm(deciding), *_overload(runs), *deviations, *times, *reasons]
+    reasons += _close_limits(missed)
     only_docker = [
         one.name for one in missed if "live" in one.real and one.real["live"].predicted is True
     ]
     if only_docker:
-        unless = ", unless the times above explain it" if times else ""
+        unless = ", unless a reason above explains it" if reasons else ""
         reasons.append(
             f"simswarm's nodes did as simulated and Docker's didn't ({', '.join(only_docker)}): "
             f"simswarm's model of Swarm differs from Docker{unless}. Believe Docker's column, and "
@@ -62,7 +68,7 @@ def _of_swarm(deciding: Sequence[Difference]) -> Iterator[str]:
     for timer in dict.fromkeys(fact.timer for fact in deciding if fact.timer):
         yield (
             f"{timer} differs between the simulation and the real runs, which calibration can't "
-            "mend: check that both had the same setting; if so, simswarm's model is wrong"
+            "mend: if both had the same setting and the machine was idle, simswarm's model is wrong"
         )
 
 
@@ -103,6 +109,15 @@ def _contrast(
         if real is not None and not NOTABLE.allows(real, expected, expected):
             parts.append(f"{real:.1f} s {'live' if column == 'live' else 'in Docker'}")
     return f"{' and '.join(parts)}, simulated {expected:.1f} s" if parts else ""
+
+
+def _deviations(runs: Sequence[RealRun]) -> Iterator[str]:
+    for column in REAL_COLUMNS:
+        texts = dict.fromkeys(
+            text for run in runs if run.column == column for text in run.deviations
+        )
+        if texts:
+            yield f"{column} didn't run the scenario as it is written: {'; '.join(texts)}"
 
 
 def _overload(runs: Sequence[RealRun]) -> Iterator[str]:

@@ -65,6 +65,8 @@ class RealRun:
     """The faults of the machine, each with the time at which it first occurred."""
     stand_ins: frozenset[str] = frozenset()
     """The images that the stand-in has played."""
+    deviations: tuple[str, ...] = ()
+    """Sentences on the parts of its scenario that this kind of swarm didn't carry out."""
     round_trips: tuple[float, ...] = field(default=(), repr=False)
     """Seconds, between hosts."""
     lost_trips: int = 0
@@ -115,10 +117,23 @@ def _real_run(bundle: Bundle, history: History) -> RealRun:
         lost=str(result["live"].get("undecided") or ""),
         faults=tuple((one["t"], str(one["text"])) for one in faults),
         stand_ins=frozenset(map(plain_name, result["live"].get("stand_ins") or ())),
+        deviations=_deviations(bundle, history),
         round_trips=tuple(float(seconds) for one in trips for seconds in one["seconds"]),
         lost_trips=sum(int(one["lost"]) for one in trips),
         load=float(bundle.meta.get("load") or 0),
     )
+
+
+def _deviations(bundle: Bundle, history: History) -> tuple[str, ...]:
+    """Return those of a run's warnings that come from the check of its scenario, except the one
+    that names the stand-ins."""
+    # Imported here, because the workers that simulate seeds need nothing of live runs.
+    from simswarm.runner.live.options import LiveOptions
+    from simswarm.runner.live.support import live_differences
+
+    options = LiveOptions("docker" if history.source == "docker" else "simswarm")
+    possible = live_differences(load_locked(bundle.lock), options, [])
+    return tuple(text for text in bundle.result["warnings"] if text in possible)
 
 
 def _sample(result: Json, history: History, spans: tuple[Span, ...]) -> Sample:

@@ -108,9 +108,11 @@ def test_loose_expectations_do_not_hide_a_wrong_timer(here, text, path, value, t
 @pytest.mark.slow
 def test_a_slow_start_in_docker_alone_is_named_as_the_reason(here):
     slow = posing("docker", {f"{OF_IMAGE}.start": "8s"})
+    slow.result["warnings"] += ["Docker's Raft keeps its own 'tick'", "something else"]
     found = validated([saved(posing(), here / "a.swrun"), saved(slow, here / "b.swrun")])
     assert [one.predicted for one in found.expectations] == [True, False, True]
-    assert found.reasons[0].startswith("starting a container took 8.0 s in Docker, simulated 0.5 s")
+    assert found.reasons[0].endswith("as it is written: Docker's Raft keeps its own 'tick'")
+    assert found.reasons[1].startswith("starting a container took 8.0 s in Docker, simulated 0.5 s")
     assert "simswarm's model of Swarm differs" in found.reasons[-1]
 
 
