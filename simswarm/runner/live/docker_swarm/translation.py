@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import contextlib
 import struct
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -46,6 +47,8 @@ from simswarm.worlds.live.network_names import name_in_engine, with_scenario_nam
 
 T = TypeVar("T", bound=objects.Service | objects.Node | objects.Network | objects.SecretOrConfig)
 RETRY_SECONDS = 0.1
+INGRESS_SECONDS = 30.0
+"""The longest wait for the engine to build its part of the ingress network."""
 _LOG_HEADER = struct.Struct("!BxxxI")
 _STDERR, _STREAM_ERROR = 2, 3
 _ROTATIONS = {
@@ -225,6 +228,18 @@ class Translator:
             await asyncio.sleep(RETRY_SECONDS)
         ingress = replace(INGRESS, addresses=AddressPlan(subnets=old.subnets))
         await self._api.post("/networks/create", network_body(ingress))
+        # Until the engine has built both and removed the first, its agent starts no task.
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(INGRESS_SECONDS):
+                while not await self._has_ingress_other_than(old.id):
+                    await asyncio.sleep(RETRY_SECONDS)
+
+    async def _has_ingress_other_than(self, old_id: str) -> bool:
+        try:
+            found = await self._api.get(f"/networks/{INGRESS.name}")
+        except ApiError:  # Both are there, so the name is ambiguous.
+            return False
+        return found["Id"] != old_id and bool(found.get("Containers"))
 
     async def _write_secret_or_config(
         self, request: control.CreateSecretOrConfig | control.UpdateSecretOrConfig

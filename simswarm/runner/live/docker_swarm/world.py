@@ -55,6 +55,8 @@ class DockerNode:
         self.up = self.paused = False
         self.boot_number = 0
         self.last_end: Instant = 0
+        self.is_starting = False
+        """True from `start` until dockerd has logged its start, unless it was running already."""
         self.has_empty_disk = False
         self.started: Future[str] | None = None
         """Done when the engine of this boot answers; None if another supervisor started it."""
@@ -67,13 +69,13 @@ class DockerNode:
 
     def start(self) -> None:
         """Switch the host on if it is off, and start dockerd."""
-        self.up = True
+        self.up, self.is_starting = True, self.boot_number > 0
         self.boot_number += 1
         self.started = self._host.ask(orders.StartEngine(), str)
 
     def on_ended(self) -> None:
         """Note that dockerd has ended."""
-        self.up = self.paused = False
+        self.up = self.paused = self.is_starting = False
         self.started, self.last_end = None, time.monotonic_ns()
         for id in list(self._calls):
             self.cancel_call(id)
@@ -148,7 +150,9 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         super().__init__(state)
         self._directory = Directory({name: one.address for name, one in self.fleet.hosts.items()})
         self._history = History(self._directory)
-        self._poller = Poller(self.hosts, self._history, self.add_entry, self._record_host_fault)
+        self._poller = Poller(
+            self.hosts, self._history, self.add_entry, self._on_started, self._record_host_fault
+        )
         for node in self.record.nodes:
             self._adopt(node.node)
 
@@ -234,11 +238,25 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         self._poller.stop_asking(name)
         return super().pause(name)
 
+    def is_registered(self, name: str) -> bool:
+        """True if a node's dockerd answers, which it does once the node has its session."""
+        started = self.host(name).started
+        return started is None or started.done()
+
     def missing(self) -> list[str]:
         """Return no node: one that ends by itself ends the run."""
         return []
 
     # ── observing ────────────────────────────────────────────────────────────────────────────
+
+    def _on_started(self, name: str, at: Instant) -> None:
+        """End a boot. Unlike simswarm's node, a dockerd that is early can't be made to wait."""
+        node = self.hosts[name]
+        if at > node.last_end:
+            node.is_starting = False
+            if self.is_booting(name):
+                self._on_ready(name)
+                self._record_start(name, at)
 
     def _on_answer(
         self, name: str, id: int, request: Value, results: Sequence[control.Result]
@@ -263,15 +281,10 @@ class DockerWorld(RealTimeWorld[DockerNode]):
 
     def _collect(self, now: Instant, due: float) -> Instant:
         for name, node in self.hosts.items():
-            if node.started is None or not node.started.done():
-                continue
-            if node.started.exception():
+            if node.started is not None and node.started.done() and node.started.exception():
                 raise Unobserved(
                     f"the Docker engine of {name} didn't start: {node.started.exception()}"
                 )
-            if self.is_booting(name):  # dockerd is the node, so it can't be held back.
-                self._on_ready(name)
-                self._record_start(name)
         self._poller.step(now, due)
         return self._poller.observed_until
 
