@@ -64,7 +64,7 @@ def answer(capsys: pytest.CaptureFixture[str], code: int, *words: str) -> Any:
 def test_the_simulation_gets_the_conditions_of_the_real_run(here):
     real = saved(posing(engine_version="26.1.5+dfsg1"), here / "a.swrun")
     written: dict[str, Any] = {"images": {"gone:1": {"pull": "missing"}}}
-    written |= {"events": [{"at": "1s", "image": {IMAGE: {"pull": "9s"}}}]}
+    written |= {"events": [{"id": "crash", "at": "1s", "image": {IMAGE: {"pull": "9s"}}}]}
     scenario = simulated_scenario(load_scenario(SCENARIO, written), [real])
     assert (scenario.cluster.gossip, scenario.cluster.engine) == (True, "26.1.5+dfsg1")
     assert (scenario.image(IMAGE).pull, scenario.image("gone:1").pull) == (Fixed(0), "missing")
