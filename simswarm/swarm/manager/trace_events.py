@@ -42,7 +42,7 @@ class Objects(Protocol):
 class Records(Protocol):
     """The receiver of records: an outbox."""
 
-    def observe(self, kind: str, /, **fields: Field) -> None: ...
+    def observe(self, kind: str, **fields: Field) -> None: ...
 
 
 class TraceObserver:

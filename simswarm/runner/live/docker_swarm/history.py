@@ -66,7 +66,7 @@ class Commit(NamedTuple):
 
     at: Instant | None
     """On the leader's wall clock; None: at some time before the snapshot."""
-    index: int
+    version: int
     """The highest version so far."""
     changes: tuple[Change, ...]
     records: tuple[Record, ...]
@@ -91,7 +91,7 @@ class History:
         found = self._objects.get(id)
         return found if isinstance(found, kind) else None
 
-    def observe(self, kind: str, /, **fields: Field) -> None:
+    def observe(self, kind: str, **fields: Field) -> None:
         """Add a record to the present commit."""
         self._records.append((kind, tuple(fields.items())))
 

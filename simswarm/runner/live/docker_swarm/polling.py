@@ -179,7 +179,7 @@ class Poller:
         self._term, at = logged.term, since
         for commit in self._history.follow(snapshot):
             at = now if commit.at is None else min(now, max(at, leader.from_wall(commit.at)))
-            self._add(leader.name, Applied(at, commit.index, commit.changes))
+            self._add(leader.name, Applied(at, commit.version, commit.changes))
             for kind, fields in commit.records:
                 self._add(leader.name, Observed(at, kind, fields))
         return True
@@ -200,5 +200,5 @@ def _role_record(at: Instant, name: str, logged: LoggedRole, before: LoggedRole 
         return Observed(at, "node.manager", (("action", "stop"), ("raft_id", None)))
     previous = before.term if before is not None and before.role == logged.role else None
     leader = name if logged.role == "leader" else None
-    fields = {"role": logged.role, "term": logged.term, "leader": leader, "previous_term": previous}
-    return Observed(at, "raft.role", tuple(fields.items()))
+    role = ("role", logged.role), ("term", logged.term)
+    return Observed(at, "raft.role", (*role, ("leader", leader), ("previous_term", previous)))
