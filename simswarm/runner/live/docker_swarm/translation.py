@@ -30,6 +30,7 @@ from simswarm.docker.api.object_json import (
 from simswarm.docker.api.service_json import spec_json
 from simswarm.docker.client.operations import name_of
 from simswarm.docker.units import parse_rfc3339
+from simswarm.runner.client import OUT_OF_SEQUENCE
 from simswarm.runner.live.docker_swarm.engine_api import EngineAPI
 from simswarm.swarm.base.engine import LogLine
 from simswarm.swarm.base.errors import Unsupported
@@ -228,18 +229,27 @@ class Translator:
             await asyncio.sleep(RETRY_SECONDS)
         ingress = replace(INGRESS, addresses=AddressPlan(subnets=old.subnets))
         await self._api.post("/networks/create", network_body(ingress))
-        # Until the engine has built both and removed the first, its agent starts no task.
+        # A node gets its address on a new ingress network only with its next change.
+        for node in await self._api.get("/nodes"):
+            while not await self._touch(node["ID"]):
+                await asyncio.sleep(RETRY_SECONDS)
+        # The engine's agent starts no task while it waits to build the network.
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(INGRESS_SECONDS):
-                while not await self._has_ingress_other_than(old.id):
+                while not (await self._api.get(path)).get("Containers"):
                     await asyncio.sleep(RETRY_SECONDS)
 
-    async def _has_ingress_other_than(self, old_id: str) -> bool:
+    async def _touch(self, node_id: str) -> bool:
+        """Write a node's spec as it is; False if another write came first."""
+        node = await self._api.get(f"/nodes/{node_id}")
+        version = node["Version"]["Index"]
         try:
-            found = await self._api.get(f"/networks/{INGRESS.name}")
-        except ApiError:  # Both are there, so the name is ambiguous.
+            await self._api.post(f"/nodes/{node_id}/update", node["Spec"], version=version)
+        except ApiError as error:
+            if OUT_OF_SEQUENCE not in error.message:
+                raise
             return False
-        return found["Id"] != old_id and bool(found.get("Containers"))
+        return True
 
     async def _write_secret_or_config(
         self, request: control.CreateSecretOrConfig | control.UpdateSecretOrConfig
