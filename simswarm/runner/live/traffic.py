@@ -165,19 +165,23 @@ class LiveTraffic(TrafficRunner):
     def wait_for_gossip(self) -> None:
         """Let a new swarm run until each node has all others in its gossip group."""
         limit = self._live.now + GOSSIP_PATIENCE
-        while min(self._gossip_group_sizes()) < len(self._view.nodes):
+        while not self._has_gossip_settled():
             if self._live.now >= limit:
                 self._notes.append("not all nodes knew each other by gossip when the run began")
                 return
             self._live.run(self._live.now + POLL_INTERVAL)
 
-    def _gossip_group_sizes(self) -> list[int]:
+    def _has_gossip_settled(self) -> bool:
+        nodes = self._view.nodes
         if self._live.record.kind == "docker":
-            return [self._fleet.ask(node, CountGossipPeers(), int) for node in self._view.nodes]
+            # Docker shows only the peers on a network, and a node may not be on `ingress` yet.
+            counts = [self._fleet.ask(node, CountGossipPeers(), int) for node in nodes]
+            seen = [count for count in counts if count]
+            return all(count >= len(seen) for count in seen)
         truth = GroundTruth()
         for record in self._live.early_records("gossip.member"):
             truth.on_record(record)
-        return [truth.gossip_group_size(node) for node in self._view.nodes]
+        return all(truth.gossip_group_size(node) >= len(nodes) for node in nodes)
 
     def begin(self) -> None:
         """Start to send, and note the flows whose probes were given up."""
