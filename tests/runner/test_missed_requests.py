@@ -75,7 +75,10 @@ def test_a_flow_that_was_never_sent_passes_no_limit(monkeypatch):
         ("never: flows.f.failed_requests > 0", "undecided"),
         ("at_end: flows.f.requests > 90", "undecided"),
         ("never: services.web.failed_requests > 0", "undecided"),
-        ("eventually: flows.f.requests > 10", "pass"),
+        ("at_end: flows.f.requests > 70", "pass"),
+        ("at_end: flows.f.requests < 90", "undecided"),
+        ("never: flows.f.requests > 70", "fail"),
+        ("eventually: flows.f.requests == 10", "pass"),
         ("at_end: services.web.running == 1", "pass"),
     ],
 )

@@ -5,14 +5,18 @@ Not here: `availability`, which judges such requests as if they had failed, and 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 from simswarm.runner.expectations.checker import ExpectationChecker
 from simswarm.runner.state.requests import RequestLog
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.cel import Condition
+from simswarm.scenario.model.expect import Never
 
 _COUNTS_OF_SERVICES = ("failed_requests", "broken_connections")
+_LOWER_BOUND = re.compile(r"""\s*\w+(\.\w+|\[['"][^'"]*['"]\])+\s*>=?\s*\d+\s*""")
+"""A condition such as `flows.web.failed_requests > 5`: further requests can't make it false."""
 
 
 def why_unknown(
@@ -23,6 +27,8 @@ def why_unknown(
     `triggers` are the conditions of events: without its event, a run isn't that of the scenario.
     """
     own = [checker.check.condition] if hasattr(checker.check, "condition") else []
+    was_true = checker.verdict == ("fail" if isinstance(checker.check, Never) else "pass")
+    own = [one for one in own if not (was_true and _LOWER_BOUND.fullmatch(one.source))]
     period = (None, None if checker.at is None else checker.at + 1)
     for subject, conditions in (("it", own), ("the condition of an event", triggers)):
         for log in (log for one in conditions for log in _logs_read(view, one)):
