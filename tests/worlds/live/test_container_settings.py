@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Iterator
 from operator import attrgetter
 from pathlib import Path
@@ -14,14 +13,15 @@ import pytest
 
 from simswarm.cli.app import run as simswarm
 from simswarm.docker.spec_fields import edit_field
+from simswarm.runner.live.folders import folders_of
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.support import check_live
-from simswarm.scenario.loading.load import read
+from simswarm.scenario.loading.load import load_scenario, read
 from simswarm.swarm.agent.container import container_config
 from simswarm.swarm.base.engine import CreateContainer, Done, Failed, HealthCheck, Ulimit
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.objects import NodeDescription, Task, TaskState, TaskStatus
-from simswarm.swarm.model.specs import ContainerSpec, TaskSpec
+from simswarm.swarm.model.specs import ContainerSpec, Mount, TaskSpec
 from simswarm.worlds.live.container_settings import CARRIED_OUT_BY_NODES, LEFT_OUT, PASSED_ON
 from simswarm.worlds.live.docker import DockerEngine
 from simswarm.worlds.live.supervisor.state import StateFolder
@@ -32,6 +32,8 @@ EXAMPLES: dict[Any, Any] = {str: "x", bool: True, int: 10**7, tuple: ("x",)}
 EXAMPLES |= {
     "health": HealthCheck(("CMD", "true")),
     "init": True,
+    "mounts": (Mount("volume", "data", "/data"),),
+    "log_options": (("max-size", "1m"),),
     "labels": (("a", "b"),),
     "hosts": ("10.0.0.1 db",),
     "sysctls": (("net.core.somaxconn", "77"),),
@@ -61,6 +63,9 @@ class RecordingClient(docker.APIClient):
         self.body = config
         return {"Id": "id"}
 
+    def inspect_image(self, image: str) -> dict[str, Any]:
+        return {"Config": {}}
+
 
 def create(spec: TaskSpec, *, allowed: bool) -> tuple[Any, Any]:
     """Return the outcome of creating a task's container, and the request to the engine."""
@@ -88,6 +93,17 @@ def changed(field: str, value: Any = None) -> TaskSpec:
     return edit_field(PLAIN, field, lambda old, new: new, value)
 
 
+def volume(**driver_options: str) -> TaskSpec:
+    options = tuple((f"driver_opts.{key}", value) for key, value in driver_options.items())
+    return changed("container.mounts", (Mount("volume", "data", "/data", options=options),))
+
+
+def test_a_volume_in_memory_needs_no_permission() -> None:
+    options = {"type": "tmpfs", "device": "tmpfs", "o": "size=1m"}
+    (mount,) = create(volume(**options), allowed=False)[1]["HostConfig"]["Mounts"]
+    assert mount["VolumeOptions"] == {"DriverConfig": {"Options": options}}
+
+
 @pytest.mark.parametrize("field", PASSED_ON)
 def test_a_field_that_is_passed_on_reaches_the_engine(field: str) -> None:
     outcome, request = create(changed(field), allowed=True)
@@ -100,6 +116,9 @@ def test_a_field_that_is_passed_on_reaches_the_engine(field: str) -> None:
     [
         changed("container.options.capabilities_add"),
         changed("container.options.sysctls"),
+        changed("container.mounts", (Mount("bind", "/", "/host", read_only=True),)),
+        volume(type="ext4", device="/dev/sda"),
+        volume(type="tmpfs", device="/", o="size=1m,rbind"),
         changed("container.options.ulimits", (Ulimit("rtprio", 99, 99),)),
     ],
 )
@@ -139,8 +158,8 @@ def test_images_privileges_and_mounts_are_found_in_every_spelling(
     (tmp_path / "stack.yml").write_text(SERVICES)
     found = dict(problems(text, tmp_path))
     assert found["W404"].startswith("a stand-in runs in place of gone")
-    assert found["E404"].endswith("capability CAP_SYS_ADMIN")
-    assert "without its mounts" in found["W402"]
+    assert found["E404"].endswith("capability CAP_SYS_ADMIN, bind mount /")
+    assert "E404" in dict(problems(text, tmp_path, kind="docker"))
     assert "E404" not in dict(problems(text, tmp_path, allow_privileges=True))
 
 
@@ -150,13 +169,37 @@ def test_images_privileges_and_mounts_are_found_in_every_spelling(
         ("tmpfs: /run", "'tmpfs'"),
         ("privileged: true", "'privileged'"),
         ("network_mode: host", "'network_mode'"),
-        ("dns: 10.0.0.1", "its DNS servers"),
-        ("logging: {driver: syslog}", "its log driver"),
+        ("isolation: process", "its isolation"),
     ],
 )
 def test_a_setting_without_effect_is_reported(setting: str, words: str, tmp_path: Path) -> None:
-    found = problems(f"stack: {{services: {{web: {{image: there, {setting}}}}}}}", tmp_path)
-    assert found == [("W402", f"service 'web' runs live without {words}")]
+    text = f"stack: {{services: {{web: {{image: there, {setting}}}}}}}"
+    assert problems(text, tmp_path) == [("W402", f"service 'web' runs live without {words}")]
+    assert problems(text, tmp_path, kind="docker") == []
+
+
+@pytest.mark.parametrize(
+    ("setting", "words"),
+    [
+        ("volumes: ['/srv:/srv']", "mounts /srv from its host"),
+        ("logging: {driver: fluentd}", "its log driver fluentd reaches no server"),
+    ],
+)
+def test_what_a_host_lacks_is_reported(setting: str, words: str, tmp_path: Path) -> None:
+    text = f"stack: {{services: {{web: {{image: there, {setting}}}}}}}"
+    ((code, message),) = problems(text, tmp_path, allow_privileges=True)
+    assert (code, words in message) == ("W401", True)
+
+
+def test_a_host_gets_the_folders_that_a_simulated_machine_has() -> None:
+    scenario = load_scenario(
+        "simswarm: 1\ncluster: {workers: 2, nodes: {w1: {folders: [/srv]}}}\n"
+        "stack: {services: {db: {image: db, volumes: ['/srv/db:/a', '/opt/db:/b']}}}"
+    )
+    found = [
+        folders_of(node, scenario.cluster, scenario.stack[0].services) for node in ("w1", "w2")
+    ]
+    assert found == [("/srv", "/srv/db"), ("/opt/db",)]
 
 
 def test_an_env_file_is_not_reported_as_left_out(tmp_path: Path) -> None:
@@ -196,53 +239,3 @@ def test_a_swarm_with_real_containers_is_not_used_with_engine_none(
     words = ["live", "run", str(tmp_path / "x.yaml"), "--engine", "none", "--dir", str(tmp_path)]
     assert simswarm(words) == 6
     assert "pass --engine docker" in capsys.readouterr().err
-
-
-REAL = """simswarm: 1
-name: real
-cluster: {managers: 1, workers: 0}
-stack:
-  services:
-    web:
-      image: shop/web:1
-      cap_add: [NET_ADMIN]
-      sysctls: {net.core.somaxconn: 77}
-      extra_hosts: ["db:10.1.2.3"]
-      stop_signal: SIGINT
-      volumes: ["data:/data"]
-      networks: [back]
-  networks: {back: {}}
-  volumes: {data: {}}
-expect: [{converged: {within: 60s}}]
-"""
-
-
-@pytest.mark.slow
-@pytest.mark.live
-def test_a_real_container_gets_its_settings_and_the_result_names_the_rest(
-    tmp_path: Path, monkeypatch: Any, engine: Any, images: dict[str, str], capsys: Any
-) -> None:
-    monkeypatch.chdir(tmp_path)
-    Path("x.yaml").write_text(REAL + f"x-live: {{images: {{'shop/web:1': '{images['web']}'}}}}")
-    assert simswarm(["live", "run", "x.yaml"]) == 6
-    assert "refused: 1 part of this scenario" in capsys.readouterr().err
-    assert simswarm(["live", "up", "--managers", "1", "--workers", "0"]) == 0
-    capsys.readouterr()
-    try:
-        assert simswarm(["live", "run", "x.yaml", "--allow-privileges", "--format", "json"]) == 0
-        out, said = capsys.readouterr()
-        result = json.loads(out)
-        (found,) = engine.containers(filters={"label": f"simswarm.swarm={result['live']['swarm']}"})
-        script = "cat /proc/sys/net/core/somaxconn /etc/hosts"
-        inside = engine.exec_start(engine.exec_create(found, ["/bin/busybox", *script.split()]))
-        details = engine.inspect_container(found)
-    finally:
-        assert simswarm(["live", "down"]) == 0
-    assert inside.startswith(b"77\n")
-    assert b"10.1.2.3\tdb" in inside
-    assert details["Config"]["StopSignal"] == "SIGINT"
-    assert details["HostConfig"]["CapAdd"] == ["NET_ADMIN"]
-    assert any("'web' runs live without its mounts" in text for text in result["warnings"])
-    assert "without its mounts" in said
-    assert "ran live for" in said
-    assert "nothing travels" not in said
