@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import contextlib
 import struct
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -42,9 +43,12 @@ from simswarm.swarm.model.specs import ClusterSpec, NodeSpec
 from simswarm.swarm.wire import control
 from simswarm.swarm.wire.logs import LogLines, LogsEnded, SubscribeLogs
 from simswarm.worlds.live.guest.lan import MTU
+from simswarm.worlds.live.network_names import name_in_engine, with_scenario_name
 
 T = TypeVar("T", bound=objects.Service | objects.Node | objects.Network | objects.SecretOrConfig)
 RETRY_SECONDS = 0.1
+INGRESS_SECONDS = 30.0
+"""The longest wait for the engine to build its part of the ingress network."""
 _LOG_HEADER = struct.Struct("!BxxxI")
 _STDERR, _STREAM_ERROR = 2, 3
 _ROTATIONS = {
@@ -211,7 +215,7 @@ class Translator:
         await self._api.get("/swarm")
         found = [item for item in await self._api.get("/networks") if item["Scope"] == "swarm"]
         found += [await self._api.get(f"/networks/{one.name}", scope="swarm") for one in PREDEFINED]
-        return [answers.read_network(item) for item in found]
+        return [answers.read_network(with_scenario_name(item)) for item in found]
 
     async def _replace_ingress(self) -> None:
         """Create the ingress network of a new swarm again, with the MTU of the LAN."""
@@ -224,6 +228,18 @@ class Translator:
             await asyncio.sleep(RETRY_SECONDS)
         ingress = replace(INGRESS, addresses=AddressPlan(subnets=old.subnets))
         await self._api.post("/networks/create", network_body(ingress))
+        # Until the engine has built both and removed the first, its agent starts no task.
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(INGRESS_SECONDS):
+                while not await self._has_ingress_other_than(old.id):
+                    await asyncio.sleep(RETRY_SECONDS)
+
+    async def _has_ingress_other_than(self, old_id: str) -> bool:
+        try:
+            found = await self._api.get(f"/networks/{INGRESS.name}")
+        except ApiError:  # Both are there, so the name is ambiguous.
+            return False
+        return found["Id"] != old_id and bool(found.get("Containers"))
 
     async def _write_secret_or_config(
         self, request: control.CreateSecretOrConfig | control.UpdateSecretOrConfig
@@ -280,7 +296,8 @@ def network_body(spec: NetworkSpec) -> Json:
         for one in plan.subnets
     ]
     ipam = omit_empty(Options=plan.driver and dict(plan.driver.options), Config=subnets)
-    return {"Name": spec.name, "Driver": spec.driver_name, "Scope": "swarm"} | omit_empty(
+    name = name_in_engine(spec.name)
+    return {"Name": name, "Driver": spec.driver_name, "Scope": "swarm"} | omit_empty(
         IPAM=ipam and {"Driver": "default", **ipam},
         Options=options,
         Labels=not spec.config_from and dict(spec.labels),

@@ -20,6 +20,7 @@ from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.docker import connect, engine_errors, has_image
 from simswarm.worlds.live.guest import orders
+from simswarm.worlds.live.hosts.choice import CONNECT_SECONDS, named_machine
 from simswarm.worlds.live.hosts.fleet import START_SECONDS, Fleet
 from simswarm.worlds.live.hosts.host import Host
 from simswarm.worlds.live.hosts.machine import Machine
@@ -108,7 +109,12 @@ def _engines(machines: Sequence[MachineRecord]) -> Generator[Any, None, None]:
         with Machine(record) as machine:
             yield machine.client
     if all(record.context for record in machines):
-        with contextlib.suppress(Unavailable), contextlib.closing(connect()) as local:
+        with (
+            contextlib.suppress(Unavailable),
+            contextlib.closing(
+                connect(dict(named_machine("").variables), CONNECT_SECONDS)
+            ) as local,
+        ):
             yield local
 
 
