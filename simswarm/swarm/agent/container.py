@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Protocol
 
-from simswarm.swarm.base.effects import Outbox
+from simswarm.swarm.base.effects import Field, Outbox
 from simswarm.swarm.base.engine import (
     CallVolumePlugin,
     ContainerConfig,
@@ -47,7 +47,7 @@ from simswarm.swarm.model.objects import (
 )
 from simswarm.swarm.model.secrets_configs import Reference, SecretOrConfigKind, fingerprint
 from simswarm.swarm.model.specs import ContainerSpec
-from simswarm.swarm.model.volumes import CLUSTER
+from simswarm.swarm.model.volumes import CLUSTER, node_data
 from simswarm.swarm.wire.dispatcher import (
     AssignmentChange,
     Assignments,
@@ -221,6 +221,27 @@ def container_mounts(spec: ContainerSpec) -> tuple[ContainerMount, ...]:
         options = labels({**dict(one.options), "driver": one.driver}) if one.driver else one.options
         mounts.append(ContainerMount(one.kind, one.source, one.target, one.read_only, options))
     return tuple(mounts)
+
+
+def data_fields(task: Task, node: NodeDescription) -> dict[str, Field]:
+    """Return the fields of a `task.data` record; empty if the task uses no data of its node.
+
+    Raises:
+        InvalidSpec: a template in the spec can't be expanded.
+    """
+    if not task.spec.container.mounts:
+        return {}
+    data = node_data(expand_templates(task, node).mounts)
+    if not (data.volumes or data.folders or data.unnamed):
+        return {}
+    return {
+        "task": task.id,
+        "service": task.service_name,
+        "slot": task.slot or None,
+        "volumes": data.volumes,
+        "folders": data.folders,
+        "unnamed": data.unnamed,
+    }
 
 
 def stop_grace(task: Task) -> Duration:

@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
-from simswarm.swarm.agent.container import VOLUME_OWNER, NodeDependencies, NodeVolumes
+from simswarm.swarm.agent.container import VOLUME_OWNER, NodeDependencies, NodeVolumes, data_fields
 from simswarm.swarm.agent.session import Reporter
 from simswarm.swarm.agent.task import TaskManager
 from simswarm.swarm.agent.taskdb import TaskDatabase
@@ -41,9 +41,7 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.defaults import TASK_RETRY_DELAY
-from simswarm.swarm.model.expansion import expand_templates
 from simswarm.swarm.model.objects import NodeDescription, Task, TaskState, tasks_equal_stable
-from simswarm.swarm.model.volumes import node_data
 from simswarm.swarm.wire.dispatcher import Assignments, AssignmentsKind, AssignTask, RemoveTask
 
 LIST_TIMER = TimerKey("agent", 0, "list")
@@ -197,27 +195,11 @@ class Worker:
 
     def run(self, manager: TaskManager, command: EngineCommand) -> int:
         """Run an engine command for a task manager."""
-        if isinstance(command, CreateContainer):
-            self._record_data(manager.task)
+        if isinstance(command, CreateContainer) and (data := data_fields(manager.task, self.node)):
+            self._out.observe("task.data", **data)
         id = self._out.run_engine(command, TASK_OWNER)
         self._commands[id] = manager
         return id
-
-    def _record_data(self, task: Task) -> None:
-        """Record which data of this node a new container of the task uses, if any."""
-        if not task.spec.container.mounts:
-            return
-        data = node_data(expand_templates(task, self.node).mounts)
-        if data.volumes or data.folders or data.unnamed:
-            self._out.observe(
-                "task.data",
-                task=task.id,
-                service=task.service_name,
-                slot=task.slot or None,
-                volumes=data.volumes,
-                folders=data.folders,
-                unnamed=data.unnamed,
-            )
 
     def cancel(self, command: int) -> None:
         del self._commands[command]

@@ -146,7 +146,8 @@ SPELLINGS = [
     "events: [{at: 1s, deploy: stack.yml}]",
     "events: [{at: 1s, docker: stack deploy -c stack.yml shop}]",
     f"events: [{{at: 1s, docker: 'service create --cap-add sys_admin --mount {MOUNT} gone'}}]",
-    WEB + "events: [{at: 1s, docker: '--host m1 service update --image gone --cap-add SYS_ADMIN "
+    "events: [{at: 0s, docker: service create --name web --generic-resource gpu=1 there}, "
+    "{at: 1s, docker: '--host m1 service update --image gone --cap-add SYS_ADMIN "
     f"--generic-resource-rm gpu --mount-add {MOUNT} web'}}]",
 ]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import docker
 import pytest
 from dnslib import EDNS0, RCODE, DNSRecord
 
@@ -79,7 +80,7 @@ def test_a_lost_node_gets_packets_until_gossip_declares_it_dead(swarm):
 def test_a_stopping_task_keeps_its_connections_but_gets_no_new_ones(swarm):
     for node in HOSTS:
         swarm.docker(f"node update --availability drain {node}")
-    swarm.advance("1s")
+    swarm.advance("2s")
     stopping = forwarding(swarm)
     assert [one.servers for one in stopping.virtual_ips] == [()]
     assert (stopping.ports, len(stopping.backends)) == (frozenset(), 4)
@@ -180,6 +181,15 @@ def test_a_long_answer_is_cut_only_to_what_the_client_takes():
 )
 def test_garbage_gets_no_answer(query):
     assert answer(query, ServiceDiscovery(), TASK, is_datagram=True) == b""
+
+
+@pytest.mark.parametrize(("version", "count"), [("1.41", 1), ("1.51", 2)])
+def test_a_new_engine_gets_all_mac_addresses_when_it_creates_a_container(version, count):
+    networks = ContainerNetworks("front", (("front", "10.0.1.7"), ("back", "10.0.2.7")))
+    with docker.APIClient(version=version) as client:
+        given = networks.create_arguments(client)["networking_config"]["EndpointsConfig"]
+    addresses = [one["MacAddress"] for one in given.values()]
+    assert addresses == ["02:42:0a:00:01:07", "02:42:0a:00:02:07"][:count]
 
 
 def test_a_container_is_on_the_networks_of_its_task_or_else_on_the_default_bridge():

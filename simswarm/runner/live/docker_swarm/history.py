@@ -11,6 +11,7 @@ Invariant: no task is passed on before its service and its node, and no node bef
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 from collections.abc import Container, Iterator, Sequence
 from operator import itemgetter
@@ -19,7 +20,9 @@ from typing import NamedTuple
 from simswarm.docker.api import answers
 from simswarm.docker.api.object_json import Json
 from simswarm.runner.live.docker_swarm.translation import Directory
+from simswarm.swarm.agent.container import data_fields
 from simswarm.swarm.base.effects import Field
+from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.trace_events import TraceObserver
@@ -106,6 +109,7 @@ class History:
         written: list[StoredObject] = [*changed.values()]
         for task in self._changed_tasks(snapshot, changed):
             written += [task] if task.id in self._objects else [_as_created(task), task]
+            self._record_data(task, changed)
         gone = self._gone(snapshot)
         batches = _batches(written, self._objects)
         # A new service or node may have the name of a removed one.
@@ -115,6 +119,15 @@ class History:
         self._follow_members(snapshot.nodes)
         commits.append(self._remove(None, [item for item in gone if isinstance(item, Task)]))
         return [commit for commit in commits if commit.changes or commit.records]
+
+    def _record_data(self, task: Task, changed: dict[str, StoredObject]) -> None:
+        """Record the data of its node that a newly placed task uses, ahead of its start."""
+        known = self.get(Task, task.id)
+        node = changed.get(task.node_id) or self._objects.get(task.node_id)
+        if (known is None or not known.node_id) and isinstance(node, Node) and node.description:
+            with contextlib.suppress(InvalidSpec):  # Docker rejects such a task.
+                if data := data_fields(task, node.description):
+                    self.observe("task.data", **data)
 
     def _is_known(self, item: Json) -> bool:
         known = self._objects.get(item["ID"])

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from docker import types
+from docker import types, utils
 
 from simswarm.swarm.base.engine import ContainerOptions
 from simswarm.swarm.base.errors import Unsupported
@@ -106,11 +106,11 @@ class ContainerNetworks(NamedTuple):
         return {"network_mode": self.mode, "port_bindings": bindings or None}
 
     def create_arguments(self, client: Any) -> dict[str, Any]:
-        """Return the arguments for `create_container`, which takes only one network."""
+        """Return the arguments for `create_container`."""
         first = {
             name: client.create_endpoint_config(**_endpoint(address))
             for name, address in self.addresses
-            if name == self.mode
+            if name == self.mode or _creates_with_all(client)
         }
         return {
             "ports": [(target, protocol) for target, protocol, _ in self.ports] or None,
@@ -120,8 +120,16 @@ class ContainerNetworks(NamedTuple):
     def connect_others(self, client: Any, container: str) -> None:
         """Connect a container that hasn't started to its further networks; can be repeated."""
         for name, address in self.addresses:
-            if name != self.mode:
+            if name != self.mode and not _creates_with_all(client):
                 client.connect_container_to_network(container, name, **_endpoint(address))
+
+
+def _creates_with_all(client: Any) -> bool:
+    """True if the engine takes several networks for a new container.
+
+    Version 28 ignores the MAC address on a network that is connected later.
+    """
+    return bool(utils.version_gte(client.api_version, "1.44"))
 
 
 def _endpoint(address: str) -> dict[str, str]:
