@@ -3,6 +3,7 @@
     live check FILE   the parts of a scenario that can't run live
     live up           one process per node, formed into a swarm
     live run FILE     a scenario on it, or on one of its own that is removed afterwards
+    live env          the variables with which the docker client reaches it
     live watch        its trace, as it grows
     live down         nothing is left: processes, containers, files
 
@@ -19,6 +20,7 @@ import os
 import shlex
 import time
 from collections.abc import Callable
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 
@@ -32,10 +34,10 @@ from simswarm.cli.variables import ENV, ENV_FILE
 if TYPE_CHECKING:
     from simswarm.problems import Problem
     from simswarm.runner.live.options import LiveOptions
+    from simswarm.runner.live.runner import AnyLiveWorld
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
     from simswarm.worlds.live.supervisor.state import StateFolder
-    from simswarm.worlds.live.supervisor.world import LiveWorld
 
 P = ParamSpec("P")
 EngineName = Literal["docker", "none"]
@@ -151,16 +153,16 @@ def _backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
     """Check the machines that would run a scenario, and describe them."""
     from simswarm.runner.live.session import plan_hosts
     from simswarm.swarm.base.errors import Unavailable
-    from simswarm.swarm.base.extras import MissingExtra
+    from simswarm.swarm.base.extras import MissingExtra, needed_by
 
     found = {"engine": options.engine, "reachable": True, "usable": True, "lacks": []}
     if not options.has_hosts:
         return found | {"text": "none: containers in memory"}
     try:
-        plan = plan_hosts(scenario, options)
-        from simswarm.worlds.live.hosts.start import survey
+        with needed_by("simswarm live"):
+            from simswarm.worlds.live.hosts.start import survey
 
-        surveys = list(survey(plan))
+        surveys = list(survey(plan_hosts(scenario, options)))
     except (Unavailable, MissingExtra) as error:
         return found | {"reachable": False, "usable": False, "text": error.message}
     lacks = [
@@ -248,7 +250,7 @@ def up(
     engine: ENGINE = "docker",
     tick: Annotated[str, typer.Option(help="Raft's tick, such as 200ms.")] = "1s",
 ) -> None:
-    """Start one process per node and form a swarm of them."""
+    """Start a host for each node, and form a swarm of them."""
     from simswarm.runner.live.keeper import start_keeper
     from simswarm.runner.live.runner import form_swarm
     from simswarm.runner.live.session import start_swarm, taken_down_on_error
@@ -272,20 +274,56 @@ def up(
         start_keeper(folder)
 
 
-def _print_nodes(world: LiveWorld, took: float) -> None:
-    nodes = {
-        host.name: {"pid": host.pid, "address": host.endpoint} for host in world.hosts.values()
-    }
+def _print_nodes(world: AnyLiveWorld, took: float) -> None:
+    nodes = {name: _place_of(world, name) for name in world.hosts}
     if state.format != "text":
         label = world.record.label
         put_json({"name": world.record.name, "label": label, "nodes": nodes, "seconds": took})
         return
     put(f"live swarm '{world.record.name}' is up: {len(nodes)} nodes in {took:.1f} s")
-    for host in world.hosts.values():
-        where = "{}:{}".format(*host.endpoint) if host.endpoint else "nowhere"
-        put(f"  {host.name:<6} pid {host.pid:<8} {where}")
-    put(f"containers carry the label simswarm.swarm={world.record.label}")
-    say("next      simswarm live run FILE · simswarm live watch · simswarm live down")
+    for name, place in nodes.items():
+        put(f"  {name:<6} " + "  ".join(f"{key} {value}" for key, value in place.items()))
+    first = 'eval "$(simswarm live env)" · ' if world.fleet is not None else ""
+    say(f"next      {first}simswarm live run FILE · simswarm live watch · simswarm live down")
+
+
+def _place_of(world: AnyLiveWorld, name: str) -> dict[str, object]:
+    from simswarm.worlds.live.supervisor.node import LiveNode
+
+    if world.fleet is not None:
+        host = world.fleet.hosts[name]
+        machine = host.machine.record.name
+        return {"address": host.address, "container": host.container[:12], "machine": machine}
+    node = world.hosts[name]
+    assert isinstance(node, LiveNode)
+    assert node.endpoint is not None, "it has joined the swarm"
+    return {"address": "{}:{}".format(*node.endpoint), "pid": node.pid}
+
+
+@app.command("env")
+@live
+def env(
+    node: Annotated[str, typer.Argument(help="The node to talk to; default: the first.")] = "",
+    name: NAME = "default",
+    dir: FOLDER = None,
+    allow_privileges: ALLOW_PRIVILEGES = False,
+) -> None:
+    """Point the docker client at a live swarm: eval "$(simswarm live env)"."""
+    try:
+        import_module("simswarm.runner.live.api.server")  # Name a missing extra here, not in a log.
+        from simswarm.runner.live.api.sockets import serve_api
+
+        host = f"unix://{serve_api(_folder(name, dir), node, allow_privileges=allow_privileges)}"
+    except BaseException:
+        if state.format == "text":
+            put("false")  # Or `eval … && docker stack deploy` would reach the user's own engine.
+        raise
+    if state.format != "text":
+        put_json({"host": host})
+        return
+    # By the second variable, simswarm knows that this DOCKER_HOST is no machine for more hosts.
+    put(f"export DOCKER_HOST={shlex.quote(host)} SIMSWARM_LIVE_HOST={shlex.quote(host)}")
+    put("unset DOCKER_CONTEXT DOCKER_TLS_VERIFY")
 
 
 @app.command("down")
@@ -301,6 +339,8 @@ def down(
 
     names = StateFolder.all(dir or DEFAULT_ROOT) if all else [name]
     failed = [each for each in names if not _take_down(_folder(each, dir), keep=keep)]
+    if os.environ.get("SIMSWARM_LIVE_HOST", "-") == os.environ.get("DOCKER_HOST"):
+        say("next      unset DOCKER_HOST SIMSWARM_LIVE_HOST")
     if failed:
         raise typer.Exit(LIVE)
 
@@ -334,14 +374,18 @@ def watch(
         str | None, typer.Option("--for", help="Stop after this time, such as 30s.")
     ] = None,
 ) -> None:
-    """Print a live swarm's trace as it grows, from its beginning. Touches nothing."""
+    """Print a live swarm's trace as it grows. Touches nothing."""
+    from simswarm.runner.live.docker_swarm.world import DockerWorld
     from simswarm.worlds.live.supervisor.world import LiveWorld
 
-    world = LiveWorld(_folder(name, dir))
+    folder = _folder(name, dir)
+    world = DockerWorld(folder) if folder.load().kind == "docker" else LiveWorld(folder)
     world.observers.append(_Printer(kind, node))
     world.use_origin()
     duration = FOREVER if for_ is None else duration_option(for_, "--for")
     try:
+        if isinstance(world, DockerWorld):
+            world.attach()
         world.run(time.monotonic_ns() + duration)
     except KeyboardInterrupt:
         pass  # the way to end it

@@ -178,7 +178,9 @@ def _check_columns(
         if errors := [problem.message for problem in problems if problem.is_error]:
             found.refused[column] = "; ".join(dict.fromkeys(errors))
         else:
-            accepted[column] = scenario, own
+            # Stand-ins act out what was made up for the simulation, too: the duration of jobs.
+            assumed = {"images": found.scenario.images, "assumed": found.scenario.assumed}
+            accepted[column] = scenario.model_copy(update=assumed), own
     for text in texts:
         say(text)
     if found.refused and not accepted:
@@ -239,16 +241,17 @@ def _play(found: _Findings, scenario: Scenario, options: LiveOptions, name: str)
         with simulated_time("ran") as progress:
             done = play_live(scenario, folder, options, _say_indented, progress=progress)
     except InterruptedRun as interrupted:
-        _keep(found, interrupted.run, name)
+        _keep(found, interrupted.run, options, name)
         raise
-    _keep(found, done, name)
+    _keep(found, done, options, name)
 
 
-def _keep(found: _Findings, done: Run, name: str) -> None:
+def _keep(found: _Findings, done: Run, options: LiveOptions, name: str) -> None:
     from simswarm.experiments.validate.runs import read_real_run
     from simswarm.runner.results.bundle import Bundle
 
-    path = done.save(found.bundle(name), live=True, validation=found.mark)
+    load = None if options.on else round(os.getloadavg()[0] / (os.cpu_count() or 1), 1)
+    path = done.save(found.bundle(name), live=True, validation=found.mark, load=load)
     found.runs.append(read_real_run(Bundle(path)))
     say(f"  {done.verdict}{f' ({done.why_undecided})' if done.why_undecided else ''}: {path}")
 

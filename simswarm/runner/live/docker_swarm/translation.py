@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import contextlib
 import struct
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -29,6 +30,7 @@ from simswarm.docker.api.object_json import (
 from simswarm.docker.api.service_json import spec_json
 from simswarm.docker.client.operations import name_of
 from simswarm.docker.units import parse_rfc3339
+from simswarm.runner.client import OUT_OF_SEQUENCE
 from simswarm.runner.live.docker_swarm.engine_api import EngineAPI
 from simswarm.swarm.base.engine import LogLine
 from simswarm.swarm.base.errors import Unsupported
@@ -42,9 +44,12 @@ from simswarm.swarm.model.specs import ClusterSpec, NodeSpec
 from simswarm.swarm.wire import control
 from simswarm.swarm.wire.logs import LogLines, LogsEnded, SubscribeLogs
 from simswarm.worlds.live.guest.lan import MTU
+from simswarm.worlds.live.network_names import name_in_engine, with_scenario_name
 
 T = TypeVar("T", bound=objects.Service | objects.Node | objects.Network | objects.SecretOrConfig)
 RETRY_SECONDS = 0.1
+INGRESS_SECONDS = 30.0
+"""The longest wait for the engine to build its part of the ingress network."""
 _LOG_HEADER = struct.Struct("!BxxxI")
 _STDERR, _STREAM_ERROR = 2, 3
 _ROTATIONS = {
@@ -211,7 +216,7 @@ class Translator:
         await self._api.get("/swarm")
         found = [item for item in await self._api.get("/networks") if item["Scope"] == "swarm"]
         found += [await self._api.get(f"/networks/{one.name}", scope="swarm") for one in PREDEFINED]
-        return [answers.read_network(item) for item in found]
+        return [answers.read_network(with_scenario_name(item)) for item in found]
 
     async def _replace_ingress(self) -> None:
         """Create the ingress network of a new swarm again, with the MTU of the LAN."""
@@ -224,6 +229,27 @@ class Translator:
             await asyncio.sleep(RETRY_SECONDS)
         ingress = replace(INGRESS, addresses=AddressPlan(subnets=old.subnets))
         await self._api.post("/networks/create", network_body(ingress))
+        # A node gets its address on a new ingress network only with its next change.
+        for node in await self._api.get("/nodes"):
+            while not await self._touch(node["ID"]):
+                await asyncio.sleep(RETRY_SECONDS)
+        # The engine's agent starts no task while it waits to build the network.
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(INGRESS_SECONDS):
+                while not (await self._api.get(path)).get("Containers"):
+                    await asyncio.sleep(RETRY_SECONDS)
+
+    async def _touch(self, node_id: str) -> bool:
+        """Write a node's spec as it is; False if another write came first."""
+        node = await self._api.get(f"/nodes/{node_id}")
+        version = node["Version"]["Index"]
+        try:
+            await self._api.post(f"/nodes/{node_id}/update", node["Spec"], version=version)
+        except ApiError as error:
+            if OUT_OF_SEQUENCE not in error.message:
+                raise
+            return False
+        return True
 
     async def _write_secret_or_config(
         self, request: control.CreateSecretOrConfig | control.UpdateSecretOrConfig
@@ -280,7 +306,8 @@ def network_body(spec: NetworkSpec) -> Json:
         for one in plan.subnets
     ]
     ipam = omit_empty(Options=plan.driver and dict(plan.driver.options), Config=subnets)
-    return {"Name": spec.name, "Driver": spec.driver_name, "Scope": "swarm"} | omit_empty(
+    name = name_in_engine(spec.name)
+    return {"Name": name, "Driver": spec.driver_name, "Scope": "swarm"} | omit_empty(
         IPAM=ipam and {"Driver": "default", **ipam},
         Options=options,
         Labels=not spec.config_from and dict(spec.labels),

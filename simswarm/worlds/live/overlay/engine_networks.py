@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from docker import types
+from docker import types, utils
 
 from simswarm.swarm.base.engine import ContainerOptions
 from simswarm.swarm.base.errors import Unsupported
@@ -16,6 +16,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.overlay import mac_of
 from simswarm.swarm.model.networks import MTU_OPTION, OVERLAY
 from simswarm.swarm.model.objects import Task
+from simswarm.worlds.live.network_names import name_in_engine, name_in_scenario
 from simswarm.worlds.live.overlay.forwarding import MTU, Overlay
 from simswarm.worlds.live.overlay.scripts import RESOLVER
 
@@ -28,14 +29,17 @@ DEFAULT_DNS_OPTION = "timeout:5"
 def list_bridges(client: Any) -> set[Overlay]:
     """Return the overlays for which the engine has a network."""
     found = client.networks(filters={"label": ID})
-    return {Overlay(one["Labels"][ID], one["Name"], one["Labels"][ADDRESS]) for one in found}
+    return {
+        Overlay(one["Labels"][ID], name_in_scenario(one["Name"]), one["Labels"][ADDRESS])
+        for one in found
+    }
 
 
 def create_bridge(client: Any, overlay: Overlay) -> None:
     """Create the engine's network for an overlay."""
     pool = types.IPAMPool(subnet=overlay.subnet, gateway=overlay.gateway)
     client.create_network(
-        overlay.name,
+        name_in_engine(overlay.name),
         "bridge",
         options={"com.docker.network.bridge.name": overlay.bridge, MTU_OPTION: str(MTU)},
         ipam=types.IPAMConfig(pool_configs=[pool]),
@@ -67,7 +71,7 @@ class ContainerNetworks(NamedTuple):
                     f"network {one.name}: simswarm's nodes can't use the driver {one.driver}"
                 )
         addresses = tuple(
-            (one.name, one.addresses[0].partition("/")[0])
+            (name_in_engine(one.name), one.addresses[0].partition("/")[0])
             for one in task.networks
             if one.driver == OVERLAY
         )
@@ -102,11 +106,11 @@ class ContainerNetworks(NamedTuple):
         return {"network_mode": self.mode, "port_bindings": bindings or None}
 
     def create_arguments(self, client: Any) -> dict[str, Any]:
-        """Return the arguments for `create_container`, which takes only one network."""
+        """Return the arguments for `create_container`."""
         first = {
             name: client.create_endpoint_config(**_endpoint(address))
             for name, address in self.addresses
-            if name == self.mode
+            if name == self.mode or _creates_with_all(client)
         }
         return {
             "ports": [(target, protocol) for target, protocol, _ in self.ports] or None,
@@ -116,8 +120,16 @@ class ContainerNetworks(NamedTuple):
     def connect_others(self, client: Any, container: str) -> None:
         """Connect a container that hasn't started to its further networks; can be repeated."""
         for name, address in self.addresses:
-            if name != self.mode:
+            if name != self.mode and not _creates_with_all(client):
                 client.connect_container_to_network(container, name, **_endpoint(address))
+
+
+def _creates_with_all(client: Any) -> bool:
+    """True if the engine takes several networks for a new container.
+
+    Version 28 ignores the MAC address on a network that is connected later.
+    """
+    return bool(utils.version_gte(client.api_version, "1.44"))
 
 
 def _endpoint(address: str) -> dict[str, str]:

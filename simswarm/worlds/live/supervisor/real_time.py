@@ -17,13 +17,14 @@ import contextlib
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
-from statistics import median
+from statistics import median, median_low
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
 from simswarm.swarm.base.extras import needed_by
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.store import Change
 from simswarm.worlds.live.guest.lan import ROUND_TRIPS
@@ -119,6 +120,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         self.own_boot_time = None if self.fleet is None else 0
         self._engine_start: Duration = 0
         """The time that the first start of the hosts' engines took; 0 if it isn't known."""
+        self._own_boot_times: list[Duration] = []
         self._boots: dict[str, _Boot] = {}
         """The hosts that were off, and whose nodes are starting."""
         self._stopping: set[str] = set()
@@ -185,14 +187,19 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def _on_ready(self, name: str) -> Instant:
         """Note that a booting host could run its node now; return the time at which it should."""
         boot = self._boots[name]
-        self.own_boot_time = time.monotonic_ns() - boot.began
+        if not self._own_boot_times and self.own_boot_time:
+            self._own_boot_times.append(self.own_boot_time)
+        self._own_boot_times.append(time.monotonic_ns() - boot.began)
+        self.own_boot_time = median_low(self._own_boot_times)
         return max(self.now, boot.due)
 
-    def _record_start(self, name: str) -> None:
+    def _record_start(self, name: str, at: Instant | None = None) -> None:
         """Record that a node's process is started or, after a boot, that the node is up."""
         self._boots.pop(name, None)
         number = self.host(name).boot_number
-        self._fault(name, "process.restart" if number > 1 else "process.boot", boot=number)
+        kind = "process.restart" if number > 1 else "process.boot"
+        fields = ("targets", (name,)), ("boot", number)
+        self.add_entry(name, Observed(at or time.monotonic_ns(), kind, fields))
 
     def _record_crash(
         self, name: str, lose: str, *, reason: str = "", containers: str = "die"
@@ -211,8 +218,7 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
     def power_off(self, name: str) -> None:
         """Switch off a host whose node is down: it doesn't even refuse connections any more."""
         assert self.fleet is not None, "only hosts have power"
-        off = self.fleet.hosts[name].ask(PowerOff("nothing", is_silent=True), int)
-        self.when_done(off, lambda _: None)
+        self.fleet.tell(name, PowerOff("nothing", is_silent=True))
 
     def is_registered(self, name: str) -> bool:
         """Return True: as for an operator, only the managers' list of nodes tells."""
@@ -322,6 +328,10 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """Add a record with the machine's time to the trace."""
         self.add_entry(node, Observed(time.monotonic_ns(), kind, tuple(fields.items())))
 
+    def early_records(self, kind: str) -> list[TraceRecord]:
+        """Return the records of a kind that observers will get only once t = 0 is marked."""
+        return self._recorder.buffered(kind)
+
     def add_step(self, node: str, step: object) -> None:
         """Do nothing: a live run has no digest."""
 
@@ -354,7 +364,11 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         def schedule(done: Future[T]) -> None:
             self.env.call_at(time.monotonic_ns(), deliver, done)
 
-        work.add_done_callback(lambda done: self._loop.call_soon_threadsafe(schedule, done))
+        def hand_over(done: Future[T]) -> None:
+            with contextlib.suppress(RuntimeError):  # The world has been closed.
+                self._loop.call_soon_threadsafe(schedule, done)
+
+        work.add_done_callback(hand_over)
 
     def run(self, until: Instant) -> None:
         """Let time pass until the observed time is `until`."""
