@@ -17,16 +17,16 @@ traffic:
   - {name: mesh, to: web, entry: [m1], rate: 30/m, timeout: 20s}
   - {name: vip, to: web, via: vip, from: client, rate: 30/m, timeout: 20s}
 events:
-  - {id: cut, at: 40s, partition: [[m1, w2], [w1]]}
+  - {id: cut, at: 25s, partition: [[m1, w2], [w1]]}
   - {id: heal, when: "nodes.w1.status == 'down'", heal: all}
-  - {id: crash, after: heal + 90s, crash: w2}
+  - {id: crash, after: heal + 50s, crash: w2}
 expect:
-  - {name: the routing mesh answers, availability: {flow: mesh, failed_requests: 0, during: 0s..20s}}
-  - {name: the virtual IP answers, availability: {flow: vip, failed_requests: 0, during: 0s..20s}}
+  - {name: the routing mesh answers, availability: {flow: mesh, failed_requests: 0, during: 0s..15s}}
+  - {name: the virtual IP answers, availability: {flow: vip, failed_requests: 0, during: 0s..15s}}
   - {name: the cut worker is down, eventually: "nodes.w1.status == 'down'", after: cut, within: 2m}
-  - {name: and ready after the heal, eventually: "nodes.w1.status == 'ready'", after: heal, within: 90s}
+  - {name: and ready after the heal, eventually: "nodes.w1.status == 'ready'", after: heal, within: 50s}
   - {name: the crashed worker is down, eventually: "nodes.w2.status == 'down'", after: crash, within: 2m}
   - name: the routing mesh answers from the other worker
-    availability: {flow: mesh, failed_requests: 0, during: crash + 60s..crash + 80s}
+    availability: {flow: mesh, failed_requests: 0, during: crash + 45s..crash + 60s}
   - name: the virtual IP answers from the other worker
-    availability: {flow: vip, failed_requests: 0, during: crash + 60s..crash + 80s}
+    availability: {flow: vip, failed_requests: 0, during: crash + 45s..crash + 60s}

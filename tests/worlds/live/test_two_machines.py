@@ -39,10 +39,12 @@ expect:
   - {converged: {after: crash, within: 90s}}
 """
 QUIET = "simswarm: 1\nname: quiet\ncluster: {managers: 1, workers: 1}\nuntil: 10m\n"
-TRACES = (
-    "iptables-save | grep -v '^#' | sed 's/ \\[.*//'; nft list tables; ip -o link; ip route; "
-    "ip -o address; ss -Hlnu"
-)
+NETWORK = r"""
+iptables-save | grep -v '^#' | sed 's/ \[.*//'
+nft list tables; ip -4 route; ss -Hlnu
+# The engine's own bridge gets another MAC address, and one of IPv6, with its first container.
+ip -brief link | cut -d' ' -f1; ip -brief -4 address
+"""
 
 
 @pytest.fixture(scope="module")
@@ -66,7 +68,8 @@ def left_as_found(machines: Machines, tmp_path: Path, monkeypatch: Any) -> Itera
     def look() -> list[str]:
         lists = (("ps", "-aq"), ("volume", "ls"), ("network", "ls"))
         found = [engine.docker(*words) for engine in machines for words in lists]
-        return found + [engine.shell(TRACES) for engine in machines]
+        found += [engine.shell(NETWORK) for engine in machines]
+        return "".join(found).splitlines()
 
     monkeypatch.chdir(tmp_path)
     Path("quiet.yaml").write_text(QUIET)
@@ -156,3 +159,4 @@ def test_a_machine_with_a_service_is_refused(machines: Machines, capsys: Any) ->
         assert engine.docker("images", "-q") == before
     finally:
         engine.docker("swarm", "leave", "--force")
+        engine.docker("network", "prune", "--force")
