@@ -59,8 +59,8 @@ def _table(validation: Validation) -> Iterator[str]:
     rows = [["", f"simulated, {plural(len(validation.samples), 'seed')}", *columns, ""]]
     for one in validation.expectations:
         name = one.name if len(one.name) <= LONGEST_NAME else one.name[: LONGEST_NAME - 1] + "…"
-        real = [_real(one.real[column], one.measure) for column in columns]
-        rows.append([name, _simulated(one), *real, WORDS[one.predicted]])
+        real = [real_text(one.real[column], one.measure) for column in columns]
+        rows.append([name, simulated_text(one), *real, WORDS[one.predicted]])
     head, *body = aligned(rows)
     yield head
     for one, line in zip(validation.expectations, body, strict=True):
@@ -69,13 +69,15 @@ def _table(validation: Validation) -> Iterator[str]:
             yield f"      {one.reason}"
 
 
-def _simulated(one: Prediction) -> str:
+def simulated_text(one: Prediction) -> str:
+    """Return the verdicts of the seeds, with the interval of their values."""
     values = one.simulated.values
     interval = one.measure.text(min(values), max(values)) if values else ""
     return f"{_verdicts(one.simulated)} {interval}".rstrip()
 
 
-def _real(cell: Cell, measure: Measure) -> str:
+def real_text(cell: Cell, measure: Measure) -> str:
+    """Return the verdicts of a real column, with the value of each run."""
     values = ", ".join(measure.text(value) for value in cell.values)
     return f"{_verdicts(cell)} {values}".rstrip()
 
