@@ -20,11 +20,12 @@ from collections.abc import Mapping
 from itertools import chain
 from typing import Any
 
+from docker import errors
+
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.model.networks import OVERLAY
 from simswarm.swarm.model.objects import Task
 from simswarm.swarm.node.node import Node
-from simswarm.worlds.live.docker import engine_errors
 from simswarm.worlds.live.guest.commands import run
 from simswarm.worlds.live.network_names import name_in_engine
 from simswarm.worlds.live.overlay import resolver, scripts
@@ -97,8 +98,7 @@ class Networking:
         await run("nft", "-f", "-", input=scripts.EMPTY_TABLE)
         await run("ip", "-batch", "-", input=scripts.reset_devices(tunnels))
         await run("sh", "-e", input=_ACCEPT_BALANCED)
-        with engine_errors():
-            self._bridges = await asyncio.to_thread(list_bridges, self._client)
+        self._bridges = await asyncio.to_thread(list_bridges, self._client)
         await asyncio.gather(
             self._follow_in_kernel(),
             self._follow_in_engine(),
@@ -199,19 +199,19 @@ class Networking:
             return
         self._bridges.remove(overlay)
         try:
-            with engine_errors():
-                await asyncio.to_thread(self._client.remove_network, name_in_engine(overlay.name))
-        except Unavailable:
+            await asyncio.to_thread(self._client.remove_network, name_in_engine(overlay.name))
+        except (errors.DockerException, OSError):
             self._bridges.add(overlay)
 
     async def _create_bridge(self, overlay: Overlay, *, may_clash: bool) -> None:
         """`may_clash`: a network that is about to be removed may have its name or subnet."""
         try:
-            with engine_errors():
-                await asyncio.to_thread(create_bridge, self._client, overlay)
-        except Unavailable as error:
+            await asyncio.to_thread(create_bridge, self._client, overlay)
+        except errors.APIError as error:
             if not may_clash:
-                self._refused[overlay.id] = f"network {overlay.name}: {error.message}"
+                self._refused[overlay.id] = f"network {overlay.name}: {error.explanation}"
+        except (errors.DockerException, OSError):
+            pass  # The engine can't be reached; it is asked again.
         else:
             self._refused.pop(overlay.id, None)
             self._bridges.add(overlay)
