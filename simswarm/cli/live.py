@@ -84,7 +84,7 @@ def live(command: Callable[P, None]) -> Callable[P, None]:
     @functools.wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
         from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unavailable
-        from simswarm.worlds.live.supervisor.interrupts import one_interrupt
+        from simswarm.worlds.live.interrupts import one_interrupt
 
         try:
             if os.name != "posix":

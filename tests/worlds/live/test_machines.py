@@ -19,7 +19,7 @@ from simswarm.worlds.live.hosts.choice import named_machine
 from simswarm.worlds.live.hosts.fitness import swarm_lacks, system_lacks
 from simswarm.worlds.live.hosts.machine import host_limits
 from simswarm.worlds.live.hosts.plan import HostPlan, MachineRecord, release_for, version_note
-from simswarm.worlds.live.supervisor.interrupts import one_interrupt
+from simswarm.worlds.live.interrupts import one_interrupt
 from tests.worlds.live.two_machines import write_context
 
 GIB = 1 << 30

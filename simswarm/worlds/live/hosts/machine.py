@@ -21,7 +21,7 @@ from simswarm.worlds.live.guest.lan import TUNNEL_PORT
 from simswarm.worlds.live.hosts.choice import CONNECT_SECONDS
 from simswarm.worlds.live.hosts.clock import MachineClock
 from simswarm.worlds.live.hosts.plan import HostPlan, MachineRecord
-from simswarm.worlds.live.supervisor.interrupts import deferred_interrupts
+from simswarm.worlds.live.interrupts import deferred_interrupts
 
 MEBIBYTE = 1 << 20
 MAX_PIDS = 8192

@@ -37,8 +37,8 @@ from simswarm.worlds.live.guest.orders import (
     SyncDisk,
 )
 from simswarm.worlds.live.hosts.links import measured_pairs
+from simswarm.worlds.live.interrupts import deferred_interrupts
 from simswarm.worlds.live.supervisor.following import STALL, Unobserved
-from simswarm.worlds.live.supervisor.interrupts import deferred_interrupts
 from simswarm.worlds.live.supervisor.listens import EarlyListens
 from simswarm.worlds.live.supervisor.notes import RepeatedNotes
 from simswarm.worlds.live.supervisor.state import StateFolder
