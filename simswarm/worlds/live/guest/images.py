@@ -23,6 +23,8 @@ from simswarm.worlds.live.guest.power import Power
 from simswarm.worlds.live.guest.stand_in_image import RUNTIME, image_archive, variant_name
 from simswarm.worlds.sim.machine.images import CannotCreate, CannotStart, Missing
 
+ATTEMPTS = 5
+
 
 def full_name(name: str) -> str:
     """Return the one spelling of an image's name: with its tag, without Docker Hub's prefix."""
@@ -80,11 +82,21 @@ class Images:
                 image = replace(known, programs=tuple(sorted({*known.programs, *image.programs})))
             self._images[full_name(image.name)] = image
         try:
-            with contextlib.suppress(OSError):
-                await self.update_engine()
+            await self._update_unless_down()
         except SimswarmError:
             self._images = before
             raise
+
+    async def _update_unless_down(self) -> None:
+        """Try again if the connection breaks: an engine that keeps running gets no other chance."""
+        for _ in range(ATTEMPTS):
+            try:
+                return await self.update_engine()
+            except (FileNotFoundError, ConnectionRefusedError):
+                return None
+            except OSError as error:
+                reason = str(error)
+        raise Unavailable(f"its engine doesn't take the images: {reason}")
 
     async def update_engine(self) -> None:
         """Load and tag what has changed.
