@@ -71,6 +71,9 @@ class DataKept(AlwaysChecker):
         """By slot, such as `db.1` or `agent.w1`."""
         self._running: set[str] = set()
         """The tasks whose containers ran at the last look."""
+        self._seen: set[str] = set()
+        """Those among them whose start has been judged. Docker's swarm is polled, so a container
+        can start before its task is known to have a node."""
         self._absent: set[str] = set()
         """The writers' tasks that didn't run at some time in the window."""
         self._replaced = 0
@@ -87,9 +90,12 @@ class DataKept(AlwaysChecker):
         service, containers = self._service, self.view.truth.containers.values()
         running = [one.task for one in containers if one.service == self.check.service]
         for id in running:
-            if id not in self._running and service is not None and id in service.tasks:
-                self._on_start(service.tasks[id], now)
+            task = None if service is None else service.tasks.get(id)
+            if id not in self._seen and task is not None and task.node_id:
+                self._seen.add(id)
+                self._on_start(task, now)
         self._running = set(running)
+        self._seen &= self._running
         super().observe(now)
 
     def evaluate(self, now: Instant) -> None:

@@ -46,9 +46,8 @@ def called_virtual_ip(view: ClusterView, service: str, upstream: str = "") -> st
             continue  # It calls the tasks themselves.
         own = [network.target for network in known[caller].service.spec.task.networks]
         for call in (*_calls(view, caller), *(passed_on if caller == service else ())):
-            for name in call.names:
-                if has_virtual_ip(view, name, own):
-                    return name
+            if balanced := [name for name in call.names if has_virtual_ip(view, name, own)]:
+                return str(balanced[0])
     return ""
 
 
