@@ -40,12 +40,16 @@ class Boots:
         """True if a machine has power, and its dockerd doesn't answer yet."""
         return name in self._booting or self._world.is_booting(name)
 
-    def duration(self, name: str) -> Duration:
+    def _duration(self, name: str) -> Duration:
         """Return the time that a machine is expected to take from power until its node is up."""
         own = self._world.own_boot_time
         if own is None:
             return self._cluster.boot_time(name)
         return max(own, self._cluster.written_boot_time(name) or 0)
+
+    def delay(self, name: str) -> Duration:
+        """Return the part of a boot that is only waited for."""
+        return self._duration(name) - (self._world.own_boot_time or 0)
 
     def set_off(self, name: str, *, is_off: bool) -> None:
         """Note whether the machine goes down with a node that is about to end."""
@@ -56,7 +60,7 @@ class Boots:
 
     def switch_on(self, name: str) -> None:
         """Start a node: at once if its machine has kept running, else after the boot time."""
-        world, takes = self._world, self.duration(name)
+        world, takes = self._world, self._duration(name)
         host = world.host(name)
         if world.is_stopping(name):
             world.env.call_in(STOP_POLL, self.switch_on, name)
@@ -73,7 +77,7 @@ class Boots:
         self._booting[name] = self._count
         self.last_end = max(self.last_end, world.t + takes)
         world.observe(name, "process.power", targets=(name,), on=True, takes=takes)
-        waits = takes - (world.own_boot_time or 0)
+        waits = self.delay(name)
         rest = max(0, (self._cluster.written_boot_time(name) or 0) - waits)
         world.env.call_in(waits, self._on_booted, (name, self._count, rest))
 

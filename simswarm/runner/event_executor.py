@@ -345,10 +345,10 @@ class EventExecutor:
                     self._boot(event, name)
 
     def _reboot(self, event: Event, name: str) -> Duration:
-        """Boot a machine that a patch has switched off; return the time that this takes."""
+        """Boot a machine that a patch has switched off; return the least time that this takes."""
         self.boots.set_off(name, is_off=True)
         self._boot(event, name)
-        return self.boots.duration(name)
+        return self.boots.delay(name)
 
     def _boot(self, event: Event, name: str) -> None:
         if self._is_wiped(name):

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import socket
+import sys
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
@@ -13,7 +15,9 @@ import pytest
 from simswarm.swarm.base.effects import STREAM_QUEUE_LIMIT, Address, Channel
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.gossip.agent import Packet
 from simswarm.swarm.node.credentials import Credentials, create_swarm_of
+from simswarm.swarm.wire import codec
 from simswarm.worlds.live import link
 from simswarm.worlds.live.framing import MAX_FRAME_BYTES, framed, hello
 from simswarm.worlds.live.transport import Transport
@@ -26,13 +30,13 @@ BULK, DATAGRAM = Channel.BULK, Channel.DATAGRAM
 class Peer:
     """A transport and everything it reports."""
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, gossip_port: int = 0) -> None:
         self.name = name
         self.log: list[tuple[Any, ...]] = []
         self.chains: list[bytes] = []
         self.drops: list[tuple[str, bytes, str]] = []
         self._changed = asyncio.Event()
-        self.transport = Transport(name, self, Entropy(1))
+        self.transport = Transport(name, self, Entropy(1), gossip_port=gossip_port)
 
     def be(self, own: Credentials) -> None:
         self.own = own
@@ -98,6 +102,45 @@ def test_frames_arrive_in_order_with_their_sender(run: Any) -> None:
             assert {entry[1] for entry in b.log} == {"a"}
             b.send("a", b"back")
             assert await a.until(1) == [b"back"]
+
+    run(script())
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="hosts have a Linux kernel")
+def test_on_hosts_gossip_has_its_own_ways_and_streams_to_a_new_process_are_new(run: Any) -> None:
+    async def script() -> None:
+        with socket.create_server(("", 0)) as free:
+            port = free.getsockname()[1]
+        own = create_swarm_of(("a", "b"), Entropy(1), time.time_ns())
+        a, b = Peer("a", port), Peer("b", port)
+        endpoints = {
+            "a": await a.transport.open("127.0.0.2"),
+            "b": await b.transport.open("127.0.0.3"),
+        }
+        for peer in (a, b):
+            peer.be(own[peer.name])
+            peer.transport.update_endpoints(endpoints)
+        gossip = codec.encode(Packet("a", ()))
+        a.send("b", b"\x91\x01 is no gossip", Channel.GOSSIP)
+        a.send("b", gossip, Channel.GOSSIP)
+        assert await b.until(1) == [gossip]
+        assert b.chains == [own["a"].chain]
+
+        a.transport.endpoints["b"] = ("127.0.0.3", 1)  # Only gossip's port is left.
+        a.send("b", b"state", Channel.GOSSIP_STREAM)
+        await b.until(1, Channel.GOSSIP_STREAM)
+        b.send("a", b"same process")
+        await a.until(1)
+        assert ("lost", "b", Channel.GOSSIP_STREAM) not in a.log
+
+        booted = Peer("b", port)
+        booted.be(own["b"])
+        booted.transport.update_endpoints(endpoints)
+        booted.send("a", b"new process")
+        await a.until(2)
+        assert ("lost", "b", Channel.GOSSIP_STREAM) in a.log
+        for peer in (a, b, booted):
+            await peer.transport.close()
 
     run(script())
 
