@@ -17,7 +17,7 @@ from simswarm.swarm.base.time import SECOND
 def test_a_host_that_needs_three_seconds_is_started_that_much_earlier(
     monkeypatch, node, starts_after, held_for
 ):
-    scenario = Scenario.model_validate({"simswarm": 1, "cluster": {"node": node}})
+    scenario = Scenario.model_validate({"simswarm": 1, "name": "x", "cluster": {"node": node}})
     world, begun = build_world(scenario, 1), []
     world.own_boot_time = 3 * SECOND
     monkeypatch.setattr(world, "begin_boot", lambda name, rest: begun.append((world.t, rest)))
