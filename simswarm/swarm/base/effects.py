@@ -35,7 +35,7 @@ Address: TypeAlias = str
 """The address of a node, which is its name (`m1`). Live runs map it to a socket."""
 Token: TypeAlias = int
 """The number of a write since the node's last boot. 0 stands for no write."""
-Field: TypeAlias = str | int | float | bool | tuple[str | int, ...] | None
+Field: TypeAlias = str | int | float | bool | tuple[str | int | float, ...] | None
 
 STREAM_QUEUE_LIMIT = 4096
 """Maximum number of messages that wait for one peer on one channel.

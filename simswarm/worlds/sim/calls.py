@@ -38,6 +38,7 @@ class Machine(Protocol):
     name: str
     config: NodeConfig
     paused: bool
+    boot_number: int
 
     @property
     def up(self) -> bool:
