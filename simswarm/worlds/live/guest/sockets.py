@@ -8,7 +8,6 @@ import ctypes
 import os
 import socket
 import struct
-from collections.abc import Iterator
 from pathlib import Path
 
 from dnslib import QTYPE, DNSError, DNSRecord
@@ -40,27 +39,18 @@ class Namespace:
             OSError: the namespace is gone, or no file descriptor is left.
         """
         # setns affects only this thread, which runs nothing else until it is back.
-        with _opened(_OWN_NAMESPACE) as own, _opened(self._file) as other:
-            self._enter(other)
+        with _OWN_NAMESPACE.open("rb", 0) as own, self._file.open("rb", 0) as other:
+            self._enter(other.fileno())
             try:
                 created = socket.socket(socket.AF_INET, kind)
             finally:
-                self._enter(own)
+                self._enter(own.fileno())
         created.setblocking(False)
         return created
 
     def _enter(self, descriptor: int) -> None:
         if self._libc.setns(descriptor, _CLONE_NEWNET):
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-
-
-@contextlib.contextmanager
-def _opened(file: Path) -> Iterator[int]:
-    descriptor = os.open(file, os.O_RDONLY)
-    try:
-        yield descriptor
-    finally:
-        os.close(descriptor)
 
 
 def name_server(resolv_conf: str) -> str:
