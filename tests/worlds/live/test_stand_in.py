@@ -166,6 +166,8 @@ def test_finish_closes_the_port_and_answers_open_requests(start, backend):
     request, call = web.send(), backend.accept()[0]
     web.process.terminate()
     assert web.record() == ["engine.listen", {"listening": False}]
+    with pytest.raises(subprocess.TimeoutExpired):
+        web.process.wait(0.3)
     answer(call)
     assert request.getresponse().status == 200
     assert web.process.wait(PATIENCE) == 0
