@@ -228,7 +228,8 @@ class Translator:
         while any(item["Name"] == INGRESS.name for item in await self._api.get("/networks")):
             await asyncio.sleep(RETRY_SECONDS)
         ingress = replace(INGRESS, addresses=AddressPlan(subnets=old.subnets))
-        await self._api.post("/networks/create", network_body(ingress))
+        created = await self._api.post("/networks/create", network_body(ingress))
+        path = f"/networks/{created['Id']}"  # The engine may have two of that name for a while.
         # A node gets its address on a new ingress network only with its next change.
         for node in await self._api.get("/nodes"):
             while not await self._touch(node["ID"]):
