@@ -159,7 +159,7 @@ def test_a_container_lives_from_create_to_remove(
         assert isinstance(await bench.do(RemoveContainer(created.container, "t1")), Done)
         await bench.until(lambda: [act for act in bench.acts if act[0] == "remove"])
         assert [act[0] for act in bench.acts] == ["create", "start", "die", "stop", "remove"]
-        assert bench.acts[2][1:] == (ContainerConfig("", "shop/web:1", "t1", "web", 1), 0)
+        assert bench.acts[2][1:] == (ContainerConfig("", images["web"], "t1", "web", 1), 0)
         missing = await bench.do(StartContainer(created.container, "t1"))
         assert isinstance(missing, Failed)
         assert missing.missing
