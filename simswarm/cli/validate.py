@@ -178,9 +178,7 @@ def _check_columns(
         if errors := [problem.message for problem in problems if problem.is_error]:
             found.refused[column] = "; ".join(dict.fromkeys(errors))
         else:
-            # Stand-ins act out what was made up for the simulation, too: the duration of jobs.
-            assumed = {"images": found.scenario.images, "assumed": found.scenario.assumed}
-            accepted[column] = scenario.model_copy(update=assumed), own
+            accepted[column] = scenario, own
     for text in texts:
         say(text)
     if found.refused and not accepted:

@@ -18,11 +18,9 @@ from simswarm.scenario.model.scenario import Assumption
 from simswarm.scenario.text.settings import BadPath, assign, steps
 
 
-def with_assumed(scenario: Scenario, *, is_live: bool) -> Scenario:
-    """Return a scenario with its missing settings. In a live run jobs get no duration."""
+def with_assumed(scenario: Scenario) -> Scenario:
+    """Return a scenario with its missing settings."""
     missing = missing_settings(scenario)
-    if is_live:
-        missing = [one for one in missing if not one.key.startswith("images")]
     if not missing:
         return scenario
     parts = {"simswarm", "name", "cluster", "images"}

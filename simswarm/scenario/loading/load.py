@@ -275,7 +275,7 @@ class _Loader:
         scenario = self._finished(reading.scenario, settings, assumes=assumes)
         is_valid = not any(problem.is_error for problem in self._problems)
         if assumes and is_valid and not is_locked and not self._as_written:
-            scenario = with_assumed(scenario, is_live=self._keep_secrets and not self._for_plan)
+            scenario = with_assumed(scenario)
         return reading._replace(scenario=scenario), self._problems
 
     def _finished(self, scenario: Scenario, settings: Settings, *, assumes: bool) -> Scenario:

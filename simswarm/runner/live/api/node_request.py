@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, closing, suppress
 from dataclasses import dataclass
+from typing import cast
 
 from starlette.responses import Response
 
@@ -70,8 +71,7 @@ class NodeRequest(SwarmRequest):
                 writer.write(line(ClientCall(1, "client", codec.encode(message))))
                 while text := await reader.readline():
                     if isinstance(report := read_report(text), Answer):
-                        part: control.Result = codec.decode(report.frame)
-                        yield part
+                        yield cast("control.Result", codec.decode(report.frame))
         yield None
 
 
