@@ -23,6 +23,8 @@ from simswarm.worlds.live.guest.power import Power
 from simswarm.worlds.live.guest.stand_in_image import RUNTIME, image_archive, variant_name
 from simswarm.worlds.sim.machine.images import CannotCreate, CannotStart, Missing
 
+ATTEMPTS = 3
+
 
 def full_name(name: str) -> str:
     """Return the one spelling of an image's name: with its tag, without Docker Hub's prefix."""
@@ -80,11 +82,21 @@ class Images:
                 image = replace(known, programs=tuple(sorted({*known.programs, *image.programs})))
             self._images[full_name(image.name)] = image
         try:
-            with contextlib.suppress(OSError):
-                await self.update_engine()
+            await self._update_running_engine()
         except SimswarmError:
             self._images = before
             raise
+
+    async def _update_running_engine(self) -> None:
+        """Try again if a connection breaks although the engine runs."""
+        for _ in range(ATTEMPTS):
+            try:
+                return await self.update_engine()
+            except (FileNotFoundError, ConnectionRefusedError):
+                return None  # It is down or starting; the watcher updates it when it answers.
+            except OSError as error:
+                failure = error
+        raise Unavailable(f"the engine doesn't take the images: {failure}")
 
     async def update_engine(self) -> None:
         """Load and tag what has changed.
@@ -115,7 +127,16 @@ class Images:
         if not program_lists:
             return
         archive = image_archive(RUNTIME.read_bytes(), sorted(program_lists))
-        for step in await engine_api.ask("POST", "/images/load", archive, quiet="1"):
+        try:
+            steps = await engine_api.ask("POST", "/images/load", archive, quiet="1")
+        except ConnectionResetError:  # An engine may close without reading the archive's padding.
+            steps = []
+            for name in (variant_name(programs, "plain") for programs in program_lists):
+                try:
+                    await engine_api.ask("GET", f"/images/{name}/json")
+                except NotFound:
+                    raise ConnectionResetError("the engine has not loaded the stand-in") from None
+        for step in steps:
             if "error" in step:
                 raise Unavailable(f"the stand-in image can't be loaded: {step['error']}")
         self._loaded |= program_lists
