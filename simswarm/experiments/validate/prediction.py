@@ -5,7 +5,8 @@ highest value of the seeds, plus a tolerance.
 
 Invariants:
     I1. An undecided outcome or a lost run is neither predicted nor missed.
-    I2. A miss is no evidence after a fault of the machine, or with fewer than `ENOUGH` seeds.
+    I2. A miss is no evidence with fewer than `ENOUGH` seeds, or after a fault of the machine,
+        unless the run was faster than all seeds. If no other run is predicted, it leaves a doubt.
     I3. One miss that is evidence makes an expectation not predicted. It is predicted only if every
         column that ran has a predicted run.
 """
@@ -67,6 +68,8 @@ class Cell:
     predicted: bool | None = None
     """Of a real column; None: it can't be judged."""
     reason: str = ""
+    is_doubtful: bool = False
+    """True if it can't be judged because its only decided runs were misses without evidence."""
 
     @property
     def values(self) -> list[float]:
@@ -206,25 +209,34 @@ def _judge_column(
         )
         return Cell(outcomes, None, why or "nothing was simulated")
     hits: list[Outcome] = []
-    misses, doubts = [], []
+    misses, doubts, is_doubtful = [], [], False
     for run, outcome in runs:
         fault = run.fault_before(outcome.at if outcome.verdict == "pass" else None)
         if outcome.verdict == "undecided":
             doubts.append(outcome.message or "undecided")
         elif not (miss := _miss(outcome, decided, measure)):
             hits.append(outcome)
-        elif fault:
+        elif fault and not _is_early(outcome, decided, measure):
+            is_doubtful = True
             doubts.append(f"{miss}, but the machine disturbed the run ({fault})")
         else:
             misses.append(miss)
     misses = misses or _unlikely_verdicts(hits, decided)
     if misses and len(simulated.outcomes) < ENOUGH:
-        return Cell(outcomes, None, f"{misses[0]}, but a miss needs {ENOUGH} seeds")
+        return Cell(outcomes, None, f"{misses[0]}, but a miss needs {ENOUGH} seeds", is_doubtful=True)
     if misses:
         return Cell(outcomes, False, _joined(misses))
     if hits and doubts:
         return Cell(outcomes, True, f"{plural(len(doubts), 'run')} left out: {_joined(doubts)}")
-    return Cell(outcomes, True if hits else None, _joined(doubts))
+    return Cell(outcomes, True if hits else None, _joined(doubts), is_doubtful)
+
+
+def _is_early(real: Outcome, simulated: Sequence[Outcome], measure: Measure) -> bool:
+    """Return True if a time is too short. A machine that stalls makes nothing faster."""
+    values = [one.value for one in simulated if one.value is not None]
+    if measure.unit != "s" or real.value is None or real.verdict != "pass" or not values:
+        return False
+    return real.value < measure.tolerance.widen(min(values), max(values))[0]
 
 
 def _joined(texts: Iterable[str]) -> str:

@@ -38,11 +38,12 @@ class Validation:
 
     @property
     def predicted(self) -> bool | None:
-        """False after any miss; True if an expectation was predicted; else None."""
+        """False after any miss; True if an expectation was predicted and none is doubtful."""
         found = [one.predicted for one in self.expectations]
         if False in found or any(fact.decides for fact in self.differences):
             return False
-        return True if True in found else None
+        cells = (cell for one in self.expectations for cell in one.real.values())
+        return True if True in found and not any(cell.is_doubtful for cell in cells) else None
 
     @property
     def engine_versions(self) -> list[str]:
