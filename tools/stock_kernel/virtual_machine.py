@@ -17,7 +17,7 @@ HERE = Path(__file__).parent
 IMAGE = "simswarm-stock-kernel"
 BOOT_SECONDS = 1200
 _KERNEL_OPTIONS = (
-    "root=/dev/vda rw console=ttyS0 mitigations=off systemd.service_watchdogs=0 "
+    "root=/dev/vda rw console=ttyS0 quiet mitigations=off systemd.service_watchdogs=0 "
     f"systemd.default_timeout_start_sec={BOOT_SECONDS}"
 )
 _MAKE_DISK = """
