@@ -155,7 +155,8 @@ def _backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
     from simswarm.swarm.base.errors import Unavailable
     from simswarm.swarm.base.extras import MissingExtra, needed_by
 
-    found = {"engine": options.engine, "reachable": True, "usable": True, "lacks": []}
+    found: dict[str, Any] = {"engine": options.engine, "reachable": True, "usable": True}
+    found["lacks"] = []
     if not options.has_hosts:
         return found | {"text": "none: containers in memory"}
     try:

@@ -14,7 +14,8 @@ from simswarm.cli.app import run as simswarm
 @pytest.fixture
 def no_docker_package(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.delitem(sys.modules, "simswarm.worlds.live.docker", raising=False)
+    for module in ("docker", "hosts.choice", "hosts.start"):
+        monkeypatch.delitem(sys.modules, f"simswarm.worlds.live.{module}", raising=False)
     monkeypatch.setitem(sys.modules, "docker", None)  # type: ignore[arg-type]
 
 

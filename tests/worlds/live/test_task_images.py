@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import sys
+from contextlib import nullcontext
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -14,10 +16,11 @@ from simswarm.runner.live.support import check_live
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario, read
 from simswarm.swarm.base.engine import ContainerConfig, HealthCheck
+from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import SECOND
-from simswarm.worlds.live.guest.images import source_of
+from simswarm.worlds.live.guest.images import Images, source_of
 from simswarm.worlds.live.guest.listening import listening_sockets
-from simswarm.worlds.live.guest.orders import Image, Service
+from simswarm.worlds.live.guest.orders import Image, Service, UseImages
 from simswarm.worlds.live.guest.roles import life_of
 from simswarm.worlds.live.guest.stand_in_image import BUSYBOX, CHECK_INTERVAL, CHECK_TEST
 from simswarm.worlds.live.guest.watcher import task_of
@@ -127,6 +130,16 @@ def life(behaviour=None, *, is_job=False, commands=False, **config):
     service = Service("web", Application([0], 1, 1), is_job, commands)
     container = ContainerConfig("", "a", "t1", "web", 1, **config)
     return life_of(container, behaviour or ImageBehaviour(), 5 * SECOND, service)
+
+
+@pytest.mark.parametrize(
+    ("error", "outcome"),
+    [(ConnectionRefusedError, nullcontext()), (ConnectionResetError, pytest.raises(Unavailable))],
+)
+def test_only_an_engine_that_is_down_may_get_its_images_later(error, outcome, run, monkeypatch):
+    monkeypatch.setattr(Images, "update_engine", AsyncMock(side_effect=error))
+    with outcome:
+        run(Images(None).use(UseImages(())))
 
 
 def test_a_life_has_the_defaults_of_the_simulation_and_its_own_draws():
