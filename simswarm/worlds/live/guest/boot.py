@@ -50,6 +50,14 @@ ENGINE = (
     f"--host=unix://{ENGINE_SOCKET}",
     "--log-level=info",  # for `engine_roles.py`
 )
+_TOO_SLOW = "timeout waiting for containerd to start"
+_AFTER_CONTAINERD = f"""
+echo 'disabled_plugins = ["cri"]' >/run/containerd.toml
+containerd --config /run/containerd.toml --root {DISK}/docker/containerd/daemon &
+until [ -S /run/containerd/containerd.sock ]; do kill -0 $! || exit 1; sleep 1; done
+exec "$@"
+"""
+"""dockerd uses a containerd that runs; its own gets 15 s, too little on a slow machine."""
 
 
 class Boot:
@@ -59,6 +67,7 @@ class Boot:
         self._unshare = unshare
         self._init = _only_child(unshare.pid)
         self._on_exit = on_exit
+        self._is_slow = False
         self._programs: dict[Program, Process] = {}
         """The `nsenter` process that waits for each running program."""
 
@@ -109,7 +118,12 @@ class Boot:
 
     async def _report_exit(self, program: Program, process: Process) -> None:
         code = await process.wait()
-        if self._programs.get(program) is process:
+        if self._programs.get(program) is not process:
+            return
+        if program == "engine" and not self._is_slow and log_tail(program).endswith(_TOO_SLOW):
+            self._is_slow = True
+            await self.start(program, ("sh", "-c", _AFTER_CONTAINERD, "sh", *ENGINE))
+        else:
             del self._programs[program]
             self._on_exit(program, code)
 
