@@ -428,6 +428,33 @@ def test_a_host_ends_itself_without_a_supervisor_unless_it_is_kept(
         assert len(engine.volumes(filters={"label": f"simswarm.swarm={label}"})["Volumes"]) == 1
 
 
+SLOW_CONTAINERD = """
+printf '#!/bin/sh\\nsleep 20; exec /usr/bin/containerd "$@"' >/usr/local/bin/containerd
+chmod +x /usr/local/bin/containerd
+"""
+FIRST_CONTAINER = """
+grep -c 'timeout waiting for containerd' /state/engine.log
+tar -C /usr/bin -c busybox | docker import - tiny >/dev/null
+docker run --rm tiny /busybox echo runs
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.soak
+def test_an_engine_starts_although_its_containerd_is_slow(
+    engine: Any, machine: MachineRecord
+) -> None:
+    label, plan = f"test-{uuid4().hex}", HostPlan((machine,), ("m1",), "bookworm")
+    with Machine(machine) as connected, contextlib.ExitStack() as cleanup:
+        cleanup.callback(connected.remove_hosts, label)
+        connected.start_host(label, plan, "m1", host_image(connected, plan.release, print))
+        (host,) = hosts_of(engine, label)
+        inside(engine, host, SLOW_CONTAINERD)
+        cleanup.enter_context(contextlib.closing(Fleet(label, plan))).start_engines()
+        assert inside(engine, host, FIRST_CONTAINER).split() == ["1", "runs"]
+
+
 def problems(text: str, has_image: Any = None) -> list[tuple[str, int, int, str]]:
     reading, wrong = read(text, {})
     assert reading is not None, wrong
