@@ -72,6 +72,28 @@ def test_a_miss_is_no_evidence_after_a_fault_of_the_machine():
     assert judged(real(late, faults=((50.0, "stalled"),))).predicted is False
 
 
+def test_a_fault_of_the_machine_does_not_excuse_a_run_that_was_too_fast():
+    early = Outcome("pass", 5.0, at=25.0)
+    assert judged(real(early, faults=((3.0, "stalled"),))).predicted is False
+
+
+def test_an_excused_miss_keeps_other_expectations_from_deciding_the_scenario():
+    scenario = load_scenario(
+        HEAD + "expect: [{name: x, leader_elected: 25s}, {name: y, converged: 25s}]"
+    )
+
+    def both(outcome: Outcome) -> Sample:
+        return Sample({"x": outcome, "y": Outcome("pass", 1.0)}, {}, NOTHING, ())
+
+    def stalled(seconds: float) -> RealRun:
+        faults = ((3.0, "stalled"),)
+        return RealRun("live", "", both(Outcome("pass", seconds)), {"live": {}}, faults=faults)
+
+    samples = [both(one) for one in SEEDS]
+    assert judge(scenario, samples, [stalled(24.0)]).predicted is None
+    assert judge(scenario, samples, [stalled(24.0), stalled(15.0)]).predicted is True
+
+
 def test_a_miss_needs_enough_seeds():
     assert judged(real(Outcome("pass", 24.0)), seeds=SEEDS[:5]).predicted is None
 

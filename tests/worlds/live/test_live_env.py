@@ -29,7 +29,7 @@ docker node ls --format '{{.Hostname}} {{.Status}}' | sort
 docker stack deploy --resolve-image never -c stack.yml shop >/dev/null
 docker service update --quiet --update-monitor 1s --image nobody/has-this:2 shop_web
 docker service ls --format '{{.Name}} {{.Replicas}} {{.Image}}'
-docker exec "$(docker ps --quiet | head -n 1)" /bin/busybox cat /run/secrets/word
+docker exec "$(docker ps --quiet | head -n 1)" /.stand-in/bin/busybox cat /run/secrets/word
 docker service create --cap-add SYS_ADMIN nobody/has-this:1 2>&1 | grep -o 'power over'
 docker service logs shop_web >/dev/null
 docker stack rm shop >/dev/null 2>&1
