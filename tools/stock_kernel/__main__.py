@@ -74,7 +74,7 @@ def _page(info: Json, lacks: list[str], results: list[Json], left: int, origin: 
     lines = [
         "# Hosts on a stock kernel",
         "",
-        "[One scenario](../tools/stock_kernel/scenario.yaml) ran on three hosts in an emulated "
+        "[One scenario](../tools/stock_kernel/scenario.yaml) ran on two hosts in an emulated "
         "machine, once with each kind of swarm.",
         "Emulation is slow, so this shows that things work, not how long they take.",
         "",

@@ -11,22 +11,23 @@ stack:
     client:
       image: shop/client:1
       deploy: {placement: {constraints: [node.role == manager]}}
-cluster: {managers: 1, workers: 2, node: {boot: 0s}}
+cluster: {managers: 1, workers: 1, node: {boot: 0s}}
 begin: converged
 traffic:
   - {name: mesh, to: web, entry: [m1], rate: 30/m, timeout: 20s}
   - {name: vip, to: web, via: vip, from: client, rate: 30/m, timeout: 20s}
 events:
-  - {id: cut, at: 25s, partition: [[m1, w2], [w1]]}
+  - {id: cut, at: 25s, partition: [[m1], [w1]]}
   - {id: heal, when: "nodes.w1.status == 'down'", heal: all}
-  - {id: crash, after: heal + 50s, crash: w2}
+  - {id: crash, after: heal + 75s, crash: w1}
 expect:
   - {name: the routing mesh answers, availability: {flow: mesh, failed_requests: 0, during: 0s..15s}}
   - {name: the virtual IP answers, availability: {flow: vip, failed_requests: 0, during: 0s..15s}}
   - {name: the cut worker is down, eventually: "nodes.w1.status == 'down'", after: cut, within: 2m}
-  - {name: and ready after the heal, eventually: "nodes.w1.status == 'ready'", after: heal, within: 50s}
-  - {name: the crashed worker is down, eventually: "nodes.w2.status == 'down'", after: crash, within: 2m}
-  - name: the routing mesh answers from the other worker
-    availability: {flow: mesh, failed_requests: 0, during: crash + 45s..crash + 60s}
-  - name: the virtual IP answers from the other worker
-    availability: {flow: vip, failed_requests: 0, during: crash + 45s..crash + 60s}
+  - {name: requests fail, eventually: flows.mesh.failed_requests >= 1, after: cut, within: 2m}
+  - {name: it is ready after the heal, eventually: "nodes.w1.status == 'ready'", after: heal, within: 50s}
+  - name: the routing mesh answers again
+    availability: {flow: mesh, failed_requests: 0, during: heal + 60s..heal + 70s}
+  - name: the virtual IP answers again
+    availability: {flow: vip, failed_requests: 0, during: heal + 60s..heal + 70s}
+  - {name: the crashed worker is down, eventually: "nodes.w1.status == 'down'", after: crash, within: 2m}

@@ -16,8 +16,9 @@ from pathlib import Path
 HERE = Path(__file__).parent
 IMAGE = "simswarm-stock-kernel"
 BOOT_SECONDS = 1200
+# With random addresses, QEMU would translate a program's code again for each of its processes.
 _KERNEL_OPTIONS = (
-    "root=/dev/vda rw console=ttyS0 quiet mitigations=off systemd.service_watchdogs=0 "
+    "root=/dev/vda rw console=ttyS0 quiet mitigations=off norandmaps systemd.service_watchdogs=0 "
     f"systemd.default_timeout_start_sec={BOOT_SECONDS}"
 )
 _MAKE_DISK = """
@@ -62,6 +63,7 @@ def booted(folder: Path) -> Iterator[str]:
     forward = f"hostfwd=tcp:127.0.0.1:{port}-10.0.2.15:2375"
     command = [
         *("qemu-system-x86_64", "-cpu", "max", "-smp", "2", "-m", "4G", "-display", "none"),
+        *("-accel", "tcg,thread=multi,tb-size=2048"),
         *("-kernel", f"{folder}/kernel", "-initrd", f"{folder}/initrd"),
         *("-append", _KERNEL_OPTIONS),
         *("-drive", f"file={folder}/disk.img,format=raw,if=virtio,cache=unsafe"),

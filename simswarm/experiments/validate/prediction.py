@@ -223,7 +223,9 @@ def _judge_column(
             misses.append(miss)
     misses = misses or _unlikely_verdicts(hits, decided)
     if misses and len(simulated.outcomes) < ENOUGH:
-        return Cell(outcomes, None, f"{misses[0]}, but a miss needs {ENOUGH} seeds", is_doubtful=True)
+        return Cell(
+            outcomes, None, f"{misses[0]}, but a miss needs {ENOUGH} seeds", is_doubtful=True
+        )
     if misses:
         return Cell(outcomes, False, _joined(misses))
     if hits and doubts:
