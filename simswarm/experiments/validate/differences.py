@@ -1,7 +1,8 @@
 """Lists the facts in which real runs differ from the simulation, the most important first.
 
 Most facts only explain. Two kinds decide, so that loose expectations can't hide a wrong model: an
-invariant that only real runs break, and a timer of Swarm that every run of a column misses.
+invariant that only real runs break, and a timer of Swarm that every run of a column misses. If
+the machine may have caused that miss, or one side never had the wait, it leaves a doubt.
 """
 
 from __future__ import annotations
@@ -40,6 +41,8 @@ class Difference:
     """True if the scenario is not predicted because of it."""
     timer: str = ""
     """The timer of Swarm that it measures, if it decides."""
+    doubt: str = ""
+    """The reason why a missed timer doesn't decide. The scenario is then undecided at best."""
 
 
 def differences(samples: Sequence[Sample], runs: Sequence[RealRun]) -> list[Difference]:
@@ -52,7 +55,10 @@ def differences(samples: Sequence[Sample], runs: Sequence[RealRun]) -> list[Diff
         if own and len(samples) >= ENOUGH:
             found += _facts(column, samples, own)
     ranks = get_args(Kind)
-    return sorted(dict.fromkeys(found), key=lambda one: (not one.decides, ranks.index(one.kind)))
+    return sorted(
+        dict.fromkeys(found),
+        key=lambda one: (not one.decides, not one.doubt, ranks.index(one.kind)),
+    )
 
 
 def _invariants(
@@ -84,7 +90,8 @@ def _facts(
         kind: Kind = "gossip" if row.name.what.startswith(_OF_GOSSIP) else row.name.kind
         decides = row.name.what in TIMERS and _is_always_missed(row, runs)
         timer = TIMERS[row.name.what] if decides else ""
-        yield Difference(column, kind, _sentence(row), decides, timer)
+        doubt = _doubt(row) if row.name.what in TIMERS and not decides else ""
+        yield Difference(column, kind, _sentence(row), decides, timer, doubt)
 
 
 def _is_always_missed(row: Row, runs: Sequence[RealRun]) -> bool:
@@ -98,6 +105,21 @@ def _is_always_missed(row: Row, runs: Sequence[RealRun]) -> bool:
     if not real or len(drawn) < ENOUGH * len(runs):
         return False
     return not any(TIMER.allows(value, min(drawn), max(drawn)) for value in real)
+
+
+def _doubt(row: Row) -> str:
+    """Return why a timer that doesn't decide wasn't confirmed either; empty if a run did that."""
+    drawn = [float(value) for value in row.drawn if value is not None]
+    real = [float(value) for value in row.recorded if value is not None]
+    if not real:
+        return "no real run had this wait" if len(drawn) == len(row.drawn) else ""
+    if not drawn:
+        return "no seed had this wait" if len(real) == len(row.recorded) else ""
+    if any(TIMER.allows(value, min(drawn), max(drawn)) for value in real):
+        return ""
+    if len(drawn) < ENOUGH * len(row.recorded):
+        return f"fewer than {ENOUGH} seeds had this wait"
+    return "the machine disturbed the run"
 
 
 def _sentence(row: Row) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from simswarm.experiments.compare.judging import ENOUGH
 from simswarm.experiments.compare.tolerances import EXACT
 from simswarm.experiments.validate.prediction import Cell, Measure, Prediction
 from simswarm.experiments.validate.runs import REAL_COLUMNS
@@ -26,7 +27,8 @@ def lines(validation: Validation, *, everything: bool) -> Iterator[str]:
     if shown:
         yield from ("", "facts that differ")
     for fact in shown:
-        yield f"  {fact.column:<6}  {'NOT PREDICTED: ' if fact.decides else ''}{fact.text}"
+        text = f"not judged, because {fact.doubt}: {fact.text}" if fact.doubt else fact.text
+        yield f"  {fact.column:<6}  {'NOT PREDICTED: ' if fact.decides else ''}{text}"
     if len(shown) < len(facts):
         yield f"  and {len(facts) - len(shown)} more (-v lists them)"
     if validation.reasons:
@@ -44,6 +46,8 @@ def verdict(validation: Validation) -> str:
         counts = "the scenario has no expectations: write under `expect` what matters to you"
     if deciding := sum(fact.decides for fact in validation.differences):
         counts += f"; {plural(deciding, 'fact')} not predicted"
+    if doubtful := sum(bool(fact.doubt) for fact in validation.differences):
+        counts += f"; {plural(doubtful, 'timer')} missed, but not judged"
     word = {True: "PREDICTED", False: "NOT PREDICTED", None: "UNDECIDED"}[validation.predicted]
     return f"{word}  {counts}"
 
@@ -105,6 +109,8 @@ def _conditions(validation: Validation) -> Iterator[str]:
     versions = " and ".join(validation.engine_versions) or "of an unknown version"
     yield f"engine     Docker Engine {versions}"
     yield "simulated  for that engine, with gossip, without pulls (images were loaded before)"
+    if len(validation.samples) < ENOUGH:
+        yield f"timers     weren't compared, nor were other facts: that needs {ENOUGH} seeds"
     if validation.stand_ins:
         yield (
             f"stand-ins  {', '.join(validation.stand_ins)}: acted out as the scenario says, "

@@ -38,10 +38,12 @@ class Validation:
 
     @property
     def predicted(self) -> bool | None:
-        """False after any miss; True if an expectation was predicted and none is doubtful."""
+        """False after any miss; True if an expectation was predicted and nothing is doubtful."""
         found = [one.predicted for one in self.expectations]
         if False in found or any(fact.decides for fact in self.differences):
             return False
+        if any(fact.doubt for fact in self.differences):
+            return None
         cells = (cell for one in self.expectations for cell in one.real.values())
         return True if True in found and not any(cell.is_doubtful for cell in cells) else None
 

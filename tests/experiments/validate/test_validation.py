@@ -1,6 +1,7 @@
 """`validate` and `compare` on runs that pose as real ones: they say yes, and they can say no."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -103,6 +104,22 @@ def test_loose_expectations_do_not_hide_a_wrong_timer(here, text, path, value, t
     found = validated([saved(posing(text=text), here / "a.swrun")], text, **{path: value})
     assert (found.expectations[0].predicted, found.predicted) == (True, False)
     assert timer in found.differences[0].timer
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("heartbeat", "faults", "doubt"),
+    [
+        ("500ms", ((24.0, "a stall"),), "the machine disturbed the run"),
+        ("1m", (), "no seed had this wait"),
+    ],
+    ids=["disturbed", "never simulated"],
+)
+def test_a_missed_timer_that_does_not_decide_leaves_a_doubt(here, heartbeat, faults, doubt):
+    real = replace(saved(posing(text=LOOSE), here / "a.swrun"), faults=faults)
+    found = validated([real], LOOSE, **{"cluster.dispatcher_heartbeat": heartbeat})
+    assert (found.expectations[0].predicted, found.predicted) == (True, None)
+    assert found.differences[0].doubt == doubt
 
 
 @pytest.mark.slow
