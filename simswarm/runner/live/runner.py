@@ -17,7 +17,7 @@ Invariants:
     I3. A run in which such a fault kept a command of the scenario from being carried out is
         undecided, because it didn't follow the scenario.
 
-Not here: what a live swarm can't do (`live_support.py`), starting and stopping one (`live/`).
+Not here: what a live swarm can't do (`support.py`), starting and stopping one (`session.py`).
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ class RealTimeRunner(ScenarioRunner):
         allow_privileges: bool = False,
     ) -> None:
         """`allow_privileges`: containers may have power over the host, such as capabilities."""
-        # `live_support.py` has refused what only a simulated world can do.
+        # `support.py` has refused what only a simulated world can do.
         super().__init__(scenario, until=until, world=cast("World", world))
         self._live = world
         engine: Literal["docker", "none"] = "none" if world.fleet is None else "docker"

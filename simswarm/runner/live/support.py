@@ -8,7 +8,7 @@
 
 Errors stop `live run`; warnings don't.
 
-Not here: running it (`live.py`), what no run supports yet (`scenario/loading/supported.py`).
+Not here: running it (`runner.py`), what no run supports yet (`scenario/loading/supported.py`).
 """
 
 from __future__ import annotations

@@ -294,6 +294,8 @@ expect:
         ("events: [{at: 1s, docker: swarm ca --rotate}]", ["E401"]),
         ("events: [{at: 1s, docker: service create --name events volume:1}]", []),
         ("events: [{when: nodes.w1.gossip_members < 6, note: split}]", ["E401"]),
+        ("events: [{at: 1s, crash: {target: w1, containers: run}}]", ["W401"]),
+        ("events: [{at: 1s, crash: {target: w1, containers: stop}}]", []),
         ("cluster: {raft: {tick: 200ms}}", ["E402"]),
         ("cluster: {managers: 1, raft: {tick: 200ms}}", ["W401"]),
         ("cluster: {nodes: {w1: {platform: arm64}}}", ["E402"]),

@@ -132,6 +132,12 @@ def _events(scenario: Scenario) -> Iterator[Finding]:
             case actions.Docker(command=line) if found := _UNTRANSLATED.match(line):
                 message = f"simswarm can't send '{found[1] or found[2]}' to Docker's swarm"
                 yield "E401", path, message, "run it by hand after simswarm live env"
+            case actions.Crash(containers="run"):
+                message = (
+                    "Docker's dockerd stops its containers when it is back, so 'containers: run' "
+                    "acts like 'stop'"
+                )
+                yield "W401", (*path, "containers"), message, ""
 
 
 def _settings(scenario: Scenario) -> Iterator[Finding]:
