@@ -10,7 +10,7 @@
 Every way out of `up` and `run` — an error, Ctrl-C, SIGTERM — takes down what they started; after
 a kill, `down` does, from the state folder.
 
-Not here: what these do (`live/`, `runner/live/runner.py`).
+Not here: what these do (`worlds/live/`, `runner/live/`).
 """
 
 from __future__ import annotations
@@ -269,13 +269,20 @@ def up(
         world = start_swarm(folder, scenario, live_options(swarm, engine, on), say)
         try:
             took = form_swarm(world, cluster)
-            _print_nodes(world, took)
+            _print_nodes(world, took, _naming_options(name, dir))
         finally:
             world.close()
         start_keeper(folder)
 
 
-def _print_nodes(world: AnyLiveWorld, took: float) -> None:
+def _naming_options(name: str, dir: Path | None) -> str:
+    """Return the options with which another command finds this swarm, each after a space."""
+    words = [] if name == "default" else ["--name", name]
+    words += [] if dir is None else ["--dir", str(dir)]
+    return "".join(f" {shlex.quote(word)}" for word in words)
+
+
+def _print_nodes(world: AnyLiveWorld, took: float, options: str) -> None:
     nodes = {name: _place_of(world, name) for name in world.hosts}
     if state.format != "text":
         label = world.record.label
@@ -284,8 +291,9 @@ def _print_nodes(world: AnyLiveWorld, took: float) -> None:
     put(f"live swarm '{world.record.name}' is up: {len(nodes)} nodes in {took:.1f} s")
     for name, place in nodes.items():
         put(f"  {name:<6} " + "  ".join(f"{key} {value}" for key, value in place.items()))
-    first = 'eval "$(simswarm live env)" · ' if world.fleet is not None else ""
-    say(f"next      {first}simswarm live run FILE · simswarm live watch · simswarm live down")
+    first = [f'eval "$(simswarm live env{options})"'] if world.fleet is not None else []
+    others = [f"simswarm live {verb}{options}" for verb in ("run FILE", "watch", "down")]
+    say(f"next      {' · '.join([*first, *others])}")
 
 
 def _place_of(world: AnyLiveWorld, name: str) -> dict[str, object]:
