@@ -39,13 +39,13 @@ SCENARIOS = {
     "teaching/01-leader-crash": "the leader loses power during a deploy",
     "fidelity/c-worker-crash": "a worker crashes",
     "fidelity/worker-cut-off": "a partition cuts off a worker",
-    "fidelity/leader-cut-off": "a partition cuts off the leader",
     "fidelity/alone": "the quorum is lost, and a new cluster is forced",
     "fidelity/changed-under-way": "a service is scaled during a good update",
-    "fidelity/global-updates": "good updates of a global service",
+    "fidelity/global-updates": "good updates of a global service, and a drain",
     "fidelity/rolled-back": "updates fail and are rolled back",
-    "fidelity/unhealthy": "an update never becomes healthy",
-    "teaching/04-drain": "the node of the database is drained",
+    "fidelity/labels-change": "tasks follow the labels of nodes",
+    "fidelity/removed-by-force": "a running and a crashed node are removed",
+    "fidelity/roles-change": "a worker is promoted, and the leader is demoted",
     "teaching/07-global-service": "a drain, and a reboot",
 }
 """The file below `scenarios/`, and what happens in it."""
@@ -172,7 +172,7 @@ def page(found: Sequence[Judged], seeds: range, at_once: int, command: str) -> I
         f"{len(found)} shipped scenarios, each simulated with {len(seeds)} seeds, and run {RUNS} "
         f"times with simswarm's nodes (live) and {RUNS} times on Docker's own swarm, Engine "
         f"{' and '.join(versions)}. The machine had {os.cpu_count()} CPUs and played {at_once} "
-        "of the real runs at a time. All images were stand-ins. "
+        "or fewer of the real runs at a time. All images were stand-ins. "
         "[Validate a scenario](../docs/how-to/validate.md) has the rules and the tolerances."
     )
     yield from ("", f"{written_by(command)}.", "")
