@@ -16,8 +16,9 @@ from simswarm.runner.live.support import check_live
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario, read
 from simswarm.swarm.base.engine import ContainerConfig, HealthCheck
-from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.base.errors import InvalidSpec, Unavailable
 from simswarm.swarm.base.time import SECOND
+from simswarm.worlds.live.guest import engine_api
 from simswarm.worlds.live.guest.images import Images, source_of
 from simswarm.worlds.live.guest.listening import listening_sockets
 from simswarm.worlds.live.guest.orders import Image, Service, UseImages
@@ -140,6 +141,17 @@ def test_only_an_engine_that_is_down_may_get_its_images_later(error, outcome, ru
     monkeypatch.setattr(Images, "update_engine", AsyncMock(side_effect=error))
     with outcome:
         run(Images(None).use(UseImages(())))
+
+
+@pytest.mark.parametrize(
+    ("message", "outcome"),
+    [("invalid tag format", nullcontext()), ("no space left", pytest.raises(InvalidSpec))],
+)
+def test_only_an_invalid_name_may_stay_without_its_tag(message, outcome, run, monkeypatch):
+    monkeypatch.setattr(Images, "_load", AsyncMock())
+    monkeypatch.setattr(engine_api, "ask", AsyncMock(side_effect=InvalidSpec(message)))
+    with outcome:
+        run(Images(None).use(UseImages((Image("web:1", ImageBehaviour()),))))
 
 
 def test_a_life_has_the_defaults_of_the_simulation_and_its_own_draws():

@@ -24,6 +24,7 @@ from simswarm.worlds.live.guest.stand_in_image import RUNTIME, image_archive, va
 from simswarm.worlds.sim.machine.images import CannotCreate, CannotStart, Missing
 
 ATTEMPTS = 5
+_INVALID_NAME = ("invalid reference format", "invalid tag format", "repository name")
 
 
 def full_name(name: str) -> str:
@@ -156,13 +157,17 @@ class Images:
 
 async def _tag(name: str, source: str) -> None:
     repository, tag = _repository_and_tag(name)
-    if source:
-        # The swarm will refuse an invalid name too, as it would for the user.
-        with contextlib.suppress(InvalidSpec):
+    try:
+        if source:
             await engine_api.ask("POST", f"/images/{source}/tag", repo=repository, tag=tag)
-    else:
-        with contextlib.suppress(NotFound, InvalidSpec):
-            await engine_api.ask("DELETE", f"/images/{repository}:{tag}")
+        else:
+            with contextlib.suppress(NotFound):
+                await engine_api.ask("DELETE", f"/images/{repository}:{tag}")
+    except InvalidSpec as error:
+        # The swarm will refuse an invalid name too, as it would for the user. Only the text tells:
+        # the status is 500, as for any other failure.
+        if not any(text in error.message for text in _INVALID_NAME):
+            raise
 
 
 def _repository_and_tag(name: str) -> tuple[str, str]:
