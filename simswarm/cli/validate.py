@@ -136,7 +136,7 @@ def _read_columns(text: str) -> list[str]:
 
 def _saved_runs(names: Sequence[str], wanted: Sequence[str], scenario: Scenario) -> list[RealRun]:
     """Read the bundles of the wanted columns, and check that they have the scenario's events."""
-    from simswarm.experiments.validate.runs import read_real_run
+    from simswarm.experiments.validate.runs import are_same_events, read_real_run
     from simswarm.runner.faults import expand
     from simswarm.scenario.loading.load import load_locked
 
@@ -144,7 +144,7 @@ def _saved_runs(names: Sequence[str], wanted: Sequence[str], scenario: Scenario)
     for bundle in map(open_bundle, dict.fromkeys(names)):
         run = read_real_run(bundle)
         own, played = expand(scenario, run.result["seed"]), load_locked(bundle.lock)
-        if [one.verb for one in own.events] != [one.verb for one in played.events]:
+        if not are_same_events(own.events, played.events):
             raise InvalidUsage(f"{bundle.path} is a run of a scenario with other events")
         if own.expect != played.expect:
             raise InvalidUsage(f"{bundle.path} was judged by other expectations: run it again")

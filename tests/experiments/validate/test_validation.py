@@ -9,7 +9,12 @@ import pytest
 
 from simswarm.cli import validate as command
 from simswarm.cli.app import run
-from simswarm.experiments.validate.runs import RealRun, read_real_run, simulate_here
+from simswarm.experiments.validate.runs import (
+    RealRun,
+    are_same_events,
+    read_real_run,
+    simulate_here,
+)
 from simswarm.experiments.validate.validation import Validation, judge, simulated_scenario
 from simswarm.problems import Problem
 from simswarm.runner.live import session
@@ -196,6 +201,23 @@ def test_a_scenario_without_expectations_is_undecided(here, capsys):
     posing(text=text).save("a.swrun")
     assert run(["validate", "crash.yaml", "--bundle", "a.swrun", *FEW]) == 3
     assert "UNDECIDED  the scenario has no expectations" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [("crash: w2", "crash: w1"), ("running == 2,", "running == 1,"), ("w2}", "w2, for: 50s}")],
+)
+def test_a_bundle_with_other_targets_or_times_is_refused(here, capsys, old, new):
+    posing(text=SCENARIO.replace(old, new)).save("a.swrun")
+    assert run(["validate", "crash.yaml", "--bundle", "a.swrun"]) == 2
+    assert "other events" in capsys.readouterr().err
+
+
+def test_a_bundle_may_have_the_node_that_was_drawn_for_a_random_one():
+    drawing = load_scenario(SCENARIO.replace("crash: w2", "crash: random(workers)"))
+    named = load_scenario(SCENARIO)
+    assert are_same_events(drawing.events, named.events)
+    assert not are_same_events(named.events, drawing.events)
 
 
 def test_a_bundle_with_other_expectations_is_refused(here, capsys):
