@@ -76,7 +76,7 @@ class Boots:
         self._count += 1
         self._booting[name] = self._count
         self.last_end = max(self.last_end, world.t + takes)
-        world.observe(name, "process.power", targets=(name,), on=True, takes=takes)
+        world.observe(name, "process.power", targets=(name,), on=True, takes=takes, due=world.t)
         waits = self.delay(name)
         rest = max(0, (self._cluster.written_boot_time(name) or 0) - waits)
         world.env.call_in(waits, self._on_booted, (name, self._count, rest))
@@ -84,7 +84,7 @@ class Boots:
     def interrupt(self, name: str, crash: actions.Crash) -> None:
         """Switch off a machine that boots. The next boot takes the whole time again."""
         self.forget(name)
-        self._world.observe(name, "process.power", targets=(name,), on=False, takes=0)
+        self._world.observe(name, "process.power", targets=(name,), on=False, takes=0, due=None)
         is_starting = self._world.is_booting(name)
         if crash.lose == "disk" and not is_starting:  # only a node that runs can lose it
             self._start(name)

@@ -31,6 +31,7 @@ from simswarm.swarm.model.networks import AddressPlan, NetworkSpec, Subnet
 from simswarm.swarm.model.objects import NodeState
 from simswarm.swarm.model.secrets_configs import KINDS, SecretOrConfigSpec
 from simswarm.swarm.model.specs import ClusterSpec, NodeRole
+from simswarm.swarm.node.refusals import JOIN_TIMEOUT_TEXT
 from simswarm.swarm.wire.control import (
     CallFailed,
     ClusterResult,
@@ -244,6 +245,8 @@ class SwarmBootstrap:
             self._world.call(name, request, answers.append, TIMEOUT)
         self._wait(lambda: len(answers) == len(names), f"'docker {command}' is not done")
         for answer in answers:
+            if isinstance(answer, CallFailed) and answer.message == JOIN_TIMEOUT_TEXT:
+                continue  # The join goes on, and `run` waits until all nodes are ready.
             if answer is None or isinstance(answer, CallFailed):
                 why = "no answer" if answer is None else answer.message
                 raise FormationFailed(f"formation: docker {command}: {why}")

@@ -11,6 +11,7 @@ from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.machine.folders import Folders
+from simswarm.worlds.sim.world import World
 
 SMALL = "simswarm: 1\ncluster: {managers: 1, workers: 2}\n"
 
@@ -74,6 +75,25 @@ def test_convergence_after_a_restart_includes_the_boot_and_after_a_crash_does_no
     )
     assert [one.verdict for one in run.expectations] == ["pass", "fail"]
     assert run.expectations[1].measured >= 40
+
+
+def test_convergence_includes_a_boot_whose_record_is_late_as_in_a_live_run(monkeypatch):
+    observe = World.observe
+
+    def late(world, node, kind, **fields):
+        if kind == "process.power":
+            world.env.call_in(SECOND // 20, lambda _: observe(world, node, kind, **fields), None)
+        else:
+            observe(world, node, kind, **fields)
+
+    monkeypatch.setattr(World, "observe", late)
+    run = played(
+        "stack: {services: {web: {image: 'web:1', deploy: {mode: global}}}}\n"
+        "events: [{at: 5s, crash: w1}, {id: back, at: 40s, restart: w1}]\n"
+        "expect: [converged: {after: back, within: 30s}]",
+        {"cluster.node.boot": "40s"},
+    )
+    assert run.expectations[0].verdict == "fail"
 
 
 def test_a_manager_that_boots_counts_as_faulty():
@@ -167,3 +187,11 @@ def test_a_node_without_a_list_has_every_path_that_no_other_lists(node, path, ex
 def test_wrong_settings_of_a_node_are_refused(settings, message):
     with pytest.raises(ScenarioErrors, match=message):
         load_scenario(SMALL, {"cluster.nodes.w1": settings})
+
+
+def test_a_swarm_forms_although_joins_outlast_their_command(monkeypatch):
+    monkeypatch.setattr("simswarm.swarm.node.swarm_lifecycle.JOIN_TIMEOUT", 1)
+    run = played(
+        "expect: [at_end: nodes.w1.status == 'ready']", {"cluster.node.service_time": "1ms"}
+    )
+    assert run.verdict == "pass"

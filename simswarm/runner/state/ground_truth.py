@@ -184,7 +184,8 @@ class GroundTruth:
             case "secret.removed" | "config.removed":
                 self.secret_holders.get(_secret_or_config(record), {}).pop(record.node, None)
             case "process.power" if record.get("on"):
-                self.booting[record.node] = record.t
+                # A live record is later than the moment that expectations know the boot by.
+                self.booting[record.node] = int(record.get("due", 0))
             case "process.power":
                 self.booting.pop(record.node, None)
             case "process.restart":
