@@ -152,7 +152,8 @@ def section(one: Judged) -> Iterator[str]:
     facts = validation.differences
     yield f"Facts that differ: {len(facts)}." + " The first of them:\n" * bool(facts)
     for fact in facts[:3]:
-        yield f"- {fact.column}: {'**not predicted:** ' * fact.decides}{fact.text}"
+        doubt = f" (undecided: {fact.doubt})" if fact.doubt else ""
+        yield f"- {fact.column}: {'**not predicted:** ' * fact.decides}{fact.text}{doubt}"
 
 
 def total(found: Sequence[dict[str, Score]], group: str) -> str:
