@@ -192,6 +192,6 @@ def test_wrong_settings_of_a_node_are_refused(settings, message):
 def test_a_swarm_forms_although_joins_outlast_their_command(monkeypatch):
     monkeypatch.setattr("simswarm.swarm.node.swarm_lifecycle.JOIN_TIMEOUT", 1)
     run = played(
-        "expect: [at_end: nodes.w1.status == 'ready']", {"cluster.node.service_time": "1ms"}
+        "expect: [at_end: nodes.w1.status == 'ready']", {"cluster.nodes.w1.service_time": "1ms"}
     )
     assert run.verdict == "pass"
