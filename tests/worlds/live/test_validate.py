@@ -32,7 +32,7 @@ def test_a_workers_crash_ends_alike_in_all_columns(machine, tmp_path, monkeypatc
     code = run(["validate", "crash.yaml", "--seeds", "1..20", "-j", "1", "--format", "json"])
     answer = json.loads(capsys.readouterr().out)
     # The seconds depend on the machine's load, and with them the answer.
-    assert code == {True: 0, False: 1}[answer["predicted"]]
+    assert code == {True: 0, False: 1, None: 3}[answer["predicted"]]
     assert [one["name"] for one in answer["expectations"]] == ["noticed", "replaced", "moved"]
     noticed, replaced, moved = answer["expectations"]
     assert moved["predicted"] is True
