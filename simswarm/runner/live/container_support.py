@@ -16,6 +16,7 @@ from simswarm.runner.live.containers import (
     known_services,
     real_name,
 )
+from simswarm.runner.live.fault_support import Finding
 from simswarm.scenario.inference import infer
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.images import ImageBehaviour, ImageChange, plain_name
@@ -23,8 +24,6 @@ from simswarm.scenario.services import KnownService
 from simswarm.worlds.sim.machine.containers import KILLED
 from simswarm.yamltext import Path
 
-Finding = tuple[str, Path, str, str]
-"""Code, place, message and hint."""
 _OF_THE_ENGINE = ("pull", "create", "start")
 """The keys of an image that describe the engine's work; the others describe its program."""
 _NEEDS_HOSTS = "use a Docker engine"

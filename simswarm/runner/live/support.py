@@ -26,7 +26,7 @@ from simswarm.runner.live.container_support import (
     stand_ins,
 )
 from simswarm.runner.live.docker_swarm.limits import docker_findings
-from simswarm.runner.live.fault_support import check_faults
+from simswarm.runner.live.fault_support import Finding, check_faults
 from simswarm.runner.live.folders import bind_sources
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.specs import services_of, stacks_of
@@ -59,8 +59,6 @@ UNSUPPORTED_SETTINGS = {
 """Setting of the cluster → reason."""
 LOCAL_LOG_DRIVERS = ("", "json-file", "local", "none")
 _INSPECT = re.compile(r"(?<!node )(?<!network )(?<!volume )(?<!secret )\binspect\b")
-_Finding = tuple[str, Path, str, str]
-"""Code, place, message and hint."""
 
 
 def check_live(
@@ -95,13 +93,13 @@ def live_differences(scenario: Scenario, options: LiveOptions, replaced: list[st
     return list(dict.fromkeys(message for code, _, message, _ in found if code.startswith("W")))
 
 
-def _of_kind(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
+def _of_kind(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:
     if options.kind == "docker":
         yield from docker_findings(scenario, services_of(scenario))
     yield from _left_out(scenario, options)
 
 
-def _actions(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
+def _actions(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:
     for index, event in enumerate(scenario.events):
         path: Path = ("events", index, event.verb)
         match event.action:
@@ -130,7 +128,7 @@ def _prints_secrets(action: actions.Docker) -> bool:
     return False
 
 
-def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
+def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:
     cluster = scenario.cluster
     yield from check_faults(scenario, options)
     if not cluster.lifeguard or (options.kind == "simswarm" and asks_about_gossip(scenario)):
@@ -155,7 +153,7 @@ def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
             yield "E402", ("expect", index, "data_kept"), message, "use a Docker engine"
 
 
-def _traffic(scenario: Scenario, *, has_engine: bool) -> Iterator[_Finding]:
+def _traffic(scenario: Scenario, *, has_engine: bool) -> Iterator[Finding]:
     if scenario.traffic and not has_engine:
         yield "E402", ("traffic",), "requests need real containers", "use a Docker engine"
     for index, flow in enumerate(scenario.traffic):
@@ -166,13 +164,13 @@ def _traffic(scenario: Scenario, *, has_engine: bool) -> Iterator[_Finding]:
 
 def _containers(
     scenario: Scenario, options: LiveOptions, replaced: list[str] | None
-) -> Iterator[_Finding]:
+) -> Iterator[Finding]:
     if options.has_hosts:
         return container_findings(scenario, replaced)
     return findings_without_hosts(scenario)
 
 
-def _privileges(scenario: Scenario) -> Iterator[_Finding]:
+def _privileges(scenario: Scenario) -> Iterator[Finding]:
     for path, service in services_of(scenario):
         container = service.task.container
         if asked := privileges(container.options, container_mounts(container)):
@@ -182,7 +180,7 @@ def _privileges(scenario: Scenario) -> Iterator[_Finding]:
             yield "E404", path, message, f"if you trust the file, pass {ALLOW_FLAG}"
 
 
-def _left_out(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
+def _left_out(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:
     if options.has_hosts:
         yield from _missing_in_hosts(scenario)
     if options.kind == "docker":
@@ -202,7 +200,7 @@ def _left_out(scenario: Scenario, options: LiveOptions) -> Iterator[_Finding]:
                 yield "W402", path, f"{_called(config.name)} runs live without {listed}", ""
 
 
-def _missing_in_hosts(scenario: Scenario) -> Iterator[_Finding]:
+def _missing_in_hosts(scenario: Scenario) -> Iterator[Finding]:
     for path, service in services_of(scenario):
         called, driver = _called(service.name), service.task.log_driver
         if sources := ", ".join(bind_sources(service)):
