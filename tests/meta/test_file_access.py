@@ -54,8 +54,8 @@ OTHER_WRITERS = {
         {"os.open", "shutil.disk_usage"},
         "the loop device of the host in which it runs",
     ),
-    "worlds/live/guest/stand_in_image.py": ({"tarfile.open"}, "an archive in memory"),
-    "worlds/live/hosts/image.py": ({"tarfile.open"}, "an archive in memory"),
+    "worlds/live/guest/stand_in_image.py": ({"open"}, "a tar archive in memory"),
+    "worlds/live/hosts/image.py": ({"open"}, "a tar archive in memory"),
     "worlds/live/supervisor/state.py": (
         {"mkdir", "rmdir", "shutil.rmtree"},
         "creates a swarm's folder, which must be new, and deletes it",
