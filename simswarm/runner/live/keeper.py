@@ -19,10 +19,13 @@ from __future__ import annotations
 
 import contextlib
 import os
+import sys
 import time
 from pathlib import Path
 from types import NoneType
 from typing import TYPE_CHECKING
+
+import msgspec
 
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import FailedPrecondition, SimswarmError
@@ -55,7 +58,9 @@ def start_keeper(state: StateFolder) -> None:
     if record.hosts is not None:
         with contextlib.closing(_connect(record.label, record.hosts)) as fleet:
             fleet.ask_all(lambda host: Keep(), NoneType)
-    arguments = [str(state.path)]  # The path is for people who read `ps`.
+    # The path is for people who read `ps`. The hosts aren't read from the folder, which may be
+    # deleted before the keeper has started.
+    arguments = [str(state.path), msgspec.json.encode(record.hosts).decode()]
     try:
         with appending(state.path / LOG_FILE, private=True) as file:
             log = os.dup(file.fileno())
@@ -174,6 +179,6 @@ def _log(text: str) -> None:
 
 
 if __name__ == "__main__":
-    swarm = StateFolder.current().load()
+    *_, plan_as_json, swarm_label = sys.argv
     Keeper().run()
-    end_swarm(swarm.label, swarm.hosts, gently=False)
+    end_swarm(swarm_label, msgspec.json.decode(plan_as_json, type=HostPlan | None), gently=False)

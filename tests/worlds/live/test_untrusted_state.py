@@ -206,6 +206,13 @@ def test_a_swarm_ends_with_its_folder_and_not_with_a_copy(up: Any) -> None:
 
 
 @pytest.mark.slow
+def test_a_swarm_ends_whose_folder_is_deleted_before_its_keeper_has_started(up: Any) -> None:
+    pid = up()
+    (DEFAULT / "swarm.json").unlink()  # The keeper is still importing its modules.
+    wait_until(lambda: not is_running(pid))
+
+
+@pytest.mark.slow
 def test_nodes_import_nothing_from_the_project(up: Any) -> None:
     Path("msgspec.py").write_text("open('executed', 'w')")
     assert is_running(up())
