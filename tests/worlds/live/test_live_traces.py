@@ -129,6 +129,17 @@ def test_records_of_several_nodes_are_merged_by_time(world: LiveWorld) -> None:
     ]
 
 
+def test_a_command_ends_at_the_observed_time_and_a_fault_at_the_machines(world: LiveWorld) -> None:
+    sink = Sink(world)
+    world.mark_origin()
+    world.observe("m1", "process.crash")
+    world.observe("m1", "call")
+    world.env.run(until=world.now + 60 * SECOND)
+    (ended, _, first), (crashed, _, second) = sink.log
+    assert (first, second) == ("call", "process.crash")
+    assert ended == 0 < crashed
+
+
 def test_a_record_that_comes_late_does_not_turn_time_back(world: LiveWorld) -> None:
     sink, now = Sink(world), world.now
     world.mark_origin()

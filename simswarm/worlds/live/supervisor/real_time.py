@@ -325,8 +325,10 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         self._recorder.origin = self.record.origin or self.now
 
     def observe(self, node: str, kind: str, **fields: Field) -> None:
-        """Add a record with the machine's time to the trace."""
-        self.add_entry(node, Observed(time.monotonic_ns(), kind, tuple(fields.items())))
+        """Add a record of what happens now, with the machine's time, to the trace."""
+        # A command has ended when its answer came, and the observed time may be seconds behind.
+        at = self.now if kind == "call" else time.monotonic_ns()
+        self.add_entry(node, Observed(at, kind, tuple(fields.items())))
 
     def early_records(self, kind: str) -> list[TraceRecord]:
         """Return the records of a kind that observers will get only once t = 0 is marked."""
