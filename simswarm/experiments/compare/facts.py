@@ -343,7 +343,7 @@ def _nodes(view: _View) -> Iterator[tuple[tuple[str, Kind], Value]]:
     )
     for (who, path), count in sorted(counts.items()):
         yield (f"{who} becomes {path}", "count"), count
-    changes = [t for t, _ in view.history.leaders if view.start < t <= view.end]
+    changes = [t for t in _election_times(view.history) if view.start < t <= view.end]
     yield ("leaders elected", "count"), len(changes)
     if changes:
         # If all managers were down, every election timer starts after an engine's boot time.
@@ -351,6 +351,14 @@ def _nodes(view: _View) -> Iterator[tuple[tuple[str, Kind], Value]]:
         booted = {step.subject for step in steps if step.verb == "boot"}
         kind: Kind = "work" if booted >= view.history.managers else "timer"
         yield ("until there was a new leader", kind), changes[-1] - view.start
+
+
+def _election_times(history: History) -> Iterator[float]:
+    """Return when leaders were elected. One that `swarm init` makes counts from the command's
+    answer, so that it belongs to that command's phase however slowly the engine answers."""
+    inits = [step for step in history.steps if step.verb == "init"]
+    for t, _ in history.leaders:
+        yield next((one.t + one.took for one in inits if one.t <= t <= one.effect), t)
 
 
 def _without_brief_states(changes: Iterable[NodeChange]) -> list[NodeChange]:

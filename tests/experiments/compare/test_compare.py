@@ -11,10 +11,13 @@ from typing import Any
 import pytest
 
 from simswarm.cli.app import run
+from simswarm.experiments.compare.facts import Name, facts
 from simswarm.experiments.compare.history import History
 from simswarm.experiments.compare.judging import Comparison, compare
+from simswarm.experiments.compare.phases import shared_steps, split_into_phases
 from simswarm.experiments.compare.recorded import read_recording
 from simswarm.experiments.compare.sides import run_seeds
+from simswarm.experiments.compare.steps import Step
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 
@@ -187,6 +190,17 @@ def test_command_ends_in_code_1_on_a_difference(
     less = rewritten(tmp_path, lambda records: [one for one in records if "glob" not in str(one)])
     assert run(["compare", str(less), *same[2:]]) == 1
     assert "'create' of glob was simulated, not recorded" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("took", [0.4, 5.0])
+def test_leader_of_a_forced_cluster_belongs_to_that_command_however_slow(took: float) -> None:
+    crash = Step(18.0, "crash", "m1", "crash m1", on_node=True)
+    force = Step(30.0, "init", "m2", "swarm init --force-new-cluster", on_node=True, took=took)
+    leaders, managers = ((0.0, "m1"), (30.1, "m2")), frozenset({"m1", "m2"})
+    history = History("run", (crash, force), (), (), (), leaders, managers, end=60.0)
+    _, phases = split_into_phases(shared_steps([history], []), history)
+    elected = Name("swarm", "leaders elected", "count")
+    assert [facts(history, phase, phase.end)[elected] for phase in phases] == [0, 1]
 
 
 def test_file_that_is_no_recording_is_refused(tmp_path: Path) -> None:
