@@ -20,7 +20,7 @@ Not here: what actions do (`event_executor.py`), the clock (`simulation.py`).
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from heapq import heappop, heappush
 from typing import Any
@@ -32,7 +32,7 @@ from simswarm.scenario.grammar.durations import Distribution, TimeRange
 from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent, At
 from simswarm.scenario.model.event import Event, Every
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.worlds.sim.distributions import Draws, sampler
 
 UNDO, FIRE = 0, 1
@@ -64,6 +64,8 @@ class Timeline:
         window: TimeRange | None = None,
     ) -> None:
         """`window`: the time in which the nemesis (random faults) is active, if there is one."""
+        self.lateness: Callable[[], Duration] = int
+        """Returns how much later than `now` an action really happens; 0 in a simulation."""
         self._window = window
         self._plan = {number: _Planned(number, event) for number, event in enumerate(events)}
         self._by_id = {one.event.id: one for one in self._plan.values() if one.event.id is not None}
@@ -170,7 +172,7 @@ class Timeline:
         for follower in self._by_trigger.get(id, ()):
             trigger = follower.event.trigger
             assert isinstance(trigger, AfterEvent)
-            self._schedule(now + trigger.delay, follower, FIRE)
+            self._schedule(now + self.lateness() + trigger.delay, follower, FIRE)
 
     def on_patch_end(self, event: Event, now: Instant) -> None:
         """Count the end of a patch as the last action, and schedule the events that wait for it."""

@@ -66,6 +66,12 @@ def test_events_fire_at_their_times_and_ties_run_in_file_order():
     assert play.run(10) == [(0, "d"), (1, "b"), (1, "c"), (3, "late")]
 
 
+def test_after_counts_from_the_moment_at_which_a_late_event_really_happened():
+    play = Play(note("first", at="1s", id="first"), note("second", after="first + 300ms"))
+    play.line.lateness = lambda: SECOND // 2
+    assert play.run(10) == [(1, "first"), (1.8, "second")]
+
+
 def test_after_follows_a_chain_of_events():
     play = Play(
         note("third", after="second + 500ms"),

@@ -99,6 +99,7 @@ class RealTimeRunner(ScenarioRunner):
         # `support.py` has refused what only a simulated world can do.
         super().__init__(scenario, until=until, world=cast("World", world))
         self._live = world
+        self.simulation.timeline.lateness = world.lateness
         engine: Literal["docker", "none"] = "none" if world.fleet is None else "docker"
         self._options = LiveOptions(world.record.kind, engine, allow_privileges=allow_privileges)
         self.undecided_reason = ""

@@ -309,6 +309,10 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         """The time of the machine's wall clock at t = 0, in nanoseconds since 1970."""
         return time.time_ns() - (time.monotonic_ns() - self.origin)
 
+    def lateness(self) -> Duration:
+        """Return how far the observed time is behind the machine's."""
+        return max(0, time.monotonic_ns() - self.now)
+
     @property
     def has_origin(self) -> bool:
         """True once t = 0 is set."""
