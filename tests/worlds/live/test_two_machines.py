@@ -41,7 +41,7 @@ expect:
 QUIET = "simswarm: 1\nname: quiet\ncluster: {managers: 1, workers: 1}\nuntil: 10m\n"
 NETWORK = r"""
 iptables-save | grep -v '^#' | sed 's/ \[.*//'
-nft list tables; ip -4 route; ss -Hlnu
+nft list tables; ip -4 route | sed 's| linkdown||'; ss -Hlnu
 # The engine's own bridge gets another MAC address, and one of IPv6, with its first container.
 ip -brief link | cut -d' ' -f1; ip -brief -4 address
 """
