@@ -89,9 +89,12 @@ def print_story(found: Counterexample, path: Path) -> None:
         for line in ("what the members did", *steps, ""):
             say(line)
     show.verdicts(done)
+    outcome = f"{sum(found.necessary)} of them necessary"
+    if found.is_unfinished:
+        outcome = "when the time for shrinking was over (--shrink-for)"
     put(
         f"{found.original_count} faults and events at first, {len(found.faults)} left after "
-        f"{plural(found.runs, 'more run')}, {sum(found.necessary)} of them necessary"
+        f"{plural(found.runs, 'more run')}, {outcome}"
     )
     from simswarm.cli.show import run_command
 
@@ -112,5 +115,6 @@ def to_json(found: Counterexample, path: Path | None) -> dict[str, Any]:
         "faults": list(found.faults),
         "necessary": list(found.necessary),
         "runs_to_shrink": found.runs,
+        "shrinking_unfinished": found.is_unfinished,
         "file": None if path is None else str(path),
     }

@@ -10,6 +10,7 @@ import math
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, NoReturn
 
@@ -26,7 +27,7 @@ from simswarm.cli.exits import (
     sigterm_interrupts,
 )
 from simswarm.cli.progress import activity, time_left
-from simswarm.cli.run import overrides
+from simswarm.cli.run import duration_option, overrides
 from simswarm.cli.show import warn_of_files
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
@@ -35,6 +36,7 @@ from simswarm.userfiles import make_subfolder, write_file
 
 if TYPE_CHECKING:
     from simswarm.experiments.hunt.search import Search, Totals
+    from simswarm.experiments.hunt.swarm.target import Swarm
     from simswarm.experiments.hunt.target import Counterexample, Target
 
 SCENARIOS = {"O": "control-plane", "Q": "gossip"}
@@ -76,6 +78,9 @@ KEEP_QUORUM = Annotated[
         help="With FILE: whether a majority of the managers always stays up and connected.",
     ),
 ]
+SHRINK_FOR = Annotated[
+    str, typer.Option(help="With FILE: shrink a failure for this time at most, and keep the best.")
+]
 KEEP_GOING = Annotated[
     bool, typer.Option("--keep-going", help="Collect distinct violations, not just the first.")
 ]
@@ -100,6 +105,7 @@ def hunt(
     env_file: ENV_FILE = None,
     between: BETWEEN = None,
     keep_quorum: KEEP_QUORUM = True,
+    shrink_for: SHRINK_FOR = "30s",
     keep_going: KEEP_GOING = False,
     fresh: FRESH = False,
     out: OUT = None,
@@ -130,7 +136,8 @@ def hunt(
         if mutant and not _needs_whole_swarm(mutant):
             raise InvalidUsage(f"--mutant {mutant} is for managers alone: leave FILE out")
         given = overrides(set, env, env_file)
-        target = _swarm(file, profile, given, between, keep_quorum, mutant.upper())
+        swarm = _swarm(file, profile, given, between, keep_quorum, mutant.upper())
+        target = replace(swarm, shrink_seconds=duration_option(shrink_for, "--shrink-for") / 1e9)
     limit = _budget(budget)
     first, last = _range(seeds, endless=limit is not None)
     from simswarm.experiments.hunt.search import Search, journal_folder
@@ -177,7 +184,7 @@ def _swarm(
     between: str | None,
     keep_quorum: bool,
     mutant: str = "",
-) -> Target:
+) -> Swarm:
     from simswarm.experiments.hunt.swarm.failures import run_scenario
     from simswarm.experiments.hunt.swarm.target import PROFILES, Swarm
     from simswarm.scenario.loading.load import load_scenario
@@ -211,8 +218,6 @@ def _require_known(flag: str, word: str, known: Any, where: str = "") -> None:
 def _window(text: str | None) -> tuple[int, int] | None:
     if text is None:
         return None
-    from simswarm.cli.run import duration_option
-
     first, dots, last = text.partition("..")
     if not dots:
         raise InvalidUsage(f"--between {text}: such as 20s..2m")
@@ -225,8 +230,6 @@ def _window(text: str | None) -> tuple[int, int] | None:
 def _budget(text: str | None) -> float | None:
     if text is None:
         return None
-    from simswarm.cli.run import duration_option
-
     return duration_option(text, "--budget") / 1e9
 
 

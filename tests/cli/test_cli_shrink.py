@@ -109,6 +109,7 @@ def test_a_hunts_bundle_that_held_has_nothing_to_make_smaller(capsys, folder):
 @pytest.mark.slow
 def test_a_whole_swarm_is_hunted_by_its_file(capsys):
     words = ["hunt", "late.yaml", "--set", "events.off.at=100s", "-j", "1", "--format", "json"]
+    words += ["--shrink-for", "1h"]
     code = run([*words, "--seeds", "60", "--profile", "process", "-q"])
     said = json.loads(capsys.readouterr().out)
     assert (code, said["verdict"], said["scenario"]) == (1, "violated", "late")
@@ -119,6 +120,15 @@ def test_a_whole_swarm_is_hunted_by_its_file(capsys):
     assert said["invariant"] in [
         one["name"] for one in again["expectations"] if one["verdict"] == "fail"
     ]
+
+
+@pytest.mark.slow
+def test_a_hunt_keeps_its_failure_when_the_time_for_shrinking_is_over(capsys):
+    words = ["hunt", "late.yaml", "--set", "events.off.at=100s", "-j", "1", "--format", "json"]
+    assert run([*words, "--shrink-for", "0s", "--seeds", "60", "--profile", "process", "-q"]) == 1
+    said = json.loads(capsys.readouterr().out)
+    assert (said["shrinking_unfinished"], said["runs_to_shrink"]) == (True, 0)
+    assert run(["run", said["file"], "-q"]) == 1
 
 
 def test_a_file_that_fails_by_itself_is_none_to_hunt_in(capsys):

@@ -4,7 +4,8 @@
 
 Invariants:
     I1. Every input that is kept fails like the first one.
-    I2. At most `budget` inputs are played; then the smallest so far is the result.
+    I2. At most `budget` inputs are played, and none after `deadline`; then the smallest so far is
+        the result.
 
 Source: delta debugging (Zeller, Hildebrandt, 2002); the order of passes is hypothesis's.
 Not here: the passes for plans (`simplifications.py`) and for scenarios (`swarm/`).
@@ -12,6 +13,8 @@ Not here: the passes for plans (`simplifications.py`) and for scenarios (`swarm/
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeAlias, TypeVar
@@ -50,12 +53,19 @@ class Shrinker(Generic[InputT, ResultT]):
     """The maximum number of inputs that are played."""
     on_best: Callable[[InputT, ResultT, int], None] | None = None
     """Called with every smaller input, its result, and the number of inputs played."""
+    deadline: float = math.inf
+    """A time of `time.monotonic`."""
     runs: int = 0
 
     @property
+    def is_late(self) -> bool:
+        """True if the deadline has passed."""
+        return time.monotonic() >= self.deadline
+
+    @property
     def is_over(self) -> bool:
-        """True if the budget is used up."""
-        return self.runs >= self.budget
+        """True if the budget or the time is used up."""
+        return self.runs >= self.budget or self.is_late
 
     def shrink(self) -> InputT:
         """Simplify until nothing changes any more."""

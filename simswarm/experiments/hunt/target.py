@@ -49,6 +49,8 @@ class Counterexample:
     """For each, True if the failure needs it; empty if the run wasn't shrunk."""
     runs: int = 0
     """The number of runs for shrinking."""
+    is_unfinished: bool = False
+    """True if the time for shrinking was over before the end."""
     finding: Finding | None = None
     """The plan, if managers run alone."""
     found: Plan | None = None

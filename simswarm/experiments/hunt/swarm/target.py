@@ -8,6 +8,8 @@ Not here: what all targets have in common (`hunt/target.py`).
 from __future__ import annotations
 
 import dataclasses
+import math
+import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import lru_cache
@@ -115,6 +117,8 @@ class Swarm:
     keep_quorum: bool = True
     window: tuple[int, int] | None = None
     """The period in which faults are drawn, in nanoseconds."""
+    shrink_seconds: float = math.inf
+    """The longest time for shrinking one failure."""
     chunk: ClassVar[int] = 3
     """Takes about a second."""
 
@@ -169,8 +173,8 @@ class Swarm:
         return caught(seed, scenario, outcome, len(scenario.events))
 
     def shrink(self, seed: int, on_text: OnText | None = None) -> Counterexample:
-        """Leave out and simplify until nothing more can go."""
-        return smallest(*self._failed(seed), on_text)
+        """Leave out and simplify until nothing more can go, or the time is over."""
+        return smallest(*self._failed(seed), on_text, self.shrink_seconds)
 
     def _failed(self, seed: int) -> tuple[Scenario, RunOutcome]:
         scenario = self.scenario(seed)
@@ -207,9 +211,13 @@ def _scenario(text: str) -> Scenario:
 
 
 def smallest(
-    scenario: Scenario, outcome: RunOutcome, on_text: OnText | None = None
+    scenario: Scenario,
+    outcome: RunOutcome,
+    on_text: OnText | None = None,
+    seconds: float = math.inf,
 ) -> Counterexample:
-    """Return the smallest scenario that fails in the same way as this one."""
+    """Return the smallest scenario that fails in the same way as this one; after `seconds`, the
+    smallest so far."""
 
     def on_best(best: Scenario, _: RunOutcome, runs: int) -> None:
         if on_text is not None:
@@ -217,11 +225,15 @@ def smallest(
 
     assert outcome.failure is not None, "only a failing run can be shrunk"
     shrinker = scenario_shrinker(scenario, outcome, on_best=on_best)
+    shrinker.deadline = time.monotonic() + seconds
     small = shrinker.shrink()
-    necessary = shrinker.necessary()
+    is_unfinished = shrinker.is_late
+    necessary = () if is_unfinished else shrinker.necessary()
     failure = shrinker.result.like(outcome.failure)
     made = caught(small.seed, small, shrinker.result, len(scenario.events), failure)
-    return dataclasses.replace(made, necessary=necessary, runs=shrinker.runs)
+    return dataclasses.replace(
+        made, necessary=necessary, runs=shrinker.runs, is_unfinished=is_unfinished
+    )
 
 
 def caught(
