@@ -11,6 +11,8 @@ PARALLEL := $(BIN)/python -m pytest -n 2 --dist worksteal
 
 demo: $(VENV)/.demo
 	$(BIN)/simswarm demo
+	@echo
+	$(BIN)/simswarm audit scenarios/teaching/shop.yml || test $$? = 1  # 1: it has found something
 
 # Live tests run in real time, so nothing else runs beside them. Other steps share the two cores.
 test: $(VENV)/.test

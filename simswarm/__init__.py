@@ -2,6 +2,7 @@
 
     import simswarm
 
+    report = simswarm.audit("stack.yml")
     run = simswarm.run("scenarios/teaching/01-leader-crash.yaml", seed=7)
     table = simswarm.sweep("leader-crash", seeds=20, grid={"cluster.managers": [3, 5]})
     swarm = simswarm.Cluster(managers=3, workers=2, seed=1)
@@ -14,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from simswarm.experiments.api import run
+    from simswarm.experiments.audit.auditor import audit
     from simswarm.experiments.sweep.api import sweep
     from simswarm.experiments.sweep.table import Table
     from simswarm.runner.cluster import Cluster, CommandFailed
@@ -29,6 +31,7 @@ __all__ = [
     "Scenario",
     "Table",
     "__version__",
+    "audit",
     "load_scenario",
     "run",
     "sweep",
@@ -41,6 +44,7 @@ _HOMES = {
     "Run": "simswarm.runner.results.run",
     "Scenario": "simswarm.scenario.model",
     "Table": "simswarm.experiments.sweep.table",
+    "audit": "simswarm.experiments.audit.auditor",
     "load_scenario": "simswarm.scenario.loading.load",
     "run": "simswarm.experiments.api",
     "sweep": "simswarm.experiments.sweep.api",

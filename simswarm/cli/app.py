@@ -17,11 +17,12 @@ from typer.core import TyperGroup
 from typer.main import get_command
 
 from simswarm.cli import exits
-from simswarm.cli.state import FORMATS, Format, state
+from simswarm.cli.state import FORMATS, PIPELINE_FORMATS, Format, state
 from simswarm.scenario.shipped import shipped_scenarios
 from simswarm.swarm.base.printable import printable
 
 COMMANDS = {
+    "audit": "audit:audit",
     "run": "run:run",
     "check": "check:check",
     "view": "view:view",
@@ -110,8 +111,10 @@ def _version(wanted: bool) -> None:
 
 @app.callback()
 def flags(
+    context: typer.Context,
     format: Annotated[
-        Format, typer.Option("--format", help="What goes to stdout: text, json or ndjson.")
+        Format,
+        typer.Option("--format", help="What goes to stdout; junit and github: audit, run, check."),
     ] = "text",
     quiet: Annotated[bool, typer.Option("-q", "--quiet", help="Only results and errors.")] = False,
     verbose: Annotated[bool, typer.Option("-v", "--verbose", help="Say more.")] = False,
@@ -122,6 +125,8 @@ def flags(
     ] = False,
 ) -> None:
     """Take the global flags."""
+    if format in PIPELINE_FORMATS and context.invoked_subcommand not in ("audit", "run", "check"):
+        raise typer.BadParameter(f"{format} is for audit, run and check", param_hint="--format")
     state.format = format
     state.quiet = quiet
     state.verbose = verbose

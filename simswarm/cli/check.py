@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import USAGE, InvalidUsage, guarded
-from simswarm.cli.state import put, put_result, state
+from simswarm.cli.state import PIPELINE_FORMATS, put, put_outcomes, put_result, state
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.words import plural
 
@@ -37,7 +37,10 @@ def check(
         given["cluster.client"] = client
     found = {file: _problems(file, given) for file in files}
     errors = sum(problem.is_error for problems in found.values() for problem in problems)
-    put_result(_report(found, errors), lambda: _print(found))
+    if state.format in PIPELINE_FORMATS:
+        _put_for_pipeline(found)
+    else:
+        put_result(_report(found, errors), lambda: _print(found))
     if errors:
         raise typer.Exit(USAGE)
 
@@ -71,6 +74,17 @@ def _print(found: dict[str, list[Problem]]) -> None:
             put(f"{file}: fine")
         elif not state.quiet:
             put(f"{file}: {plural(errors, 'error')}, {plural(warnings, 'warning')}")
+
+
+def _put_for_pipeline(found: dict[str, list[Problem]]) -> None:
+    from simswarm.report.pipeline import Outcome, of_problem
+
+    outcomes = [
+        outcome
+        for file, problems in found.items()
+        for outcome in [*map(of_problem, problems)] or [Outcome(file, "passed")]
+    ]
+    put_outcomes("simswarm check", outcomes)
 
 
 def _report(found: dict[str, list[Problem]], errors: int) -> dict[str, Any]:

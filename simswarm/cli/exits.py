@@ -86,6 +86,15 @@ def sigterm_interrupts() -> Iterator[None]:
         signal.signal(signal.SIGTERM, before)
 
 
+@contextlib.contextmanager
+def even_if_stdout_closes() -> Iterator[None]:
+    """Go on after this block if the reader closes the pipe, so that the exit code stays true."""
+    try:
+        yield
+    except BrokenPipeError:
+        _abandon_stdout()
+
+
 def _call_and_flush(command: Callable[P, None], *args: P.args, **kwargs: P.kwargs) -> None:
     """Call a command and flush stdout, so that errors in writing are noticed here and not when the
     interpreter ends."""
@@ -150,14 +159,21 @@ def _end(code: int, text: str, problems: Sequence[Problem] = ()) -> NoReturn:
 
 
 def put_failure(code: int, text: str, problems: Sequence[Problem] = ()) -> None:
-    """Print the JSON object of a command that has failed, if JSON is requested."""
-    from simswarm.cli.state import put_json, state
+    """Print the result of a command that has failed, if a format for programs is requested."""
+    from simswarm.cli.state import PIPELINE_FORMATS, put_json, put_outcomes, state
 
-    if state.format != "text" and not state.answered:
+    if state.format == "text" or state.answered:
+        return
+    if state.format in PIPELINE_FORMATS:
+        from simswarm.report.pipeline import Outcome, of_problem
+
+        failure = Outcome("simswarm", "undecided", text.strip())
+        put_outcomes("simswarm", [*map(of_problem, problems)] or [failure])
+    else:
         answer: dict[str, Any] = {"error": text.strip(), "exit_code": code}
         if problems:
             answer["problems"] = [problem.to_json() for problem in problems]
         put_json(answer)
-        # an unwritable stdout has been reported already
-        with contextlib.suppress(OSError):
-            sys.stdout.flush()
+    # an unwritable stdout has been reported already
+    with contextlib.suppress(OSError):
+        sys.stdout.flush()

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -19,6 +19,9 @@ from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.printable import printable
 from simswarm.userfiles import make_subfolder, write_file
+
+if TYPE_CHECKING:
+    from simswarm.runner.serve.from_swarm import Snapshot
 
 SCENARIO = "scenario.yaml"
 _SUFFIXES = (".yml", ".yaml")
@@ -121,17 +124,24 @@ def _copy_of_swarm(
     context: str | None, *, with_env: bool, with_configs: bool
 ) -> tuple[dict[str, bytes], list[str]]:
     """Return the files that describe a running swarm, and notes on them."""
-    from simswarm.runner.serve.from_swarm import SwarmCopy, read_swarm
+    from simswarm.runner.serve.from_swarm import SwarmCopy
+
+    copy = SwarmCopy(read_running_swarm(context), with_env=with_env, with_configs=with_configs)
+    files = copy.files()
+    note = "commands and labels are copied as they are: check them for passwords"
+    return files, [*copy.notes, note]
+
+
+def read_running_swarm(context: str | None) -> Snapshot:
+    """Read the swarm of a Docker context, or end the command with the reason why that fails."""
+    from simswarm.runner.serve.from_swarm import read_swarm
 
     try:
-        copy = SwarmCopy(read_swarm(context), with_env=with_env, with_configs=with_configs)
+        return read_swarm(context)
     except Unavailable as error:
         sys.stderr.write(f"error: {printable(error.message)}\n")
         put_failure(LIVE, error.message)
         raise typer.Exit(LIVE) from None
-    files = copy.files()
-    note = "commands and labels are copied as they are: check them for passwords"
-    return files, [*copy.notes, note]
 
 
 def _text(file: Path) -> str:

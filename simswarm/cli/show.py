@@ -7,23 +7,25 @@ from __future__ import annotations
 
 import shlex
 import sys
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import typer
 
-from simswarm.cli.state import put, put_json, say, state
+from simswarm.cli.state import PIPELINE_FORMATS, put, put_json, put_outcomes, say, state
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
+    from simswarm.report.pipeline import Outcome, Status
     from simswarm.report.story import Line
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
 
 REMARK_COLUMN = 64
 STYLES = {"pass": "green", "fail": "bold red", "undecided": "yellow"}
+STATUSES: dict[str, Status] = {"pass": "passed", "fail": "failed", "undecided": "undecided"}
 VERDICT_LABELS = {"pass": "PASS", "fail": "FAIL", "undecided": "UNDECIDED"}
 
 
@@ -197,8 +199,27 @@ def json_result(run: Run) -> None:
     """Print a run's records and its result for programs, as `--format` asks."""
     from simswarm.runner.results.bundle import trace_lines
 
+    if state.format in PIPELINE_FORMATS:
+        put_outcomes(f"simswarm run {run.scenario.name}", list(_outcomes(run)))
+        return
     if state.format == "ndjson":
         for line in trace_lines(run.records):
             put(line.decode().rstrip("\n"))
     if state.format != "text":
         put_json(run.result)
+
+
+def _outcomes(run: Run) -> Iterator[Outcome]:
+    """Yield the outcome of each expectation, of broken invariants, and else of the whole run."""
+    from simswarm.problems import Place
+    from simswarm.report.pipeline import Outcome
+
+    for one in run.expectations:
+        place = Place(run.scenario.file, one.line, 1) if one.line and run.scenario.file else None
+        yield Outcome(one.name, STATUSES[one.verdict], one.message, place)
+    for invariant in run.invariants:
+        if invariant.violations:
+            yield Outcome(invariant.name, "failed", "\n".join(map(str, invariant.violations)))
+    is_explained = any(one.verdict == run.verdict for one in run.expectations)
+    if not is_explained and not any(one.violations for one in run.invariants):
+        yield Outcome("the run", STATUSES[run.verdict], run.why_undecided or _totals(run))

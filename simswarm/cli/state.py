@@ -5,16 +5,19 @@ from __future__ import annotations
 import json
 import os
 import sys
-from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, Literal
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING, Any, Literal, get_args
 
 from simswarm.swarm.base.printable import printable
 
 if TYPE_CHECKING:
     from rich.console import Console
 
-Format = Literal["text", "json", "ndjson"]
-FORMATS: tuple[Format, ...] = ("text", "json", "ndjson")
+    from simswarm.report.pipeline import Outcome
+
+Format = Literal["text", "json", "ndjson", "junit", "github"]
+FORMATS: tuple[Format, ...] = get_args(Format)
+PIPELINE_FORMATS = ("junit", "github")
 
 
 class State:
@@ -84,6 +87,16 @@ def put_json_stream(fields: dict[str, Any], key: str, items: Iterable[Any]) -> N
         put(line + comma)
         line, comma = f" {_as_json(item)}", ","
     put(line + "]}")
+
+
+def put_outcomes(suite: str, outcomes: Sequence[Outcome]) -> None:
+    """Print results in the format of a pipeline."""
+    from simswarm.report.pipeline import github_annotations, junit
+
+    state.answered = True
+    lines = [junit(suite, outcomes)] if state.format == "junit" else github_annotations(outcomes)
+    for line in lines:
+        put(line)
 
 
 def _as_json(value: Any, indent: int | None = None) -> str:

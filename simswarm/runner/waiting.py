@@ -36,32 +36,32 @@ def wait_for_gossip(world: World, view: ClusterView, on_wait: Callable[[], None]
 
 def time_limit(world: World, services: Iterable[ServiceSpec]) -> Duration:
     """Return the time by which services must be ready, even if each has to wait for all others."""
-    return PATIENCE + sum(_time_to_start(world, service) for service in services)
+    return PATIENCE + sum(time_to_start(world, service) for service in services)
 
 
-def _time_to_start(world: World, service: ServiceSpec) -> Duration:
+def time_to_start(world: World, service: ServiceSpec) -> Duration:
     """Return the time that a service is known to need to stop, and to be ready again."""
     task, mode = service.task, service.mode
     image = world.images.of(task.container.image)
     steps = image.pull, image.create, image.start
-    total = sum(map(_longest, steps)) + max(_longest(image.listen), _longest(image.healthy))
+    total = sum(map(longest, steps)) + max(longest(image.listen), longest(image.healthy))
     if task.container.health is not None:
         total += task.container.health.interval or CHECK_INTERVAL
     if task.restart is not None:
         total += task.restart.delay or 0
     if image.exit is not None and isinstance(mode, ReplicatedJob | GlobalJob):
-        total += _longest(image.exit.after)
+        total += longest(image.exit.after)
     total += task.container.stop_grace or 0
     if isinstance(mode, ReplicatedJob):
         total *= -(-mode.total_completions // max(1, mode.max_concurrent))
     return total
 
 
-def _longest(time: object) -> Duration:
+def longest(time: object) -> Duration:
     """Return the upper end of a distribution; 0 for a step that fails or never happens."""
     match time:
-        case Fixed(longest) | Uniform(high=longest) | Quantiles(p99=longest):
-            return longest
+        case Fixed(end) | Uniform(high=end) | Quantiles(p99=end):
+            return end
     return 0
 
 

@@ -83,7 +83,7 @@ def _line(text: str, comment: str = "") -> str:
     return f"{text:<{_COMMENT_COLUMN - 2}}  # {printable(comment)}" if comment else text
 
 
-def _ways_in(services: Services) -> Iterator[dict[str, Any]]:
+def ways_in(services: Services) -> Iterator[dict[str, Any]]:
     """Yield a flow for each service that customers can reach, by its own port or by a proxy."""
     for service in services:
         ports = [port for port in service.ports if port.protocol == "tcp"]
@@ -103,7 +103,7 @@ class _Writer:
 
     def __init__(self, scenario: Scenario) -> None:
         self._scenario, self._services = scenario, Services(scenario)
-        self._flows = list(_ways_in(self._services))
+        self._flows = list(ways_in(self._services))
         traffic = tuple(map(Flow.model_validate, self._flows))
         self._inferred = infer(scenario.model_copy(update={"traffic": traffic}))
         self._guesses = {one.key: one for one in (*self._inferred.guesses, *self._inferred.advice)}

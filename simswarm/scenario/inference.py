@@ -31,9 +31,9 @@ from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.swarm.model.specs import RestartCondition, RestartPolicy, ServiceSpec
 from simswarm.swarm.model.volumes import node_data
 
-_ONE_SHOT = re.compile(r"migrat|(^|[^a-z])(init|seed|setup|bootstrap)($|[^a-z])")
+ONE_SHOT = re.compile(r"migrat|(^|[^a-z])(init|seed|setup|bootstrap)($|[^a-z])")
 """Words in the name or command of a service that does one thing and exits."""
-_DATA_FOLDER = re.compile(r"^/(var/lib/(?!docker|containerd)|var/opt/|bitnami/)|/(data|db)/?$")
+DATA_FOLDER = re.compile(r"^/(var/lib/(?!docker|containerd)|var/opt/|bitnami/)|/(data|db)/?$")
 """The places in a container where programs keep data. Bind mounts elsewhere mostly hold
 configuration or logs."""
 
@@ -119,7 +119,8 @@ def _host_lists(caller: KnownService, services: Services) -> Iterator[set[str]]:
         yield from lists.values()
 
 
-def _without_numbers(name: str) -> str:
+def without_numbers(name: str) -> str:
+    """Return what the names of a cluster's members have in common: `zk` for `zk1`."""
     return re.sub("[0-9]+", "", name)
 
 
@@ -284,7 +285,7 @@ class _Inference:
 
     def _are_alike(self, one: str, other: str, caller: KnownService) -> bool:
         """Return True for names such as `zk1` and `zk2`, and for those of members of one quorum."""
-        return _without_numbers(one) == _without_numbers(other) or any(
+        return without_numbers(one) == without_numbers(other) or any(
             self._are_peers(first, second)
             for first in self._services.resolved(one, caller)
             for second in self._services.resolved(other, caller)
@@ -381,7 +382,7 @@ class _Inference:
         if (exit := images[0].exit) is not None and exit.after != "never":
             return exit.code != 0
         words = " ".join((service.name, *container.command, *container.args))
-        is_named = _ONE_SHOT.search(service.name if container.health else words) is not None
+        is_named = ONE_SHOT.search(service.name if container.health else words) is not None
         return bool(service.ports) or not is_named
 
     def _are_peers(self, one: KnownService, other: KnownService) -> bool:
@@ -391,7 +392,7 @@ class _Inference:
             return True
         if isinstance(state := self._application(one).state, Quorum) and other.name in state.quorum:
             return True
-        return _without_numbers(one.name) == _without_numbers(other.name) and any(
+        return without_numbers(one.name) == without_numbers(other.name) and any(
             one in self._services.named(mention.host)
             for mention in named_hosts(other.spec, self._services)
         )
@@ -417,7 +418,7 @@ class _Inference:
             if mount.source and not mount.read_only
         ]
         places = [f"volume {one.source}" for one in mounts if one.kind in ("volume", "cluster")]
-        for_data = [one for one in mounts if _DATA_FOLDER.search(one.target)]
+        for_data = [one for one in mounts if DATA_FOLDER.search(one.target)]
         places += [f"folder {folder}" for folder in node_data(for_data).folders]
         if places and self._application(service).state is None:
             self._set(service, "state", "volume", "volume", f"it writes to the {places[0]}")

@@ -26,11 +26,16 @@ _REFRESH = re.compile(r"refreshseconds[= ]([0-9]{1,6})s?(\s|$)")
 _ONLY_ENABLED = re.compile(r"exposedbydefault[= ]false")
 
 
+def image_name(service: KnownService) -> str:
+    """Return the name of a service's image without registry, path and tag: `traefik`."""
+    image = service.spec.task.container.image
+    return image.partition("@")[0].rpartition("/")[2].partition(":")[0]
+
+
 def program(service: KnownService) -> str:
     """Return `traefik`, `caddy` or `nginx` if a service runs it; otherwise an empty text."""
-    image = service.spec.task.container.image
-    name = image.partition("@")[0].rpartition("/")[2].partition(":")[0]
-    return _PROGRAMS.get(name, "traefik" if "--providers." in _settings(service) else "")
+    by_flags = "traefik" if "--providers." in _settings(service) else ""
+    return _PROGRAMS.get(image_name(service), by_flags)
 
 
 def routing_label(proxy: KnownService, service: KnownService) -> str:

@@ -43,7 +43,7 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
         with redirect_stdout(terminal), redirect_stderr(terminal):
             code = run(shlex.split(command))
         assert re.fullmatch(pattern_of(quoted), terminal.getvalue()), terminal.getvalue()
-        assert code == ("FAIL" in quoted), command
+        assert code == ("FAIL" in quoted or "OUTAGE" in quoted), command
     assert "`simswarm view last`" in page
     assert run(["view", "last", "--save", "run.html"]) == 0
 

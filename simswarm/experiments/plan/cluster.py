@@ -31,14 +31,15 @@ def for_assumed_cluster(stack: Stack) -> Stack:
     services = []
     for service in stack.config.services:
         placement = service.deploy.placement
-        constraints = tuple(map(_on_labels, placement.constraints))
+        constraints = tuple(map(on_labels, placement.constraints))
         deploy = replace(service.deploy, placement=replace(placement, constraints=constraints))
         services.append(replace(service, deploy=deploy))
     config = replace(stack.config, services=tuple(services))
     return stack._replace(config=config, services=service_specs(config))
 
 
-def _on_labels(text: str) -> str:
+def on_labels(text: str) -> str:
+    """Return a constraint, or one on a label in its place if no setting can satisfy it."""
     (constraint,) = parse([text])
     if not _MACHINE.match(text) or is_possible(constraint):
         return text
@@ -48,12 +49,12 @@ def _on_labels(text: str) -> str:
     )
 
 
-def cluster_size(old: Stack) -> Json:
-    """Return the numbers and sizes of nodes. Only the old stack is known to fit on real ones."""
+def cluster_size(services: Sequence[ServiceSpec]) -> Json:
+    """Return numbers and sizes of nodes that have room for some services."""
     counts = {"worker": NODES_PER_ROLE, "manager": NODES_PER_ROLE}
     worker = nodes_of(Cluster())[-1]
     hostnames: dict[str, set[str]] = {role: set() for role in counts}
-    for spec in old.services:
+    for spec in services:
         constraints = parse(spec.task.placement.constraints)
         on_role = [one for one in constraints if one.subject is Subject.ROLE]
         role = "worker" if node_matches(on_role, worker) else "manager"
@@ -61,7 +62,7 @@ def cluster_size(old: Stack) -> Json:
         hostnames[role].update(one.value.lower() for one in hosts)
         needed = max(nodes_needed(spec), len(hostnames[role]))
         counts[role] = max(counts[role], min(needed, MOST_NODES_PER_ROLE))
-    size = _size(old.services)
+    size = _size(services)
     names = [f"{role[0]}{number + 1}" for role, count in counts.items() for number in range(count)]
     return {
         "managers": counts["manager"],

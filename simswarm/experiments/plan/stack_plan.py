@@ -266,7 +266,7 @@ def _scenario(old: Stack, on: Scenario | None, given: Json) -> Scenario:
     """Return a scenario that deploys a stack at 0. `given`: more of its settings."""
     settings: Json = {"stack": old, **given}
     if on is None:
-        settings["cluster"] = given["cluster"] | cluster_size(old)
+        settings["cluster"] = given["cluster"] | cluster_size(old.services)
     scenario = load_for_plan(_EMPTY, settings)
     if on is None:
         # a plan tells apart the external objects that only the new stack needs

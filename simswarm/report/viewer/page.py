@@ -84,11 +84,7 @@ def make_page(
     headings: Sequence[Heading], data: Mapping[str, object], plain: Iterable[str]
 ) -> Page:
     """Return a page. `data` is for the script; `plain` lines are shown where scripts are off."""
-    script, style = ((_FOLDER / name).read_text("utf-8") for name in ("page.js", "page.css"))
-    policy = (
-        f"default-src 'none'; script-src {_hash(script)}; style-src {_hash(style)}; "
-        "base-uri 'none'; form-action 'none'"
-    )
+    script, style, policy = _read("page.js"), _read("page.css"), content_policy()
     payload = json.dumps(data, separators=(",", ":"), allow_nan=False).replace("<", "\\u003c")
     title = " and ".join(heading.name for heading in headings)
     return Page(f"""<!doctype html>
@@ -111,6 +107,20 @@ def make_page(
 </body>
 </html>
 """)
+
+
+def content_policy(script: str = "", style: str = "") -> str:
+    """Return a policy that allows the viewer's script and style, and those of a page around it."""
+    scripts = " ".join(map(_hash, filter(None, (_read("page.js"), script))))
+    styles = " ".join(map(_hash, filter(None, (_read("page.css"), style))))
+    return (
+        f"default-src 'none'; script-src {scripts}; style-src {styles}; "
+        "base-uri 'none'; form-action 'none'"
+    )
+
+
+def _read(name: str) -> str:
+    return (_FOLDER / name).read_text("utf-8")
 
 
 def _heading(heading: Heading) -> str:

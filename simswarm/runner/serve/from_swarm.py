@@ -9,7 +9,7 @@ from __future__ import annotations
 import base64
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from ipaddress import ip_address, ip_network
 from typing import Any, NamedTuple
@@ -42,6 +42,7 @@ _RENAMED = {
     "MaxReplicas": "max_replicas_per_node",
 }
 """Keys of stack files that aren't the API's key in snake case."""
+_PLATFORM = ("OS", "Architecture")
 _POLICY = "Parallelism Delay FailureAction Monitor MaxFailureRatio Order"
 _CONTAINER = (
     "Command Args Hostname Dir User Init StopSignal StopGracePeriod TTY OpenStdin ReadOnly Sysctls "
@@ -58,6 +59,8 @@ class Snapshot(NamedTuple):
     networks: list[Json]
     secrets: list[Json]
     configs: list[Json]
+    tasks: Sequence[Json] = ()
+    """Those that should run."""
 
 
 def read_swarm(context: str | None) -> Snapshot:
@@ -75,10 +78,11 @@ def read_swarm(context: str | None) -> Snapshot:
                     if reference["Target"] not in networks:  # host and bridge have ids in a swarm
                         networks |= _predefined(client)
             lists = list(networks.values()), client.secrets(), client.configs()
+            tasks = client.tasks(filters={"desired-state": "running"})
         except OSError as error:
             reason = getattr(error, "explanation", None) or error
             raise Unavailable(f"the swarm can't be read: {reason}") from None
-    return Snapshot(swarm, nodes, services, *lists)
+    return Snapshot(swarm, nodes, services, *lists, tasks)
 
 
 def _environment(context: str | None) -> Mapping[str, str]:
@@ -131,6 +135,37 @@ class SwarmCopy:
                     config["Spec"]["Data"]
                 )
         return files
+
+    def nodes_alone(self) -> dict[str, bytes]:
+        """Return a scenario without services, whose nodes suit the constraints of other stacks."""
+        scenario = self._scenario({"services": {}})
+        # A machine that has joined again has an old node with the same name, which is down.
+        ordered = sorted(self._nodes.items(), key=lambda item: item[1]["Status"]["State"] != "down")
+        owners = {_hostname(node).lower(): name for name, node in ordered}
+        for name, node in self._nodes.items():
+            description, hostname = node.get("Description", {}), _hostname(node)
+            system, machine = (description.get("Platform", {}).get(key) for key in _PLATFORM)
+            is_free = owners[hostname.lower()] == name and hostname.lower() not in self._nodes
+            scenario["cluster"]["nodes"][name] |= omit_empty(
+                hostname=is_free and hostname,
+                platform=system and machine and f"{system}/{machine}",
+                engine_labels=description.get("Engine", {}).get("Labels"),
+            )
+        return {SCENARIO_FILE: as_file(scenario).encode()}
+
+    def nodes_of_single_tasks(self) -> dict[str, str]:
+        """Return the host name of each service that has one running task: by its full name, and by
+        its name in its stack unless another stack has that too."""
+        hostnames = {node["ID"]: _hostname(node) for node in self._snapshot.nodes}
+        found: dict[str, list[str | None]] = {}
+        for service in self._snapshot.services:
+            spec, tasks = service["Spec"], self._snapshot.tasks
+            own = [task for task in tasks if task["ServiceID"] == service["ID"]]
+            runs = len(own) == 1 and own[0]["Status"]["State"] == "running"
+            stack = (spec.get("Labels") or {}).get("com.docker.stack.namespace", "")
+            for name in {spec["Name"], spec["Name"].removeprefix(f"{stack}_")}:
+                found.setdefault(name, []).append(hostnames.get(own[0]["NodeID"]) if runs else None)
+        return {name: host for name, (host, *others) in found.items() if host and not others}
 
     # ── the scenario ─────────────────────────────────────────────────────────────────────────
 

@@ -82,6 +82,8 @@ class ReadStack(NamedTuple):
     services: tuple[ServiceSpec, ...]
     """Its services as deployed without a stack's name."""
     problems: tuple[Problem, ...]
+    sources: tuple[Source, ...] = ()
+    """All of its files; `document` is the first."""
 
     @property
     def has_errors(self) -> bool:
@@ -119,7 +121,7 @@ def read_stack(sources: Sequence[Source], files: Files, purpose: Purpose = "depl
         message = f"the client {files.client.name} refuses a file without 'version': read as by 28"
         hint = f"add version: '3.8', or {_CHOOSE}"
         problems.append(stack.document.problem("W221", message, (), hint))
-    return stack._replace(problems=tuple(problems))
+    return stack._replace(problems=tuple(problems), sources=tuple(sources))
 
 
 def uses_of_variables(sources: Sequence[Source]) -> list[VariableUse]:

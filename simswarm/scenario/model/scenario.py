@@ -25,6 +25,7 @@ from simswarm.scenario.grammar.quantities import (
     Text,
 )
 from simswarm.scenario.model.applications import Application
+from simswarm.scenario.model.audit import AuditSettings
 from simswarm.scenario.model.cluster import Cluster
 from simswarm.scenario.model.environment import Variable, VariableField
 from simswarm.scenario.model.event import Event
@@ -139,6 +140,7 @@ class Scenario(Located):
     nemesis: Nemesis | None = None
     expect: tuple[Expectation, ...] = ()
     sweep: Sweep | None = None
+    audit: AuditSettings | None = None
     assumed: Annotated[tuple[Assumption, ...], Field(alias="x-assumed")] = ()
     """Written by simswarm: the values of `cluster` and `images` that it has made up."""
     x_trace: Annotated[Literal["normal", "full"], Field(alias="x-trace")] = "normal"

@@ -15,6 +15,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect, sync_playwright
 
 import simswarm
+from simswarm.experiments.audit.page import audit_page
 from simswarm.report.viewer import (
     Heading,
     NodeState,
@@ -26,6 +27,7 @@ from simswarm.report.viewer import (
     swarm_page,
 )
 from simswarm.swarm.base.time import MILLISECOND, SECOND
+from tests.experiments.audit.audited import InProcess, audited
 
 pytestmark = pytest.mark.slow
 expect.set_options(timeout=60_000)
@@ -367,3 +369,14 @@ def test_a_long_counterexample_opens_at_its_end_and_seeks_fast(visit):
     assert "100 more steps" in tab.inner_text("footer")
     link = "location.hash = `#t=${20 * share}`; await new Promise(done => onhashchange = done)"
     assert max(median_seeks(tab, link, 40)) < 50
+
+
+def test_a_finding_of_an_audit_opens_its_run_at_the_fault(visit, tmp_path):
+    cluster = {"managers": 1, "workers": 1}
+    report = audited(tmp_path, {"app": {"image": "app:1"}}, cluster=cluster)
+    tab = visit(audit_page(report, tmp_path, InProcess()))
+    assert tab.locator("iframe").count() == 0
+    tab.get_by_text("the swarm accepts no command").first.click()
+    shown = tab.frame_locator("iframe")
+    expect(shown.locator("h1")).to_contain_text("managers")
+    assert float(shown.locator("input[type=range]").input_value()) == report.findings[0].at / 1e9

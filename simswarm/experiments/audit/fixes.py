@@ -1,0 +1,336 @@
+"""Proposes a remedy for each finding, and puts the remedies together as an override file.
+
+Invariants:
+    I1. A service that may hold state gets neither more replicas nor `start-first`.
+    I2. A service with a writable volume gets no automatic rollback: the old version might damage
+        what the new one has written.
+    I3. A change that restarts tasks is proposed only if their data is safe, or is pinned with it.
+    I4. The override has only keys that the stack's `version` allows, and none that are made up. The
+        others are left to the user.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import product
+from typing import Any
+
+from simswarm.experiments.audit.experiments import BROKEN_FOR, WINDOW, Bench
+from simswarm.experiments.audit.findings import Finding, Key
+from simswarm.experiments.audit.profiles import Profile
+from simswarm.runner.results.result import Json
+from simswarm.scenario.loading.node_traits import nodes_needed, tasks_per_node
+from simswarm.scenario.loading.write import flow
+from simswarm.swarm.base.time import MINUTE, Duration, format_duration
+from simswarm.swarm.model.specs import (
+    FailureAction,
+    RestartCondition,
+    RestartPolicy,
+    UpdateConfig,
+    UpdateOrder,
+)
+
+Keys = Mapping[tuple[str, ...], Any]
+"""Values by their paths within a service."""
+UNSAFE = "first make its data safe, since this may move it"
+YOUR_COMMAND = "YOUR COMMAND"
+_TEST = ("healthcheck", "test")
+_UPDATE = ("deploy", "update_config")
+_STOP_FIRST: Keys = {(*_UPDATE, "order"): "stop-first"}
+_SINCE = {"order": 4, "start_period": 4, "preferences": 3}
+"""The minor version of the Compose format that has added a key."""
+_NOT_TWICE = "it may hold state, so two of its tasks must not run side by side"
+_ADVICE = {
+    "managers": "use three managers, or five, of which no zone or rack has the majority",
+    "no-room": "add a node that may run it, or reserve less",
+    "never-starts": "give the cluster what the service asks for: simswarm check lists it",
+    "quorum": "pin each member to a node of its own; move its data there first",
+    "update-stuck": "use order: stop-first, or leave room for one more task",
+}
+
+
+@dataclass(frozen=True)
+class Pin:
+    """A label for the node that has the data of some services."""
+
+    label: str
+    services: tuple[str, ...]
+    node: str
+    """The node that gets it in the trial."""
+    readers: tuple[str, ...] = ()
+    """Services that only read the data, and must run there too."""
+
+    @property
+    def keys(self) -> Keys:
+        """The constraint for each of these services."""
+        return {("deploy", "placement", "constraints"): [f"node.labels.{self.label} == true"]}
+
+
+@dataclass(frozen=True)
+class Remedy:
+    """A change that may end a finding, or advice if it has no keys."""
+
+    words: str
+    keys: Keys = field(default_factory=dict)
+    price: tuple[str, ...] = ()
+    """The costs that no experiment shows."""
+    pin: Pin | None = None
+
+    @property
+    def needs_room(self) -> bool:
+        """True if the service has more tasks with it, at least for a while."""
+        return ("deploy", "replicas") in self.keys or "start-first" in self.keys.values()
+
+
+def remedies(bench: Bench, found: Sequence[Finding]) -> dict[Key, Remedy]:
+    """Return a remedy for each finding."""
+    losing = [one.service for one in found if one.check == "data-left-behind" and one.service]
+    pins = {name: pin for pin in _pins(bench, losing) for name in pin.services}
+    result = {}
+    for finding in found:
+        if finding.check in _ADVICE:
+            result[finding.key] = Remedy(_ADVICE[finding.check])
+            continue
+        profile = bench.profiles[finding.service or ""]
+        remedy = _remedy(bench, finding, profile, pins.get(profile.name))
+        is_at_risk = profile.name in losing or _has_untried_data(bench, profile)
+        if is_at_risk and profile.name not in pins and any(map(_restarts_tasks, remedy.keys)):
+            remedy = Remedy(f"{UNSAFE}: {remedy.words}")
+        result[finding.key] = remedy
+    return result
+
+
+def _has_untried_data(bench: Bench, profile: Profile) -> bool:
+    """True for a service that never ran, so that no experiment has shown where its data goes."""
+    is_untried = bench.calm is None or profile.name not in bench.calm.services
+    can_move = profile.is_replicated and len(profile.nodes) > 1
+    return is_untried and can_move and bool(profile.storage.local)
+
+
+def _restarts_tasks(path: tuple[str, ...]) -> bool:
+    return path[0] == "healthcheck" or path[1] == "restart_policy"
+
+
+def _remedy(bench: Bench, finding: Finding, profile: Profile, pin: Pin | None) -> Remedy:
+    keys: Keys
+    match finding.check:
+        case "data-left-behind":
+            return _for_data(profile, pin)
+        case "broken-release" | "deploy-loses-requests":
+            return _for_releases(profile, rolls_back=finding.check == "broken-release")
+        case "two-writers":
+            return Remedy("order: stop-first", _STOP_FIRST)
+        case "never-restarted":
+            return _for_restarts(profile.restart)
+        case "slow-start":
+            period: Duration = max(MINUTE, 3 * bench.start_up_time(profile.name))
+            keys = {("healthcheck", "start_period"): format_duration(period)}
+            price = "its tasks restart once", "a task that never gets healthy is stopped later"
+            return Remedy(f"a start_period of {format_duration(period)}", keys, price)
+        case "single-zone" if finding.severity == "blip" and "zone" in finding.message:
+            keys = {("deploy", "placement", "preferences"): [{"spread": "node.labels.zone"}]}
+            return Remedy("spread it over zones; that applies from its next deploy on", keys)
+    return _for_placement(finding, profile)
+
+
+def _for_restarts(restart: RestartPolicy) -> Remedy:
+    policy = {}
+    if restart.condition != RestartCondition.ANY:
+        policy["condition"] = "any"
+    if restart.max_attempts and restart.window is None:
+        policy["window"] = format_duration(WINDOW)
+    if not policy:
+        return Remedy("remove max_attempts")
+    keys: Keys = {("deploy", "restart_policy", key): value for key, value in policy.items()}
+    return Remedy(f"restart_policy: {flow(policy)}", keys, ("its tasks restart once",))
+
+
+def _for_placement(finding: Finding, profile: Profile) -> Remedy:
+    if profile.may_hold_state:
+        if finding.severity == "outage" and profile.storage.local:
+            return Remedy("none in this file: another node needs the data first")
+        if profile.storage.is_writable or profile.storage.is_database:
+            return Remedy("none in this file: that takes a program which replicates its data")
+        return Remedy(f"none: {_NOT_TWICE}. If it has none, say state: none under applications")
+    if finding.severity == "outage":
+        return Remedy("let more nodes satisfy its constraints, and run two replicas")
+    if profile.tasks > 1 or not profile.is_replicated:
+        return Remedy("spread its tasks again after a patch: docker service update --force")
+    return Remedy("replicas: 2", {("deploy", "replicas"): 2}, ("one more task",))
+
+
+def _for_data(profile: Profile, pin: Pin | None) -> Remedy:
+    if pin is not None:
+        words = (
+            "find the node that runs the task now (docker service ps), label that node alone, and "
+            "pin the service to it. On any other node it starts empty"
+        )
+        keys = pin.keys
+        price = [f"{name}, which reads the data, is pinned too" for name in pin.readers]
+        if profile.quorum:
+            price.append("members that share a node now stay together: move one with its data")
+        if (profile.spec.update or UpdateConfig()).order == UpdateOrder.START_FIRST:
+            keys = {**keys, **_STOP_FIRST}
+            price.append("order: stop-first, or two tasks would share the data during a deploy")
+        return Remedy(words, keys, tuple(price), pin)
+    if profile.storage.lacks_volume or any("unnamed" in one for one in profile.storage.local):
+        return Remedy("back up its data, then restore it into a named volume on a pinned node")
+    if profile.storage.is_store:
+        return Remedy("back up each task's data; then make each task a service, pinned to its node")
+    return Remedy("merge the copies of its data; then use shared storage, or pin all its tasks")
+
+
+def _pins(bench: Bench, losing: Sequence[str]) -> Iterator[Pin]:
+    """Yield a pin for each group of single tasks that share data."""
+    groups: list[list[Profile]] = []
+    with_data = [one for one in bench.profiles.values() if one.storage.local and one.is_replicated]
+    for profile in with_data:
+        sharing = [
+            group
+            for group in groups
+            if any(set(one.storage.local) & set(profile.storage.local) for one in group)
+        ]
+        groups = [group for group in groups if group not in sharing]
+        groups.append([*(one for group in sharing for one in group), profile])
+    taken: list[str] = []
+    for group in groups:
+        names = tuple(one.name for one in group if one.name in losing)
+        nodes = [node for node in bench.nodes if all(node in one.nodes for one in group)]
+        is_named = not any("unnamed" in data for one in group for data in one.storage.local)
+        is_named &= not any(one.storage.lacks_volume for one in group)
+        if names and nodes and is_named and all(one.tasks == 1 for one in group):
+            assert bench.calm is not None
+            now = bench.calm.services[names[0]].nodes
+            taken.append(min(nodes, key=lambda node: (taken.count(node), node not in now)))
+            label = re.sub(r"[^a-z0-9_-]", "-", f"{bench.subject.name}-{names[0]}-data".lower())
+            yield Pin(label, names, taken[-1], tuple(_readers(bench, group, taken[-1])))
+
+
+def _readers(bench: Bench, writers: Sequence[Profile], node: str) -> Iterator[str]:
+    """Yield the services without data of their own that read that of others, and can join them."""
+    data = {one for writer in writers for one in writer.storage.local}
+    for one in bench.profiles.values():
+        fits = node in one.nodes and one.is_replicated and nodes_needed(one.spec) == 1
+        if fits and data & set(one.storage.read) and not one.storage.is_writable:
+            yield one.name
+
+
+def _for_releases(profile: Profile, *, rolls_back: bool) -> Remedy:
+    if profile.storage.is_writable or profile.storage.is_database:
+        if rolls_back:
+            return Remedy(
+                "none that is safe: a rollback may damage its data. Try each release on a copy"
+            )
+        return Remedy(f"none: {_NOT_TWICE}")
+    update = profile.spec.update or UpdateConfig(parallelism=1)
+    keys: dict[tuple[str, ...], Any] = {}
+    words, price = [], []
+    can_overlap = not profile.may_hold_state and not tasks_per_node(profile.spec)
+    if not profile.has_health_check and profile.route and (can_overlap or profile.tasks > 1):
+        keys |= {_TEST: YOUR_COMMAND, ("healthcheck", "interval"): "5s"}
+        keys["healthcheck", "start_period"] = "60s"
+        words.append("a health check")
+    if can_overlap and update.order != UpdateOrder.START_FIRST:
+        keys[*_UPDATE, "order"] = "start-first"
+        words.append("order: start-first")
+        price.append("two versions run side by side during a deploy")
+    elif not can_overlap and profile.tasks > 1 and not 0 < update.parallelism < profile.tasks:
+        keys[*_UPDATE, "parallelism"] = 1
+        words.append("parallelism: 1")
+    if rolls_back and update.failure_action != FailureAction.ROLLBACK:
+        keys[*_UPDATE, "failure_action"] = "rollback"
+        words.append("failure_action: rollback")
+    if rolls_back and (update.monitor or 0) < 2 * BROKEN_FOR:
+        keys[*_UPDATE, "monitor"] = format_duration(2 * BROKEN_FOR)
+        words.append(f"monitor: {format_duration(2 * BROKEN_FOR)}")
+    if not rolls_back and profile.is_polled and (label := _virtual_ip_label(profile)):
+        keys["deploy", "labels", label] = "true"
+        words.append(f"the label {label}")
+        price.append("Traefik leaves the choice of a task to Swarm")
+    if keys:
+        return Remedy(", ".join(words), keys, tuple(price))
+    if profile.may_hold_state and profile.tasks == 1:
+        return Remedy(f"none: {_NOT_TWICE}")
+    return Remedy("none found; docs/how-to/deploy.md has further causes")
+
+
+def _virtual_ip_label(profile: Profile) -> str:
+    """Return the label that makes Traefik use the virtual IP; empty if that would do harm, or if
+    the labels are those of its version 1."""
+    keys = [key.lower() for key, _ in profile.spec.labels]
+    endpoint = profile.spec.endpoint
+    is_version_1 = any(key.startswith(("traefik.port", "traefik.frontend")) for key in keys)
+    if is_version_1 or any("sticky" in key for key in keys) or (endpoint and endpoint.mode):
+        return ""
+    provider = "swarm" if any(key.startswith("traefik.swarm.") for key in keys) else "docker"
+    return f"traefik.{provider}.lbswarm"
+
+
+# ── as files ─────────────────────────────────────────────────────────────────────────────────
+
+
+@dataclass(frozen=True)
+class Changes:
+    """The keys of some remedies, by who writes them."""
+
+    override: Mapping[str, Json]
+    """By service: the keys for the override file."""
+    by_hand: Mapping[str, Json]
+    """By service: the keys that only the user can write."""
+    version: str | None
+    """The `version` that the stack needs for all of them."""
+    pins: tuple[Pin, ...]
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """The node that gets each label in a trial."""
+        return {pin.label: pin.node for pin in self.pins}
+
+    @property
+    def complete(self) -> dict[str, Json]:
+        """All keys, by service."""
+        return _merged(self.override, self.by_hand)
+
+
+def changes(chosen: Iterable[tuple[str, Remedy]], version: str | None) -> Changes:
+    """Put remedies together, each with its service, for a stack of some `version`."""
+    override: Json = {}
+    by_hand: Json = {}
+    needed = minor = _minor(version)
+    pins: dict[Pin, None] = {}
+    for service, remedy in chosen:
+        for path, value in remedy.keys.items():
+            since = _SINCE.get(path[-1], 0)
+            needed = max(needed, since)
+            nested = _nested((service, *path), value)
+            if since > minor or (path[0] == "healthcheck" and _TEST in remedy.keys):
+                by_hand = _merged(by_hand, nested)
+            else:
+                override = _merged(override, nested)
+        if remedy.pin is not None:
+            pins[remedy.pin] = None
+            for reader, (path, value) in product(remedy.pin.readers, remedy.pin.keys.items()):
+                override = _merged(override, _nested((reader, *path), value))
+    return Changes(override, by_hand, f"3.{needed}" if needed > minor else version, tuple(pins))
+
+
+def _minor(version: str | None) -> int:
+    """Return the minor number of a Compose version. Older clients take `3` for 3.0."""
+    if version is None:
+        return max(_SINCE.values())
+    minor = version.partition(".")[2]
+    return int(minor) if minor.isdecimal() else 0
+
+
+def _nested(path: Sequence[str], value: Any) -> Json:
+    return {path[0]: _nested(path[1:], value) if path[1:] else value}
+
+
+def _merged(one: Mapping[str, Any], other: Mapping[str, Any]) -> Json:
+    result = dict(one)
+    for key, value in other.items():
+        is_nested = isinstance(value, Mapping) and key in result
+        result[key] = _merged(result[key], value) if is_nested else value
+    return result

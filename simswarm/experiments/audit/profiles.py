@@ -1,0 +1,321 @@
+"""Finds out from a stack what each service is for: who reaches it, and what it must not lose.
+
+Invariant: in doubt a service may hold state, so that no fix runs two of its tasks side by side.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from simswarm.experiments.audit.storage import Storage, storage_of
+from simswarm.experiments.audit.subject import Subject
+from simswarm.runner.results.result import Json
+from simswarm.scenario import proxies
+from simswarm.scenario.first_scenario import ways_in
+from simswarm.scenario.grammar.targets import Named
+from simswarm.scenario.inference import (
+    ONE_SHOT,
+    flow_targets,
+    infer,
+    named_hosts,
+    without_numbers,
+)
+from simswarm.scenario.loading.node_traits import nodes_of
+from simswarm.scenario.model import Flow
+from simswarm.scenario.model.applications import Application, Quorum
+from simswarm.scenario.services import KnownService, Services
+from simswarm.swarm.base.time import MINUTE
+from simswarm.swarm.model.constraints import satisfies
+from simswarm.swarm.model.specs import (
+    Replicated,
+    RestartCondition,
+    RestartPolicy,
+    ServiceSpec,
+    task_count,
+)
+from simswarm.worlds.sim.machine.images import entry_name
+
+_QUORUM = re.compile("etcd|(cp-)?zookeeper|consul|cockroach|rqlite")
+_TOOL = re.compile(
+    "grafana|portainer|visualizer|adminer|phpmyadmin|pgadmin|kibana|prometheus|alertmanager"
+    "|cadvisor|exporter|swarmpit|dozzle|mailhog|flower|unsee"
+)
+"""Programs that operators use, and customers don't."""
+_PERIODIC = 10 * MINUTE
+"""With such a restart delay, a service is a job that repeats."""
+
+
+@dataclass(frozen=True)
+class Route:
+    """The way of a customer's request to a service."""
+
+    flow: Json | None
+    """The requests, as `traffic` has them; None if they can't be simulated."""
+    path: tuple[str, ...]
+    """The services that it passes, this one last."""
+    applications: Mapping[str, Json]
+    """The keys of `applications` that make it take this way, and no other."""
+
+
+@dataclass(frozen=True)
+class Profile:
+    """The facts and guesses about one service."""
+
+    spec: ServiceSpec
+    nodes: tuple[str, ...]
+    """The nodes that may run it."""
+    route: Route | None
+    is_tool: bool
+    storage: Storage
+    may_hold_state: bool
+    quorum: tuple[str, ...]
+    """The services of its quorum, with itself; empty if it has none."""
+    has_health_check: bool
+    is_start_time_known: bool
+
+    @property
+    def name(self) -> str:
+        """The service's name."""
+        return self.spec.name
+
+    @property
+    def tasks(self) -> int:
+        """The number of tasks that it should have."""
+        count = task_count(self.spec.mode)
+        return len(self.nodes) if count is None else count
+
+    @property
+    def is_replicated(self) -> bool:
+        """True unless it is global."""
+        return isinstance(self.spec.mode, Replicated)
+
+    @property
+    def restart(self) -> RestartPolicy:
+        """Its restart policy."""
+        return self.spec.task.restart or RestartPolicy()
+
+    @property
+    def is_polled(self) -> bool:
+        """True if its proxy asks the managers for its tasks from time to time."""
+        if self.route is None or not _is_proxied(self.route):
+            return False
+        return self.route.applications[self.route.path[0]]["resolve"] not in ("always", "once")
+
+    @property
+    def serves_customers(self) -> bool:
+        """True if customers' requests reach it."""
+        return self.route is not None and not self.is_tool
+
+
+def left_out(subject: Subject) -> dict[str, str]:
+    """Return the services that aren't meant to run all the time, each with the evidence."""
+    scenario, written = subject.scenario, subject.settings.one_shot
+    reached = _routes(subject, Services(scenario))
+    found = {}
+    for service in Services(scenario):
+        container, restart = service.spec.task.container, service.spec.task.restart
+        exit = scenario.image(entry_name(container.image, scenario.images)).exit
+        is_restarted = restart is None or restart.condition == RestartCondition.ANY
+        if service.is_job:
+            found[service.name] = "a job"
+        elif service.spec.mode == Replicated(0):
+            found[service.name] = "0 replicas"
+        elif service.name in (written or ()):
+            found[service.name] = "audit.one_shot"
+        elif exit is not None and exit.after != "never" and exit.code == 0:
+            found[service.name] = "its image exits"
+        elif written is not None or service.name in reached or restart is None:
+            continue
+        elif (restart.delay or 0) >= _PERIODIC:
+            found[service.name] = "seems to be a job that repeats"
+        elif not is_restarted and _seems_one_shot(service, restart):
+            found[service.name] = "seems to run once"
+    return found
+
+
+def _seems_one_shot(service: KnownService, restart: RestartPolicy) -> bool:
+    container = service.spec.task.container
+    words = " ".join((service.name, *(() if container.health else container.args)))
+    is_server = container.health is not None or storage_of(service, None, ()).is_store
+    is_never_restarted = restart.condition == RestartCondition.NONE
+    return ONE_SHOT.search(words) is not None or (is_never_restarted and not is_server)
+
+
+def profiles(subject: Subject) -> dict[str, Profile]:
+    """Return the profile of each service, by its name."""
+    scenario, services = subject.scenario, Services(subject.scenario)
+    routes, quorums = _routes(subject, services), _quorums(subject, services)
+    absent = unavailable_nodes(subject)
+    nodes = [node for node in nodes_of(scenario.cluster) if node.name not in absent]
+    found = {}
+    for service in services:
+        spec, route = service.spec, routes.get(service.name)
+        container = spec.task.container
+        image = scenario.image(entry_name(container.image, scenario.images))
+        state = scenario.applications.get(spec.name, Application()).state
+        storage = storage_of(service, state, subject.settings.shared)
+        is_in_front = bool(service.ports) or _has_proxy_labels(service) or _is_proxied(route)
+        has_state = storage.is_writable or storage.is_store or state is not None
+        health = container.health
+        entry = route and next((one for one in route.path if one not in _proxies(route)), None)
+        found[spec.name] = Profile(
+            spec,
+            tuple(node.name for node in nodes if satisfies(spec.task.placement.constraints, node)),
+            route,
+            is_tool=_is_tool(services.by_name[entry] if entry else service),
+            storage=storage,
+            may_hold_state=state != "none" and (has_state or not is_in_front),
+            quorum=quorums.get(spec.name, ()),
+            has_health_check=image.healthy is not None if health is None else not health.is_off,
+            is_start_time_known=image.listen is not None,
+        )
+    return found
+
+
+def unavailable_nodes(subject: Subject) -> set[str]:
+    """Return the nodes that are drained, paused or down from the start."""
+    actions = (value for event in subject.node_states for value in event.values())
+    targets = (one["target"] for one in actions if isinstance(one, dict))
+    return {name for one in targets for name in ([one] if isinstance(one, str) else one)}
+
+
+def _runs(service: KnownService, programs: re.Pattern[str]) -> bool:
+    return programs.fullmatch(proxies.image_name(service)) is not None
+
+
+def _is_tool(service: KnownService) -> bool:
+    return _TOOL.search(proxies.image_name(service)) is not None
+
+
+def _quorums(subject: Subject, services: Services) -> dict[str, tuple[str, ...]]:
+    """Return the members of each service's quorum: as written, or for known programs."""
+    applications = infer(subject.scenario).applications
+    found: dict[str, tuple[str, ...]] = {}
+    for service in services:
+        match subject.scenario.applications.get(service.name, Application()).state:
+            case "none":
+                continue
+            case "quorum":
+                found[service.name] = (service.name,)
+            case _ if isinstance(
+                state := applications.get(service.name, Application()).state, Quorum
+            ):
+                found[service.name] = tuple(sorted(state.quorum))
+            case _ if _runs(service, _QUORUM) or _names_its_peers(service, services):
+                alike = _alike(service, services)
+                if sum(task_count(one.spec.mode) or 0 for one in alike) >= 3:
+                    found[service.name] = tuple(one.name for one in alike)
+    return {
+        name: members
+        for name, members in found.items()
+        if all(found.get(member) == members for member in members)
+    }
+
+
+def _alike(service: KnownService, services: Services) -> list[KnownService]:
+    """Return a service and those that differ from it in a number: `zk1`, `zk2`."""
+    kind = without_numbers(service.name), proxies.image_name(service)
+    return [one for one in services if (without_numbers(one.name), proxies.image_name(one)) == kind]
+
+
+def _names_its_peers(service: KnownService, services: Services) -> bool:
+    named = {
+        one for host in named_hosts(service.spec, services) for one in services.named(host.host)
+    }
+    peers = set(_alike(service, services)) - {service}
+    return bool(peers) and peers <= named
+
+
+# ── the ways of customers ────────────────────────────────────────────────────────────────────
+
+
+def _has_proxy_labels(service: KnownService) -> bool:
+    """True if it asks a proxy for requests, which may be in another stack."""
+    container = service.spec.task.container
+    labels = {key.lower(): one.lower() for key, one in (*container.labels, *service.spec.labels)}
+    has_host = any(one.startswith("VIRTUAL_HOST=") for one in container.env)
+    is_labelled = any(key.startswith(("traefik.", "caddy")) for key in labels)
+    return (is_labelled or has_host) and labels.get("traefik.enable") != "false"
+
+
+def _proxies(route: Route) -> tuple[str, ...]:
+    return (route.flow["through"],) if route.flow and "through" in route.flow else ()
+
+
+def _is_proxied(route: Route | None) -> bool:
+    return route is not None and route.path[:-1] == _proxies(route) != ()
+
+
+def _flows(subject: Subject, services: Services) -> Iterator[Flow]:
+    """Yield the scenario's flows, or else one for each way in that the stack shows."""
+    scenario = subject.scenario
+    yield from scenario.traffic
+    if scenario.traffic:
+        return
+    flows = list(ways_in(services))
+    for service in services:
+        is_routed = any(one["to"] == service.name for one in flows)
+        if _has_proxy_labels(service) and service.names and not (is_routed or service.is_job):
+            flows.append({"to": service.name, "via": "vip", "rate": "5/s"})
+    for flow in flows:
+        image = services.by_name[flow["to"]].spec.task.container.image
+        if scenario.image(entry_name(image, scenario.images)).listen != "never":
+            yield Flow.model_validate(flow)
+
+
+def _routes(subject: Subject, services: Services) -> dict[str, Route]:
+    """Return the shortest way to each service; one of customers before one of operators."""
+    flows = tuple(_flows(subject, services))
+    inferred = infer(subject.scenario.model_copy(update={"traffic": flows}))
+    advice = {one.key.split(".")[1]: one.value for one in inferred.advice}
+    starts = [(flow, target) for flow in inferred.flows for target in flow_targets(flow, services)]
+    found: dict[str, Route] = {}
+    for are_tools in (False, True):
+        queue = [
+            _first_route(flow, target, inferred.applications, advice)
+            for flow, target in starts
+            if _is_tool(target) == are_tools
+        ]
+        for route in queue:
+            for proxy in _proxies(route):
+                found.setdefault(proxy, Route(route.flow, (proxy,), route.applications))
+            if route.path[-1] not in found:
+                found[route.path[-1]] = route
+                queue += _further_routes(route, services, inferred.applications)
+    for service in services:
+        if service.ports:  # such as those of UDP
+            found.setdefault(service.name, Route(None, (service.name,), {}))
+    return found
+
+
+def _first_route(
+    flow: Flow, target: KnownService, known: Mapping[str, Application], advice: Mapping[str, str]
+) -> Route:
+    keys = flow.model_copy(update={"name": "customers", "to": Named(target.name)})
+    data = keys.model_dump(exclude_none=True, exclude_defaults=True)
+    if flow.through is None:
+        return Route(data, (target.name,), {})
+    resolve = known.get(flow.through, Application()).model_dump().get("resolve")
+    if proxies.uses_virtual_ip(target):
+        resolve = None
+    elif resolve is None and advice.get(flow.through) != "once":
+        resolve = advice.get(flow.through)
+    return Route(
+        data, (flow.through, target.name), {flow.through: {"resolve": resolve or "always"}}
+    )
+
+
+def _further_routes(
+    route: Route, services: Services, known: Mapping[str, Application]
+) -> Iterator[Route]:
+    """Yield a route to each service that the last one of a route can't answer without."""
+    caller = services.by_name[route.path[-1]]
+    calls = known.get(caller.name, Application()).calls or ()
+    for call in calls:
+        keys = {"calls": [call.model_dump(exclude_none=True, exclude_defaults=True)]}
+        for name in () if call.optional else call.names:
+            for callee in services.resolved(name, caller):
+                applications = {**route.applications, caller.name: keys}
+                yield Route(route.flow, (*route.path, callee.name), applications)

@@ -1,0 +1,170 @@
+"""`simswarm audit`, and the formats for pipelines."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import sys
+from concurrent.futures import Future
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+import simswarm
+from simswarm.cli.app import run
+from simswarm.experiments.audit import auditor
+from simswarm.scenario.shipped import shipped_folder
+from tests.runner.serve.served import served
+
+DB = """\
+version: "3.9"
+services:
+  db:
+    image: postgres:16
+    volumes: ["data:/var/lib/postgresql/data"]
+volumes: {data: {}}
+"""
+ON = "simswarm: 1\ncluster: {managers: 3, workers: 0}\n"
+AUDIT = ["audit", "stack.yml", "--on", "on.yaml", "-j", "1"]
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("stack.yml").write_text(DB)
+    Path("on.yaml").write_text(ON)
+
+
+def answer(capsys, *words):
+    code = run([*words, "--format", "json"])
+    return code, json.loads(capsys.readouterr().out)
+
+
+def keys(said):
+    return [(one["check"], one["service"]) for one in said["findings"]]
+
+
+@pytest.mark.slow
+def test_the_shop_has_its_five_findings_and_fewer_with_the_fixes(capsys):
+    shutil.copy(shipped_folder() / "teaching" / "shop.yml", "shop.yml")
+    code, said = answer(capsys, "audit", "shop.yml", "--fix", "fixes.yml")
+    five = [
+        ("data-left-behind", "db"),
+        ("single-node", "proxy"),
+        ("broken-release", "web"),
+        ("never-restarted", "web"),
+        ("deploy-loses-requests", "web"),
+    ]
+    assert (code, [key for key in keys(said) if key in five]) == (1, five)
+    assert [one["line"] for one in said["findings"][:2]] == [19, 9]
+    fixed = [key for key, one in zip(keys(said), said["findings"], strict=True) if one["fix"]]
+    assert fixed == [five[0], *five[2:]]
+    assert all(one["fix"]["holds"] for one in said["findings"] if one["fix"])
+    for finding in said["findings"]:
+        assert simswarm.run(finding["scenario"]).verdict == "fail"
+    _, again = answer(capsys, "audit", "shop.yml,fixes.yml")
+    assert len(again["findings"]) < len(said["findings"])
+    assert not Path(said["findings"][0]["scenario"]).exists()
+
+
+@pytest.mark.slow
+def test_the_report_is_the_same_with_any_number_of_processes(capsys):
+    _, said = answer(capsys, *AUDIT)
+    report = simswarm.audit("stack.yml", on="on.yaml", jobs=3)
+    assert report.to_json(Path(".simswarm/audit/stack")) == said
+
+
+@pytest.mark.slow
+def test_only_new_findings_that_are_not_accepted_fail(capsys):
+    assert run([*AUDIT, "--against", "stack.yml"]) == 0
+    pinned = "    deploy: {placement: {constraints: [node.hostname == m1]}}\n    volumes"
+    Path("old.yml").write_text(DB.replace("    volumes", pinned))
+    capsys.readouterr()
+    assert run([*AUDIT, "--against", "old.yml", "--format", "github"]) == 1
+    errors = [line for line in capsys.readouterr().out.splitlines() if line.startswith("::error")]
+    assert [line.split("::")[1] for line in errors] == [
+        "error file=stack.yml,line=5,title=data-left-behind of db"
+    ]
+    Path("on.yaml").write_text(ON + "audit: {accept: [{check: data-left-behind, reason: a cache}]}")
+    assert run([*AUDIT, "--fail-on", "data", "--format", "junit"]) == 0
+    suite = ElementTree.fromstring(capsys.readouterr().out)
+    assert [one.text for one in suite.iter("skipped")] == ["accepted: a cache"]
+
+
+def test_ctrl_c_prints_what_was_found_and_writes_no_fix(capsys, monkeypatch):
+    results = []
+
+    def result_of(job: Future):
+        if len(results) == 2:  # the calm swarm and the patch
+            raise KeyboardInterrupt
+        results.append(job.result())
+        return results[-1]
+
+    monkeypatch.setattr(auditor, "result_of", result_of)
+    monkeypatch.setattr(auditor, "as_completed", iter)
+    code, said = answer(capsys, *AUDIT, "--fix", "fixes.yml")
+    assert (code, said["interrupted"], keys(said)) == (130, True, [("data-left-behind", "db")])
+    assert not Path("fixes.yml").exists()
+
+
+@pytest.mark.slow
+def test_a_closed_pipe_changes_neither_the_exit_code_nor_the_files():
+    command = [sys.executable, "-m", "simswarm", *AUDIT, "--fix", "fixes.yml", "-q"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+        process.stdout.close()
+    assert (process.returncode, Path("fixes.yml").exists()) == (1, True)
+
+
+def test_a_service_that_cannot_run_on_made_up_nodes_is_not_passed(capsys):
+    placement = "    deploy: {placement: {constraints: [node.role == nobody]}}\n    volumes"
+    Path("stack.yml").write_text(DB.replace("    volumes", placement))
+    code, said = answer(capsys, "audit", "stack.yml", "-j", "1")
+    assert (code, said["findings"]) == (3, [])
+    assert "describe your nodes with --on" in said["unchecked"][0]
+
+
+@pytest.mark.parametrize("target", ["stack.yml", "on.yaml", "mine.yml"])
+def test_no_file_of_the_user_is_overwritten(target, capsys):
+    Path("mine.yml").write_text("services: {}\n")
+    before = Path(target).read_text()
+    assert run([*AUDIT, "--fix", target]) == 2
+    assert target in capsys.readouterr().err
+    assert Path(target).read_text() == before
+
+
+@pytest.mark.slow
+def test_a_running_swarm_gives_its_nodes_and_names_the_one_with_the_data(capsys, monkeypatch):
+    nodes = "{managers: 1, workers: 1, nodes: {m1: {hostname: alpha}, w1: {hostname: beta}}}"
+    Path("swarm.yaml").write_text(f"simswarm: 1\nstack: stack.yml\ncluster: {nodes}\n")
+    with served("swarm.yaml") as server:
+        server.converge()
+        (task,) = server.get("/tasks")
+        host = server.get(f"/nodes/{task['NodeID']}")["Description"]["Hostname"]
+        monkeypatch.setenv("DOCKER_HOST", server.host())
+        _, said = answer(capsys, "audit", "stack.yml", "--from-swarm", "--fix", "fixes.yml")
+    assert ("managers", None) in keys(said)
+    assert f"--label-add stack-db-data=true {host}\n" in Path("fixes.yml").read_text()
+
+
+def test_run_and_check_write_the_formats_of_pipelines(capsys):
+    expect = "expect:\n- {name: 'a, b', at_end: raft.term == 0}\n- {at_end: raft.term > 0}\n"
+    Path("x.yaml").write_text(f"simswarm: 1\ncluster: {{managers: 1, workers: 0}}\n{expect}")
+    assert run(["run", "x.yaml", "--format", "junit"]) == 1
+    assert ElementTree.fromstring(capsys.readouterr().out).attrib == {
+        "tests": "2",
+        "failures": "1",
+        "errors": "0",
+        "skipped": "0",
+    }
+    assert run(["run", "x.yaml", "--format", "github"]) == 1
+    assert capsys.readouterr().out.startswith("::error file=x.yaml,line=4,title=a%2C b::")
+    Path("x.yaml").write_text("simswarm: 1\nclustr: {}\n")
+    for command in ("check", "run"):
+        assert run([command, "x.yaml", "--format", "github"]) == 2
+        (line,) = capsys.readouterr().out.splitlines()
+        assert line.startswith("::error file=x.yaml,line=2,")
+        assert line.endswith("%0Adid you mean 'cluster'?")
+    assert run(["plan", "stack.yml", "stack.yml", "--format", "junit"]) == 2
+    assert "is for audit, run and check" in capsys.readouterr().err

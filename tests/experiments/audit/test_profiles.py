@@ -1,0 +1,122 @@
+"""The facts that an audit reads from a stack before it runs anything."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.experiments.audit.profiles import left_out, profiles
+from simswarm.experiments.audit.subject import read_subject
+from tests.experiments.audit.audited import subject_of
+
+PORT = {"ports": ["80:80"]}
+
+
+@pytest.mark.parametrize(
+    ("keys", "expected"),
+    [
+        ({"image": "app:1", **PORT}, False),
+        ({"image": "app:1", "deploy": {"labels": {"traefik.enable": "true"}}}, False),
+        ({"image": "app:1", **PORT, "volumes": ["data:/x:ro", "/run/a.sock:/a.sock"]}, False),
+        ({"image": "app:1"}, True),
+        ({"image": "app:1", **PORT, "volumes": ["data:/x"]}, True),
+        ({"image": "app:1", **PORT, "volumes": ["/srv/uploads:/x"]}, True),
+        ({"image": "redis:7", **PORT}, True),
+    ],
+)
+def test_in_doubt_a_service_may_hold_state(tmp_path, keys, expected):
+    assert profiles(subject_of(tmp_path, {"app": keys}))["app"].may_hold_state is expected
+
+
+def test_the_user_can_say_that_there_is_no_state(tmp_path):
+    services = {"app": {"image": "app:1", "volumes": ["data:/x"]}}
+    (tmp_path / "scenario.yaml").write_text(
+        "simswarm: 1\nstack: stack.yml\napplications: {app: {state: none}}\n"
+    )
+    subject_of(tmp_path, services)
+    profile = profiles(read_subject([tmp_path / "scenario.yaml"], None, {}))["app"]
+    assert (profile.may_hold_state, profile.storage.local) == (False, ())
+
+
+@pytest.mark.parametrize(
+    ("mount", "expected"),
+    [
+        ("data:/x", ("volume data",)),
+        ("/srv/db:/var/lib/mysql", ("folder /srv/db",)),
+        ("/var/lib/mysql", ("unnamed volume at /var/lib/mysql",)),
+        ("/srv/up:/var/www/uploads", ("folder /srv/up",)),
+        ("./nginx:/etc/nginx", ()),
+        ("/mnt/nfs/db:/var/lib/mysql", ()),
+        ("/storage/db:/var/lib/mysql", ()),
+    ],
+)
+def test_only_data_on_one_node_can_stay_behind(tmp_path, mount, expected):
+    services = {"app": {"image": "app:1", "volumes": [mount]}}
+    subject = subject_of(tmp_path, services, audit={"shared": ["/storage"]})
+    assert profiles(subject)["app"].storage.local == expected
+
+
+@pytest.mark.parametrize(
+    ("keys", "expected"),
+    [
+        ({}, True),
+        ({"volumes": ["./init.sql:/docker-entrypoint-initdb.d/init.sql"]}, True),
+        ({"volumes": ["data:/var/lib/postgresql"]}, True),
+        ({"volumes": ["data:/var/lib/postgresql"], "image": "postgres:18"}, False),
+        ({"volumes": ["data:/var/lib/postgresql/data"]}, False),
+        ({"volumes": ["data:/pg"], "environment": {"PGDATA": "/pg/16"}}, False),
+        ({"volumes": ["data:/bitnami"], "image": "bitnami/postgresql:16"}, False),
+        ({"volumes": ["/mnt/disk1:/export"], "image": "minio/minio"}, False),
+        ({"command": "sh -c 'pg_dump -h postgres'"}, False),
+    ],
+)
+def test_a_database_needs_a_volume_where_its_data_is(tmp_path, keys, expected):
+    subject = subject_of(tmp_path, {"pg": {"image": "postgres:16"} | keys})
+    assert profiles(subject)["pg"].storage.lacks_volume is expected
+
+
+def test_services_that_are_meant_to_end_are_left_out(tmp_path):
+    def restarted(**policy):
+        return {"image": "app:1", "deploy": {"restart_policy": policy}}
+
+    services = {
+        "migrate": restarted(condition="on-failure"),
+        "worker": restarted(condition="on-failure"),
+        "prune": restarted(delay="24h"),
+        "cron": {"image": "app:1", "deploy": {"replicas": 0}},
+        "web": restarted(condition="none") | PORT,
+    }
+    assert set(left_out(subject_of(tmp_path, services))) == {"migrate", "prune", "cron"}
+    told = subject_of(tmp_path, services, audit={"one_shot": ["worker"]})
+    assert set(left_out(told)) == {"worker", "cron"}
+
+
+def test_customers_reach_what_is_called_and_operators_the_dashboards(tmp_path):
+    services = {
+        "proxy": {"image": "traefik:3", **PORT},
+        "web": {"image": "web:1", "environment": {"DB_HOST": "db"}},
+        "db": {"image": "postgres:16"},
+        "grafana": {"image": "grafana/grafana:11", "ports": ["3000:3000"]},
+        "mail": {"image": "mail:1"},
+    }
+    services["web"]["deploy"] = {"labels": {"traefik.enable": "true"}}
+    found = profiles(subject_of(tmp_path, services))
+    assert found["db"].route.path == ("proxy", "web", "db")
+    assert {name for name, one in found.items() if one.serves_customers} == {"proxy", "web", "db"}
+    assert (found["grafana"].route.path, found["mail"].route) == (("grafana",), None)
+
+
+def test_a_place_is_in_the_last_file_that_has_the_key(tmp_path):
+    base, more = tmp_path / "base.yml", tmp_path / "more.yml"
+    base.write_text(
+        'version: "3.9"\nservices:\n  web:\n    image: a:1\n    deploy: {replicas: 2}\n'
+    )
+    more.write_text('version: "3.9"\nservices:\n  web:\n    deploy:\n      replicas: 1\n')
+    subject = read_subject([base, more], None, {})
+    assert subject.place("web", "deploy", "replicas")[:2] == (str(more), 5)
+    assert subject.place("web", "deploy", "update_config")[:2] == (str(base), 3)
+
+
+def test_a_constraint_on_a_nodes_id_holds_on_one_node(tmp_path):
+    placement = {"constraints": ["node.id == ucd1c6zvm2yk"]}
+    subject = subject_of(tmp_path, {"db": {"image": "db:1", "deploy": {"placement": placement}}})
+    assert len(profiles(subject)["db"].nodes) == 1
