@@ -3,7 +3,7 @@
 simswarm: 1
 name: rolled-back
 title: Updates that fail, by commands that end and by an image that nobody has
-cluster: {managers: 3, workers: 3}
+cluster: {managers: 3, workers: 3, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 900ms, p99: 3s}, listen: 0s, stop: 100ms..900ms}
   lab/web:bad: {<<: *web, exit: {after: 2s, code: 1}}

@@ -12,6 +12,7 @@ from simswarm.swarm.manager.dispatcher.logbroker import LogBroker
 from simswarm.swarm.manager.routing import CallerRef
 from simswarm.swarm.model.config import Member
 from simswarm.swarm.model.objects import Node
+from simswarm.swarm.model.versions import Rules
 from simswarm.swarm.wire import control
 from tools.doors.bench import Bench
 
@@ -25,7 +26,7 @@ class Manager:
         self.bench = Bench()
         self.bench.load()  # an object of version 0 couldn't be updated
         self._members = {name: Member(at, name, name) for at, name in enumerate(members, 1)}
-        self._api = ControlApi(self.bench.store, self.bench.entropy, self, self)
+        self._api = ControlApi(self.bench.store, self.bench.entropy, self, self, Rules())
         self._answered: list[control.Result] = []
 
     def ask(self, request: control.Request) -> control.Result:

@@ -7,11 +7,10 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from simswarm.swarm.model.versions import version
+from simswarm.swarm.model.versions import DEFAULT_ENGINE, version
 
 _NEWEST_SCHEMA = (((27,), 13), ((25,), 12), ((24,), 11), ((23,), 10), ((0,), 9))
 NEWEST_CLIENT = "28.2.2"
-DEFAULT_ENGINE = "20.10"
 
 
 class ClientChoice(NamedTuple):

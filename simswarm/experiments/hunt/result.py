@@ -35,6 +35,7 @@ from simswarm.runner.results.result import CARD, ENGINE, Json, invariant_json, l
 from simswarm.runner.results.run import Run
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.scenario.model import Scenario
+from simswarm.swarm.model.versions import DEFAULT_ENGINE
 from simswarm.worlds.sim.recorder import trace_digest
 
 VERDICTS: dict[str, Verdict] = {
@@ -130,7 +131,7 @@ def _result(
         "warnings": _warnings(finding, outcome),
         "model": {
             "card": CARD,
-            "engine": "20.10",
+            "engine": DEFAULT_ENGINE,
             "not_modelled": ["everything but Raft, its log and its disk: managers alone"],
             "guessed_inputs": [],
         },

@@ -10,7 +10,7 @@ from typing import Annotated, ClassVar, Literal, Self, TypeAlias
 
 from pydantic import AfterValidator, Field, model_validator
 
-from simswarm.docker.compose.client import DEFAULT_ENGINE, ClientChoice
+from simswarm.docker.compose.client import ClientChoice
 from simswarm.scenario.grammar.durations import Fixed, SignedSpan, Span, Spread
 from simswarm.scenario.grammar.forms import (
     CustomSyntax,
@@ -53,7 +53,7 @@ from simswarm.swarm.model import defaults
 from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.model.secrets_configs import SECRET_PROVIDER, SecretOrConfigSpec
 from simswarm.swarm.model.specs import GenericResource, NodeRole, Resources
-from simswarm.swarm.model.versions import version
+from simswarm.swarm.model.versions import DEFAULT_ENGINE, release, rules_of, version
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 
 Profile: TypeAlias = Literal["perfect", "lan", "wan", "flaky"]
@@ -360,7 +360,8 @@ class Cluster(FrozenModel):
         """The type and name of each plugin that nodes report, built in or not."""
         secrets = ((SECRET_PROVIDER, name) for name in sorted(self.secret_drivers))
         logs = (("Log", name) for name in self.log_drivers)
-        return tuple(dict.fromkeys((*defaults.ENGINE_PLUGINS, *secrets, *logs)))
+        built_in = defaults.engine_plugins(rules_of(self.engine))
+        return tuple(dict.fromkeys((*built_in, *secrets, *logs)))
 
     @property
     def manager_names(self) -> tuple[str, ...]:
@@ -439,7 +440,7 @@ class Cluster(FrozenModel):
             os=platform.os,
             architecture=platform.architecture,
             resources=Resources(cpus, memory, _generic(settings.generic)),
-            engine_version=self.engine,
+            engine_version=release(self.engine),
             engine_labels=labels(dict(settings.engine_labels)),
             plugins=self.plugins,
             machine="" if hostname == name else name,

@@ -31,7 +31,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.defaults import MAX_CHANGES_PER_TRANSACTION, MAX_PROPOSAL_BYTES
-from simswarm.swarm.model.versions import AS_IN_20_10, Rules
+from simswarm.swarm.model.versions import DEFAULT_RULES, Rules
 from simswarm.swarm.store import Change, NamedWrite, Outcome, Store, Tx, Write
 
 MAX_BATCH_BYTES = MAX_PROPOSAL_BYTES * 3 // 4
@@ -102,7 +102,7 @@ class Leadership(NamedTuple):
     entropy: Entropy
     epoch: int = 1
     """Distinguishes the timers of this leadership from earlier ones."""
-    rules: Rules = AS_IN_20_10
+    rules: Rules = DEFAULT_RULES
     led_before: int = 0
     """Number of earlier terms in which this process was the leader."""
 

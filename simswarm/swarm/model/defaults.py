@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from simswarm.swarm.base.time import HOUR, MILLISECOND, MINUTE, SECOND, Duration
+from simswarm.swarm.model.versions import Rules
 
 # Raft: SK manager/state/raft/raft.go DefaultNodeConfig, DefaultRaftConfig
 RAFT_TICK: Duration = 1 * SECOND
@@ -68,7 +69,7 @@ ADDRESS_POOL = "10.0.0.0/8"
 SUBNET_SIZE = 24
 
 # Engine: the plugins that a node of Docker 20.10.24 reports; recorded
-ENGINE_PLUGINS: tuple[tuple[str, str], ...] = (
+_ENGINE_PLUGINS: tuple[tuple[str, str], ...] = (
     *(
         ("Log", name)
         for name in (
@@ -85,3 +86,9 @@ CALL_TIMEOUT: Duration = 20 * SECOND
 
 assert HEARTBEAT_TICKS < ELECTION_TICKS
 assert HEARTBEAT_EPSILON < HEARTBEAT_PERIOD
+
+
+def engine_plugins(rules: Rules) -> tuple[tuple[str, str], ...]:
+    """Return the type and name of each plugin that is built into an engine."""
+    removed = ("Log", "logentries") if rules.logentries_is_removed else None
+    return tuple(plugin for plugin in _ENGINE_PLUGINS if plugin != removed)

@@ -1,7 +1,6 @@
 """Rules of Swarm that differ between versions of Docker Engine.
 
-A swarm follows the rules of `cluster.engine`, the engine version of its leader. simswarm is
-compared with recordings and vectors of 20.10.24, the default.
+A swarm follows the rules of `cluster.engine`, the engine version of its leader.
 
 Source: the history of moby/swarmkit, and the swarmkit commit in each Docker Engine (vendor.mod or
 go.mod of moby/moby at its tags); release notes of Docker Engine. Not here: rules that never
@@ -19,6 +18,14 @@ from simswarm.swarm.base.values import Value
 Version = tuple[int, ...]
 OLDEST: Version = (20, 10)
 """Older versions were not examined."""
+DEFAULT_ENGINE = "28"
+_RELEASES = (
+    *("20.10.24", "23.0.18", "24.0.9", "25.0.17", "26.0.2", "26.1.5"),
+    *("27.0.3", "27.1.2", "27.2.1", "27.3.1", "27.4.1", "27.5.1"),
+    *("28.0.4", "28.1.1", "28.2.2", "28.3.3", "28.4.0", "28.5.2"),
+    *("29.0.4", "29.1.5", "29.2.1", "29.3.1", "29.4.3", "29.5.3", "29.6.2", "29.7.2"),
+)
+"""The last tag of each series in moby/moby, oldest first; for 20.10, the one that was recorded."""
 
 
 class Rules(Value, frozen=True):
@@ -33,15 +40,14 @@ class Rules(Value, frozen=True):
     start_is_checked_every_5s: bool = False
     check_ends_start_period: bool = False
     volume_subpaths: bool = False
-
-
-AS_IN_20_10 = Rules()
+    logentries_is_removed: bool = False
 
 
 SINCE: Mapping[str, Version] = {
     "cluster_volumes": (23, 0),  # moby/swarmkit 516e8f3cf
     "remove_tasks_of_removed_jobs": (23, 0, 2),  # moby/swarmkit 75e563b4b
     "enforcer_accepts_assigned_resources": (23, 0, 2),  # moby/swarmkit 770a4d305
+    "logentries_is_removed": (25, 0),  # moby daemon/logger at v24.0.9 and v25.0.0
     "start_interval": (25, 0, 1),  # moby/moby#47162
     "accept_larger_counts": (25, 0, 4),  # moby/swarmkit d67eec88a
     "volume_subpaths": (26, 1),  # moby/moby#47711
@@ -59,11 +65,27 @@ def version(text: str) -> Version | None:
 
 
 @lru_cache(maxsize=64)
+def release(engine: str) -> str:
+    """Return the full version that an engine reports: `28` is 28.5.2, and `28.3` is 28.3.3.
+
+    A full version stays as it is, an unknown series begins with its first release, and a text that
+    is no version means the default engine.
+    """
+    known = version(engine)
+    if known is None:
+        return release(DEFAULT_ENGINE)
+    if len(known) == 3:
+        return engine
+    in_series = (one for one in reversed(_RELEASES) if one.startswith(f"{engine}."))
+    return next(in_series, ".".join(map(str, (*known, 0, 0)[:3])))
+
+
+@lru_cache(maxsize=64)
 def rules_of(engine: str) -> Rules:
-    """Return the rules of an engine version; `23` means the newest 23.x, an unknown text 20.10."""
-    known = version(engine) or OLDEST
-    newest = (*known, *(9999,) * (3 - len(known)))
-    return Rules(**{rule: newest >= since for rule, since in SINCE.items()})
+    """Return the rules of the `release` that an engine version means."""
+    known = version(release(engine)) or OLDEST
+    return Rules(**{rule: known >= since for rule, since in SINCE.items()})
 
 
+DEFAULT_RULES = rules_of(DEFAULT_ENGINE)
 NEWEST = Rules(**dict.fromkeys(SINCE, True))

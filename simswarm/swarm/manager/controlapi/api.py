@@ -47,7 +47,7 @@ from simswarm.swarm.manager.routing import Answers, CallerRef
 from simswarm.swarm.model.objects import Network, RootCA, Service
 from simswarm.swarm.model.secrets_configs import SECRET_PROVIDER
 from simswarm.swarm.model.specs import ServiceSpec, stored_spec
-from simswarm.swarm.model.versions import AS_IN_20_10, Rules
+from simswarm.swarm.model.versions import DEFAULT_RULES, Rules
 from simswarm.swarm.model.volumes import CLUSTER
 from simswarm.swarm.store import Outcome, Store, Tx, Write
 from simswarm.swarm.wire import control
@@ -101,7 +101,7 @@ class ControlApi:
     _entropy: Entropy
     _answers: Answers
     _manager: ManagerServices
-    _rules: Rules = AS_IN_20_10
+    _rules: Rules = DEFAULT_RULES
     _plugins: tuple[tuple[str, str], ...] = ()
     """The kinds and names of this manager's plugins."""
     _pending: int = 0

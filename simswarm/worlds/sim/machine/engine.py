@@ -50,7 +50,7 @@ from simswarm.swarm.base.engine import (
 )
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.swarm.model.versions import AS_IN_20_10, Rules
+from simswarm.swarm.model.versions import DEFAULT_RULES, Rules
 from simswarm.worlds.sim.distributions import Distribution, Draws, sampler
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.containers import (
@@ -128,7 +128,7 @@ class Engine:
         entropy: Entropy,
         sink: EngineSink,
         plugins: Plugins | None = None,
-        rules: Rules = AS_IN_20_10,
+        rules: Rules = DEFAULT_RULES,
     ) -> None:
         self._env = env
         self._images = images

@@ -22,7 +22,7 @@ from functools import partial
 
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.time import SECOND, Duration
-from simswarm.swarm.model.versions import AS_IN_20_10, Rules
+from simswarm.swarm.model.versions import DEFAULT_RULES, Rules
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.containers import Container
 
@@ -127,7 +127,7 @@ class HealthMonitor:
 
 
 def first_health_result(
-    check: HealthCheck | None, ready: Duration | None, rules: Rules = AS_IN_20_10
+    check: HealthCheck | None, ready: Duration | None, rules: Rules = DEFAULT_RULES
 ) -> tuple[Duration, bool]:
     """Return the time from the start until a container is healthy (True) or unhealthy (False).
 
