@@ -1,5 +1,6 @@
 """The JSON of the Docker Engine API, in both directions.
 
 `object_json` and `service_json` write it; `bodies` and `service_specs` read it, and `answers`
-reads a real engine's objects. The server is `runner/serve`.
+reads a real engine's objects. `versions` has what differs between versions of the API.
+The server is `runner/serve`.
 """

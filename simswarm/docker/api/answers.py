@@ -17,7 +17,7 @@ from simswarm.docker.api.object_json import SERIAL, Json
 from simswarm.docker.api.service_specs import read_endpoint, read_resources, service_spec
 from simswarm.docker.units import parse_rfc3339
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.values import labels, replace
+from simswarm.swarm.base.values import labels
 from simswarm.swarm.model import networks, objects, specs
 from simswarm.swarm.model.defaults import ADDRESS_POOL, SUBNET_SIZE
 from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, SecretOrConfigSpec
@@ -48,18 +48,8 @@ def _time(item: Json, key: str) -> Instant | None:
 
 
 def read_service_spec(body: Json) -> specs.ServiceSpec:
-    """Convert a service's spec, with the fields that are newer than API 1.41."""
-    spec = service_spec(decode(body, "ServiceSpec"))
-    given, container = body["TaskTemplate"]["ContainerSpec"], spec.task.container
-    health, mounts = container.health, []
-    if health is not None:
-        health = replace(health, start_interval=given["Healthcheck"].get("StartInterval", 0))
-    for mount, item in zip(container.mounts, given.get("Mounts") or (), strict=True):
-        subpath = (item.get("VolumeOptions") or {}).get("Subpath")
-        newer = {"volume.subpath": subpath} if subpath else {}
-        mounts.append(replace(mount, options=labels(dict(mount.options) | newer)))
-    container = replace(container, health=health, mounts=tuple(mounts))
-    return replace(spec, task=replace(spec.task, container=container))
+    """Convert a service's spec."""
+    return service_spec(decode(body, "ServiceSpec"))
 
 
 def read_service(item: Json) -> objects.Service:

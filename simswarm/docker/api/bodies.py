@@ -4,7 +4,7 @@ Unknown keys are ignored, keys match in any case, and null is the zero value. Th
 form in which dockerd writes the value back: zero values are left out, except for pointers (`*`)
 that were given and fields that are always written (`!`).
 
-Source: Docker Engine API 1.41.
+Source: Docker Engine API 1.41 to 1.52; `versions.py` drops the fields that are too new.
 """
 
 from __future__ import annotations
@@ -30,23 +30,29 @@ _TYPES = {
     "User Groups:[]string Privileges:*Privileges Init:*bool StopSignal TTY:bool OpenStdin:bool "
     "ReadOnly:bool Mounts:[]Mount StopGracePeriod:*int64 Healthcheck:*HealthConfig Hosts:[]string "
     "DNSConfig:*DNSConfig Secrets:[]SecretReference Configs:[]ConfigReference Isolation "
-    "Sysctls:map CapabilityAdd:[]string CapabilityDrop:[]string Ulimits:[]Ulimit",
-    "Privileges": "CredentialSpec:*CredentialSpec! SELinuxContext:*SELinuxContext!",
+    "Sysctls:map CapabilityAdd:[]string CapabilityDrop:[]string Ulimits:[]Ulimit "
+    "OomScoreAdj:int64",
+    "Privileges": "CredentialSpec:*CredentialSpec! SELinuxContext:*SELinuxContext! "
+    "Seccomp:*SeccompOpts AppArmor:*AppArmorOpts NoNewPrivileges:*bool",
+    "SeccompOpts": "Mode Profile:bytes",
+    "AppArmorOpts": "Mode",
     "CredentialSpec": "Config! File! Registry!",
     "SELinuxContext": "Disable:bool! User! Role! Type! Level!",
     "Mount": "Type Source Target ReadOnly:bool BindOptions:*BindOptions "
     "VolumeOptions:*VolumeOptions TmpfsOptions:*TmpfsOptions",
     "BindOptions": "Propagation NonRecursive:bool",
-    "VolumeOptions": "NoCopy:bool Labels:map DriverConfig:*Driver",
-    "TmpfsOptions": "SizeBytes:int64 Mode:uint32",
+    "VolumeOptions": "NoCopy:bool Labels:map Subpath DriverConfig:*Driver",
+    "TmpfsOptions": "SizeBytes:int64 Mode:uint32 Options:[][]string",
     "Driver": "Name Options:map",
-    "HealthConfig": "Test:[]string Interval:int64 Timeout:int64 StartPeriod:int64 Retries:int",
+    "HealthConfig": "Test:[]string Interval:int64 Timeout:int64 StartPeriod:int64 "
+    "StartInterval:int64 Retries:int",
     "DNSConfig": "Nameservers:[]string Search:[]string Options:[]string",
     "SecretReference": "File:*FileTarget! SecretID! SecretName!",
     "ConfigReference": "File:*FileTarget Runtime:*Empty ConfigID! ConfigName!",
     "FileTarget": "Name! UID! GID! Mode:uint32!",
     "Ulimit": "Name! Hard:int64! Soft:int64!",
-    "ResourceRequirements": "Limits:*Limit Reservations:*Resources",
+    "ResourceRequirements": "Limits:*Limit Reservations:*Resources SwapBytes:*int64 "
+    "MemorySwappiness:*int64",
     "Limit": "NanoCPUs:int64 MemoryBytes:int64 Pids:int64",
     "Resources": "NanoCPUs:int64 MemoryBytes:int64 GenericResources:[]GenericResource",
     "GenericResource": "NamedResourceSpec:*NamedResource DiscreteResourceSpec:*DiscreteResource",
@@ -91,16 +97,17 @@ _TYPES = {
     "UnlockRequest": "UnlockKey!",
     "NetworkCreateRequest": "Name! CheckDuplicate:bool Driver! Scope! EnableIPv6:bool! IPAM:*IPAM "
     "Internal:bool! Attachable:bool! Ingress:bool! ConfigOnly:bool! ConfigFrom:ConfigSource! "
-    "Options:map! Labels:map!",
+    "Options:map! Labels:map! EnableIPv4:*bool",
     "IPAM": "Driver Options:*map Config:[]IPAMConfig",
     "IPAMConfig": "Subnet! IPRange Gateway AuxiliaryAddresses:map",
     "ConfigSource": "Network!",
     "NetworkConnect": "Container! EndpointConfig:EndpointSettings!",
     "EndpointSettings": "IPAMConfig:*EndpointIPAMConfig Links:[]string Aliases:[]string "
-    "MacAddress DriverOpts:map",
+    "MacAddress DriverOpts:map GwPriority:int",
     "EndpointIPAMConfig": "IPv4Address IPv6Address LinkLocalIPs:[]string",
     "ContainerConfig": "Image! Hostname! Entrypoint:[]string! Cmd:[]string! Env:[]string! "
-    "Labels:map! Tty:bool! HostConfig:HostConfig! NetworkingConfig:NetworkingConfig!",
+    "Labels:map! Tty:bool! OpenStdin:bool! StdinOnce:bool! HostConfig:HostConfig! "
+    "NetworkingConfig:NetworkingConfig!",
     "HostConfig": "NetworkMode AutoRemove:bool! RestartPolicy:ContainerRestart! Isolation! "
     "Dns:*[]string DnsOptions:*[]string DnsSearch:*[]string Devices:*[]Device "
     "BlkioWeightDevice:*[]WeightDevice BlkioDeviceReadBps:*[]ThrottleDevice "
@@ -114,7 +121,18 @@ _TYPES = {
     "ExecConfig": "Cmd:[]string! Env:[]string! Tty:bool! AttachStdin:bool! AttachStdout:bool! "
     "AttachStderr:bool!",
     "ExecStartCheck": "Detach:bool!",
-    "VolumeCreateBody": "Name Driver DriverOpts:map! Labels:map!",
+    "VolumeCreateBody": "Name Driver DriverOpts:map! Labels:map! "
+    "ClusterVolumeSpec:*ClusterVolumeSpec",
+    "VolumeUpdateBody": "Spec:ClusterVolumeSpec!",
+    "ClusterVolumeSpec": "Group! AccessMode:*AccessMode Availability! "
+    "AccessibilityRequirements:*TopologyRequirement CapacityRange:*CapacityRange "
+    "Secrets:[]VolumeSecret!",
+    "AccessMode": "Scope! Sharing! MountVolume:*TypeMount BlockVolume:*Empty",
+    "TypeMount": "FsType MountFlags:[]string",
+    "TopologyRequirement": "Requisite:[]Topology Preferred:[]Topology",
+    "Topology": "Segments:map!",
+    "CapacityRange": "RequiredBytes:int64! LimitBytes:int64!",
+    "VolumeSecret": "Key! Secret!",
 }
 """The fields of each struct, as `Name:type`. The default type is `string`."""
 _INTEGERS = {
@@ -135,17 +153,29 @@ _SYNTAX_ERRORS = {
 _MAP = "map[string]"
 
 
-def parse_json(text: str, status: int = 400) -> Any:
-    """Parse the first JSON value of a text; raise `ApiError` with this status if there is none."""
+def parse_json(text: str) -> Any:
+    """Parse the first JSON value of a text; raise `ApiError` if there is none."""
     text = text.strip()
     if not text:
-        raise ApiError(status, "got EOF while reading request body")
+        raise ApiError(400, "got EOF while reading request body")
     try:
         return json.JSONDecoder(parse_constant=_refuse_constant).raw_decode(text)[0]
     except json.JSONDecodeError as error:
-        raise ApiError(status, _syntax_error(error)) from None
+        raise ApiError(400, _syntax_error(error)) from None
     except (RecursionError, ValueError):
-        raise ApiError(status, "exceeded max depth or length of a value") from None
+        raise ApiError(400, "exceeded max depth or length of a value") from None
+
+
+def read_json(text: str, kind: str) -> Json:
+    """Parse and decode a request's body as Engine 23 and later do: it may be empty."""
+    text = text.strip() or "{}"
+    try:
+        decoded = decode(parse_json(text), kind)
+    except ApiError as error:
+        raise ApiError(400, f"invalid JSON: {error.message}") from None
+    if text[json.JSONDecoder().raw_decode(text)[1] :].lstrip()[:1] not in ("", "]", "}"):
+        raise ApiError(400, "unexpected content after JSON")
+    return dict(decoded)
 
 
 def _refuse_constant(name: str) -> NoReturn:
@@ -186,8 +216,8 @@ def decode(value: Any, kind: str, struct: str = "", path: str = "") -> Any:
             return [decode(item, kind[2:], struct, path) for item in value]
         case str() if kind in ("string", "bytes"):
             return _valid(value) if kind == "string" else _from_base64(value)
-        case list() if kind == "bytes":
-            return bytes(decode(value, "[]uint8", struct, path))
+        case list() | bytes() if kind == "bytes":
+            return bytes(decode(list(value), "[]uint8", struct, path))
         case bool():
             if kind == "bool":
                 return value

@@ -30,11 +30,11 @@ _STATUS_BY_PREFIX = {
 
 
 class ApiError(Exception):
-    """A request is answered with this status and message."""
+    """A request is answered with this status and message: as JSON, or else as plain text."""
 
-    def __init__(self, status: int, message: str) -> None:
+    def __init__(self, status: int, message: str, *, is_plain: bool = False) -> None:
         super().__init__(message)
-        self.status, self.message = status, message
+        self.status, self.message, self.is_plain = status, message, is_plain
 
 
 def api_error(printed: str) -> ApiError:

@@ -225,7 +225,7 @@ def generic_json(resource: GenericResource) -> Json:
     return {"DiscreteResourceSpec": {"Kind": resource.kind, **omit_empty(Value=resource.count)}}
 
 
-_SHARING = {
+SHARING = {
     Sharing.NONE: "none",
     Sharing.READ_ONLY: "readonly",
     Sharing.ONE_WRITER: "onewriter",
@@ -285,7 +285,7 @@ def _spec_json(spec: VolumeSpec) -> Json:
 
 def _access_json(access: AccessMode) -> Json:
     kind = "MountVolume" if access.kind == "mount" else "BlockVolume"
-    return {"Scope": enum_name(access.scope), "Sharing": _SHARING[access.sharing], kind: {}}
+    return {"Scope": enum_name(access.scope), "Sharing": SHARING[access.sharing], kind: {}}
 
 
 def _info_json(id: str, accessible: Sequence[Topology]) -> Json:

@@ -6,6 +6,7 @@ task.go.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 
 from simswarm.docker.api.object_json import (
@@ -17,10 +18,11 @@ from simswarm.docker.api.object_json import (
     metadata_json,
     omit_empty,
 )
+from simswarm.docker.api.privileges import privileges_json
 from simswarm.docker.spec_fields import default_settings
 from simswarm.docker.units import moment
 from simswarm.docker.values import size
-from simswarm.swarm.base.engine import CredentialSpec, HealthCheck
+from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.model.networks import NetworkReference
 from simswarm.swarm.model.objects import (
@@ -131,6 +133,9 @@ def task_spec_json(task: TaskSpec) -> Json:
             "Reservations": _amount(task.reservations),
         },
     }
+    settings = task.container.options
+    swap = {"SwapBytes": settings.swap_bytes, "MemorySwappiness": settings.swappiness}
+    shown["Resources"] |= {key: value for key, value in swap.items() if value is not None}
     if task.restart is not None:
         shown["RestartPolicy"] = _restart(task.restart)
     shown["Placement"] = _placement(task.placement)
@@ -167,18 +172,18 @@ def _container(container: ContainerSpec) -> Json:
         Dir=options.directory,
         User=options.user,
         Groups=list(options.groups),
-        Privileges=_privileges(options.credential_spec),
+        Privileges=privileges_json(options),
         Init=options.init,
         StopSignal=container.stop_signal,
         TTY=options.tty,
         OpenStdin=options.open_stdin,
         ReadOnly=options.read_only,
-        Mounts=[_mount(one) for one in container.mounts],
+        Mounts=[mount_json(one) for one in container.mounts],
     )
     if container.stop_grace is not None:
         shown["StopGracePeriod"] = container.stop_grace
     if container.health is not None:
-        shown["Healthcheck"] = _health(container.health)
+        shown["Healthcheck"] = health_json(container.health)
     shown |= omit_empty(Hosts=list(options.hosts))
     shown["DNSConfig"] = omit_empty(
         Nameservers=list(options.nameservers),
@@ -198,19 +203,12 @@ def _container(container: ContainerSpec) -> Json:
         CapabilityAdd=list(options.capabilities_add),
         CapabilityDrop=list(options.capabilities_drop),
         Ulimits=[{"Name": one.name, "Hard": one.hard, "Soft": one.soft} for one in options.ulimits],
+        OomScoreAdj=options.oom_score_adj,
     )
     return shown
 
 
-def _privileges(credentials: CredentialSpec | None) -> Json:
-    if credentials is None:
-        return {}
-    places = {"Config": "", "File": "", "Registry": ""}
-    places[credentials.source.title()] = credentials.location
-    return {"CredentialSpec": places, "SELinuxContext": None}
-
-
-def _mount(mount: Mount) -> Json:
+def mount_json(mount: Mount) -> Json:
     """Convert a mount; see `values.mount` for the names of its options."""
     options = dict(mount.options)
 
@@ -235,7 +233,8 @@ def _mount(mount: Mount) -> Json:
         DriverConfig=driver,
     )
     tmpfs = omit_empty(
-        SizeBytes=size(options.get("tmpfs.size", "0")), Mode=int(options.get("tmpfs.mode", "0"))
+        SizeBytes=size(options.get("tmpfs.size", "0")), Mode=int(options.get("tmpfs.mode", "0")),
+        Options=json.loads(options.get("tmpfs.options", "[]")),
     )
     return shown | omit_empty(VolumeOptions=volume, TmpfsOptions=tmpfs)
 
@@ -245,7 +244,7 @@ def _file(kind: str, wanted: Reference) -> Json:
     return {"File": target, f"{kind}ID": wanted.id, f"{kind}Name": wanted.name}
 
 
-def _health(check: HealthCheck) -> Json:
+def health_json(check: HealthCheck) -> Json:
     return omit_empty(
         Test=list(check.test),
         Interval=check.interval,

@@ -7,6 +7,7 @@ Source: moby daemon/cluster/convert/service.go and container.go, as recorded.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from copy import deepcopy
 from enum import IntEnum
@@ -15,6 +16,8 @@ from typing import Any, TypeVar
 from simswarm.docker.api.bodies import decode
 from simswarm.docker.api.errors import ApiError, api_error, not_simulated
 from simswarm.docker.api.object_json import Json, dashed, omit_empty
+from simswarm.docker.api.privileges import read_security
+from simswarm.docker.api.versions import SERVICE_SPEC, Api, in_version
 from simswarm.docker.errors import rpc_error
 from simswarm.docker.values import MAX_REPLICAS
 from simswarm.swarm.base.engine import ContainerOptions, CredentialSpec, HealthCheck, Ulimit
@@ -23,8 +26,11 @@ from simswarm.swarm.model import specs
 from simswarm.swarm.model.defaults import RESTART_DELAY, STOP_GRACE, UPDATE_MONITOR
 from simswarm.swarm.model.networks import NetworkReference
 from simswarm.swarm.model.secrets_configs import Reference
+from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.model.volumes import CLUSTER
 
 Member = TypeVar("Member", bound=IntEnum)
+_MOUNT_KINDS = ("bind", "volume", "tmpfs", "npipe", CLUSTER)
 _PROPAGATIONS = ("rprivate", "private", "rshared", "shared", "rslave", "slave")
 
 
@@ -59,20 +65,24 @@ def with_defaults(body: Json) -> Json:
     return dict(decode(body, "ServiceSpec"))
 
 
-def drop_newer_fields(body: Json, api_version: tuple[int, ...]) -> None:
-    """Remove the fields that a client's version of the API doesn't have."""
-    task = body["TaskTemplate"]
-    container = task.get("ContainerSpec", {})
-    for since, parent, keys in (
-        ((1, 40), container, ("Sysctls",)),
-        ((1, 40), task.get("Placement", {}), ("MaxReplicas",)),
-        ((1, 41), container, ("CapabilityAdd", "CapabilityDrop", "Ulimits")),
-        ((1, 41), task.get("Resources", {}).get("Limits", {}), ("Pids",)),
-        ((1, 41), body["Mode"], ("ReplicatedJob", "GlobalJob")),
-    ):
-        if api_version < since:
-            for key in keys:
-                parent.pop(key, None)
+def as_accepted(body: Json, api: Api) -> Json:
+    """Return a decoded spec without the fields that the engine or the client's version lacks.
+
+    Raises:
+        ApiError: the engine doesn't have the type of a mount.
+    """
+    body, rules = in_version(body, SERVICE_SPEC, api), rules_of(api.release)
+    container = body["TaskTemplate"].get("ContainerSpec", {})
+    if "Privileges" in container and api.newest >= 44:
+        container["Privileges"].setdefault("NoNewPrivileges", False)
+    if not rules.start_interval:
+        container.get("Healthcheck", {}).pop("StartInterval", None)
+    for mount in container.get("Mounts", ()):
+        if not rules.volume_subpaths:
+            mount.get("VolumeOptions", {}).pop("Subpath", None)
+        if mount.get("Type", "").lower() == CLUSTER and not rules.cluster_volumes:
+            raise ApiError(400, f'invalid MountType: "{mount["Type"]}"')
+    return body
 
 
 def enum_field(
@@ -131,7 +141,9 @@ def _task(task: Json, deprecated_networks: Sequence[Json]) -> specs.TaskSpec:
 
 def _container(task: Json) -> specs.ContainerSpec:
     body = task["ContainerSpec"]
-    dns = body.get("DNSConfig", {})
+    dns, resources = body.get("DNSConfig", {}), task.get("Resources", {})
+    if "SwapBytes" in resources and "MemoryBytes" not in resources.get("Limits", {}):
+        raise ApiError(400, "memory swap provided, but no memory-limit was set")
     for item in body.get("Configs", ()):
         if "File" in item and "Runtime" in item:
             raise ApiError(400, "invalid Config: cannot specify both File and Runtime")
@@ -148,7 +160,7 @@ def _container(task: Json) -> specs.ContainerSpec:
         read_only="ReadOnly" in body,
         isolation=_isolation(body),
         credential_spec=_credential_spec(body),
-        pids=task.get("Resources", {}).get("Limits", {}).get("Pids", 0),
+        pids=resources.get("Limits", {}).get("Pids", 0),
         hosts=tuple(body.get("Hosts", ())),
         nameservers=tuple(dns.get("Nameservers", ())),
         dns_search=tuple(dns.get("Search", ())),
@@ -160,6 +172,10 @@ def _container(task: Json) -> specs.ContainerSpec:
             Ulimit(item["Name"], item["Soft"], item["Hard"]) for item in body.get("Ulimits", ())
         ),
         log_options=labels(task.get("LogDriver", {}).get("Options", {})),
+        security=read_security(body.get("Privileges", {})),
+        oom_score_adj=body.get("OomScoreAdj", 0),
+        swap_bytes=resources.get("SwapBytes"),
+        swappiness=resources.get("MemorySwappiness"),
     )
     return specs.ContainerSpec(
         image=body.get("Image", ""),
@@ -214,12 +230,12 @@ def _credential_source(credentials: Json) -> str:
 def _health_check(body: Json | None) -> HealthCheck | None:
     if body is None:
         return None
-    numbers = (body.get(key, 0) for key in ("Interval", "Timeout", "Retries", "StartPeriod"))
-    return HealthCheck(tuple(body.get("Test", ())), *numbers)
+    keys = ("Interval", "Timeout", "Retries", "StartPeriod", "StartInterval")
+    return HealthCheck(tuple(body.get("Test", ())), *(body.get(key, 0) for key in keys))
 
 
 def _mount(body: Json) -> specs.Mount:
-    kind = _word(body, "Type", ("bind", "volume", "tmpfs", "npipe"), 'invalid MountType: "{}"')
+    kind = _word(body, "Type", _MOUNT_KINDS, 'invalid MountType: "{}"')
     if body.get("BindOptions") == {}:
         del body["BindOptions"]
     if "BindOptions" in body:
@@ -234,9 +250,10 @@ def _mount(body: Json) -> specs.Mount:
         "tmpfs.mode": tmpfs.get("Mode"),
     }
     options = {key: str(value).lower() for key, value in settings.items() if value}
-    options |= omit_empty(
-        driver=driver.get("Name")
-    )  # as in stacks, the plugin is taken to be there
+    options |= omit_empty(driver=driver.get("Name"))  # as in stacks, taken to be installed
+    options |= omit_empty(**{"volume.subpath": volume.get("Subpath")})
+    if "Options" in tmpfs:
+        options["tmpfs.options"] = json.dumps(tmpfs["Options"])
     options |= {f"labels.{key}": value for key, value in volume.get("Labels", {}).items()}
     options |= {f"driver_opts.{key}": value for key, value in driver.get("Options", {}).items()}
     source, target = body.get("Source", ""), body.get("Target", "")

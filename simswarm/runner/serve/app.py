@@ -16,10 +16,12 @@ from starlette.routing import compile_path
 from starlette.types import Receive, Scope, Send
 
 from simswarm.docker.api.errors import ApiError, api_error, not_simulated
+from simswarm.docker.api.versions import answer_in_version, api_of, error_in_version, negotiate
 from simswarm.docker.errors import Refusal, rpc_error
 from simswarm.problems import ScenarioErrors
 from simswarm.runner.serve.daemons import Engines
 from simswarm.runner.serve.endpoints import (
+    cluster_volumes,
     containers,
     events,
     execs,
@@ -33,7 +35,6 @@ from simswarm.runner.serve.endpoints import (
     swarm,
     system,
 )
-from simswarm.runner.serve.endpoints.system import API_VERSION, ENGINE_VERSION, MIN_API_VERSION
 from simswarm.runner.serve.request import ApiRequest, Handler, Routes, json_response
 from simswarm.runner.serve.session import MAX
 from simswarm.runner.serve.streams import Stream
@@ -59,13 +60,9 @@ _MODULES = (
     events,
     images,
     steering,
+    cluster_volumes,
 )
 ROUTES: Routes = {route: handler for module in _MODULES for route, handler in module.ROUTES.items()}
-_HEADERS = [
-    (b"Api-Version", API_VERSION.encode()),
-    (b"Ostype", b"linux"),
-    (b"Server", f"Docker/{ENGINE_VERSION} (linux)".encode()),
-]
 _POLLED = re.compile(r"/(services(/.*)?|tasks|nodes|swarm|containers/json)")
 _NOT_SIMULATED = re.compile(
     r"/(auth|commit|session|grpc|build(/.*)?|(containers|images|plugins|volumes)/.+)"
@@ -104,20 +101,15 @@ class EngineApp:
         _check_sender(http, target)
         version, path = split_version(http)
         handler, ref = self._route(http.method, path)
-        headers += _HEADERS
-        if version_numbers(version) > version_numbers(API_VERSION):
-            limit = f"Maximum supported API version is {API_VERSION}"
-            raise ApiError(400, f"client version {version} is too new. {limit}")
-        if version_numbers(version) < version_numbers(MIN_API_VERSION):
-            limit = f"Minimum supported API version is {MIN_API_VERSION}"
-            hint = "please upgrade your client to a newer version"
-            return PlainTextResponse(f"client version {version} is too old. {limit}, {hint}\n", 400)
+        node = target.node or target.engines.default_node()
+        engine = target.engines.hosts[node].config.description.engine_version
+        headers += _version_headers(engine)
+        api = negotiate(engine, version)
         headers.append((b"Docker-Experimental", b"false"))
         content, engines = await read_body(http), target.engines
         engines.session.has_new_request = True
-        node = target.node or engines.default_node()
         request = ApiRequest(
-            http, engines.state, node, path, version_numbers(version), content, ref, engines
+            http, engines.state, node, path, api, content, ref, engines
         )
         if path.startswith("/simswarm/"):
             result = await _while_connected(http, handler(request))
@@ -126,7 +118,7 @@ class EngineApp:
                 await engines.session.advance(POLL_TIME)
             if engines.node(node) is None:
                 raise request.no_answer()
-            result = await handler(request)
+            result = await _in_version(handler, request)
         return result
 
     def _route(self, method: str, path: str) -> tuple[Handler, str]:
@@ -138,6 +130,25 @@ class EngineApp:
         raise ApiError(404, "page not found")
 
 
+def _version_headers(engine: str) -> Headers:
+    api = api_of(engine)
+    return [
+        (b"Api-Version", f"1.{api.newest}".encode()),
+        (b"Ostype", b"linux"),
+        (b"Server", f"Docker/{api.release} (linux)".encode()),
+    ]
+
+
+async def _in_version(handler: Handler, request: ApiRequest) -> object:
+    """Call a handler, and give its answer or error the form of the request's versions."""
+    try:
+        return answer_in_version(await handler(request), request.path, request.api)
+    except Refusal as refusal:
+        raise error_in_version(api_error(refusal.error), request.api) from None
+    except ApiError as error:
+        raise error_in_version(error, request.api) from None
+
+
 async def respond(
     http: Request, send: Send, handle: Callable[[Request, Headers], Awaitable[object]]
 ) -> None:
@@ -145,7 +156,8 @@ async def respond(
 
     `handle` may add headers to the list that it gets.
     """
-    with suppress(ClientDisconnect):
+    # The server cancels open requests when it stops; uvicorn would log a traceback for each.
+    with suppress(ClientDisconnect, asyncio.CancelledError):
         headers: Headers = []
         response = await _response(http, handle(http, headers))
         response.raw_headers += headers
@@ -174,22 +186,19 @@ async def _response(http: Request, handling: Awaitable[object]) -> Response:
         logging.getLogger(__name__).exception("%s %r", http.method, http.scope["path"])
         error = ApiError(500, f"{BUG}: {bug!r}")
     message = error.message.encode(errors="replace").decode()
+    if error.is_plain:
+        return PlainTextResponse(f"{message}\n", error.status)
     return json_response({"message": message}, error.status)
 
 
 def split_version(http: Request) -> tuple[str, str]:
-    """Return a request's API version, and the rest of its path."""
+    """Return a request's API version (empty if it names none), and the rest of its path."""
     found = _VERSIONED.fullmatch(http.scope["path"])
-    return (found[1], found[2]) if found else (API_VERSION, http.scope["path"])
+    return (found[1], found[2]) if found else ("", http.scope["path"])
 
 
 async def _refuse(request: ApiRequest) -> None:
     raise not_simulated(request.text)
-
-
-def version_numbers(version: str) -> tuple[int, ...]:
-    """Parse an API version."""
-    return tuple(map(int, version.split(".")))
 
 
 def _is_poll(request: ApiRequest) -> bool:

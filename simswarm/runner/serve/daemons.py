@@ -6,19 +6,22 @@ None of it influences the simulation, so none of it is in a recording.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 from ipaddress import IPv4Address
 from typing import NamedTuple
 
 from simswarm.docker.api.object_json import SWARM_PORT, Json
+from simswarm.docker.api.versions import Api, api_of
+from simswarm.runner.serve.probes import Probes
 from simswarm.runner.serve.session import Session
 from simswarm.swarm.base.effects import Effect, Input
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.networks import OVERLAY
 from simswarm.swarm.model.secrets_configs import fingerprint, stand_in
+from simswarm.swarm.model.versions import rules_of
 from simswarm.swarm.node.events import HISTORY_LIMIT
 from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.driver import Host
@@ -46,6 +49,10 @@ def event_json(kind: str, action: str, id: str, attributes: Json, scope: str, at
     }
 
 
+def _exec_action(step: str, words: Sequence[str]) -> str:
+    return f"exec_{step}: {words[0]} {' '.join(words[1:])}"
+
+
 class NetworkSummary(NamedTuple):
     """A network as its events describe it."""
 
@@ -69,6 +76,11 @@ class LocalContainer:
     """Its `HostConfig`, as a client has sent it."""
     connected: list[NetworkSummary] = field(default_factory=list)
     """Its networks while it runs."""
+    stdin_once: bool = False
+    """True if its input ends with that of the first attached client."""
+    is_signalled: bool = False
+    """True once its SIGTERM has been reported."""
+    probes: Probes = field(default_factory=Probes)
 
 
 @dataclass(eq=False)
@@ -91,6 +103,8 @@ class Daemon:
     execs: dict[str, Json] = field(default_factory=dict)
     events: deque[tuple[int, Json]] = field(default_factory=lambda: deque(maxlen=HISTORY_LIMIT))
     """Local events, each with a serial number."""
+    probe_events: deque[tuple[int, Json]] = field(default_factory=lambda: deque(maxlen=HISTORY_LIMIT))
+    """Events of health checks. They are kept apart, so that they don't displace the others."""
     serial: int = 0
     last_read: str = ""
     """The URL of the last GET request."""
@@ -102,13 +116,43 @@ class Daemon:
 
     def report(self, action: str, container: Container, at: Instant, **more: str) -> None:
         """Add an event of a container; `at` is the node's wall clock."""
+        self.events.append(self._event(action, container, at, more))
+
+    def _event(self, action: str, container: Container, at: Instant, more: Json) -> tuple[int, Json]:
         config = container.config
         attributes = {**dict(config.labels), "image": config.image, "name": config.name, **more}
-        if action == "die":
-            attributes["exitCode"] = str(container.exit_code)
         self.serial += 1
-        event = event_json("container", action, container.id, attributes, "local", at)
-        self.events.append((self.serial, event))
+        return self.serial, event_json("container", action, container.id, attributes, "local", at)
+
+    def report_exec(self, step: str, container: Container, at: Instant, id: str, words: Sequence[str]) -> None:
+        """Report that a command in a container was created or started."""
+        self.report(_exec_action(step, words), container, at, execID=id)
+
+    def report_exit(self, container: LocalContainer, at: Instant, api: Api, *, is_stop: bool) -> None:
+        """Report that a container has ended. Newer engines do so last, after they cleaned up."""
+        state, is_last = container.state, api.newest >= 42
+        result = {"exitCode": str(state.exit_code)}
+        if api.newest >= 43:
+            result["execDuration"] = str(((state.ended or 0) - (state.started or 0)) // SECOND)
+        if not is_last:
+            self.report("die", state, at, **result)
+        self.disconnect(container, list(container.connected), at)
+        if is_stop:
+            self.report("stop", state, at)
+        if is_last:
+            self.report("die", state, at, **result)
+
+    def follow_probes(self, host: Host, container: LocalContainer, now: Instant) -> None:
+        """Report the probes of a container's health check up to a time of the kernel's clock."""
+        state, rules = container.state, rules_of(host.config.description.engine_version)
+        for probe in container.probes.catch_up(state, rules, now):
+            run = {"execID": long_id(state.id, probe.at)}
+            for action, more in (
+                (_exec_action("create", probe.command), run),
+                (_exec_action("start", probe.command), run),
+                ("exec_die", run | {"exitCode": str(probe.exit_code)}),
+            ):
+                self.probe_events.append(self._event(action, state, host.wall(probe.at), more))
 
     def report_network(
         self, action: str, network: NetworkSummary, at: Instant, **more: str
@@ -209,7 +253,7 @@ class Engines:
 
     def on_record(self, record: TraceRecord) -> None:
         """Turn the engine's actions on containers into events."""
-        if record.kind != "engine.container":
+        if record.kind not in ("engine.container", "engine.health"):
             return
         host, daemon = self.hosts[record.node], self.state.daemons[record.node]
         action, task, now = record.get("action"), record.get("task"), self.session.world.now
@@ -220,18 +264,30 @@ class Engines:
         container = next((item for item in known if item.state.config.task == task), None)
         if container is None:
             return  # a client has removed it
-        state = container.state
-        if action == "start":
-            for network in _networks_of(host, state):
-                daemon.connect(container, network, host.wall(now))
-        if action == "die" and state.sigterm_at is not None:
-            daemon.report("kill", state, host.wall(state.sigterm_at), signal="15")
-        more = {"signal": "9"} if action == "kill" else {}
-        daemon.report("destroy" if action == "remove" else action, state, host.wall(now), **more)
-        if action == "die":
-            daemon.disconnect(container, list(container.connected), host.wall(now))
-        if action == "remove":
-            del daemon.containers[state.id]
+        daemon.follow_probes(host, container, now)
+        state, at = container.state, host.wall(now)
+        match action:
+            case None:
+                daemon.report(f"health_status: {'un' * (not state.healthy)}healthy", state, at)
+            case "start":
+                for network in _networks_of(host, state):
+                    daemon.connect(container, network, at)
+                daemon.report("start", state, at)
+            case "kill" | "die":
+                is_stop = state.sigterm_at is not None
+                if state.sigterm_at is not None and not container.is_signalled:
+                    daemon.report("kill", state, host.wall(state.sigterm_at), signal="15")
+                container.is_signalled = True
+                if action == "kill":
+                    daemon.report("kill", state, at, signal="9")
+                else:
+                    api = api_of(host.config.description.engine_version)
+                    daemon.report_exit(container, at, api, is_stop=is_stop)
+            case "create":
+                daemon.report("create", state, at)
+            case "remove":
+                daemon.report("destroy", state, at)
+                del daemon.containers[state.id]
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
         """Follow the node as it joins and leaves."""
@@ -247,6 +303,7 @@ class Engines:
         """Forget a node's events, as dockerd does."""
         daemon = self.state.daemons[host.name]
         daemon.events.clear()
+        daemon.probe_events.clear()
         daemon.is_ready = False
 
 

@@ -7,14 +7,17 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from functools import lru_cache
 from typing import Any, TypeAlias, TypeVar
 
+from pydantic_core import SchemaError, SchemaValidator, core_schema
 from starlette.requests import Request
 from starlette.responses import Response
 
-from simswarm.docker.api.bodies import decode, parse_json
-from simswarm.docker.api.errors import ApiError, not_simulated
+from simswarm.docker.api.bodies import decode, parse_json, read_json
+from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json, metadata_json
+from simswarm.docker.api.versions import Api
 from simswarm.docker.client.filters import Filters
 from simswarm.docker.client.script import expect_result
 from simswarm.docker.flags import FALSE, TRUE
@@ -39,7 +42,6 @@ ObjectT = TypeVar("ObjectT", bound=objects.StoredObject)
 RETURN_TIME: Duration = 30 * MILLISECOND
 """Time from a commit to its answer. It stands for the time that a real client needs before its next
 request, in which the allocator completes a new object."""
-PATTERN_LIMIT = 4
 NEVER = "0001-01-01T00:00:00Z"
 
 
@@ -53,7 +55,7 @@ class SwarmRequest(ABC):
     """The node that receives the request."""
     path: str
     """The URL's path without the API version."""
-    api_version: tuple[int, ...]
+    api: Api
     content: bytes
     ref: str
     """The name or id in the path."""
@@ -67,7 +69,10 @@ class SwarmRequest(ABC):
 
     def body(self, kind: str) -> Json:
         """Decode the body as a type of `bodies.py`."""
-        return dict(decode(parse_json(self.content.decode(errors="replace")), kind))
+        text = self.content.decode(errors="replace")
+        if self.api.newest >= 42:
+            return read_json(text, kind)
+        return dict(decode(parse_json(text), kind))
 
     def query(self, key: str) -> str:
         """Return a parameter; empty if it is missing."""
@@ -89,6 +94,13 @@ class SwarmRequest(ABC):
             raise ApiError(400, f"invalid value for {key}: {text}{reason}")
         return text in TRUE
 
+    def stream_type(self, *, tty: bool) -> str | None:
+        """Return the media type of a container's output; None if the engine names none."""
+        if self.api.newest < 42:
+            return None
+        is_raw = tty or self.api.asked < 42
+        return f"application/vnd.docker.{'raw' if is_raw else 'multiplexed'}-stream"
+
     def object_version(self, kind: str) -> int:
         """Read the version of the object to update."""
         text = self.query("version")
@@ -98,13 +110,15 @@ class SwarmRequest(ABC):
         raise ApiError(400, f"invalid {kind} version{reason * (kind not in ('secret', 'config'))}")
 
     def filters(self, known: Collection[str] | None, status: int = 500) -> Filters:
-        """Read `filters`, with lists or objects as values. Answer invalid JSON with `status`."""
-        given = parse_json(self.query("filters").strip() or "{}", status)
-        if isinstance(given, dict):
-            given = {key: [*item] if type(item) is dict else item for key, item in given.items()}
+        """Read `filters`, with lists or objects as values. 20.10 refuses bad JSON with `status`."""
         try:
+            given = parse_json(self.query("filters").strip() or "{}")
+            if isinstance(given, dict):
+                given = {key: [*one] if type(one) is dict else one for key, one in given.items()}
             by_key = decode(given, "map[string][]string")
         except ApiError as error:
+            if self.api.newest >= 42:
+                raise ApiError(400, "invalid filter") from None
             raise ApiError(status, error.message) from None
         for key in by_key:
             if known is not None and key not in known:
@@ -300,19 +314,20 @@ def json_response(value: object, status: int = 200) -> Response:
 
 
 def matches_pattern(name: str, pattern: str) -> bool:
-    """Search a name for a regular expression. An invalid one matches nothing, as in dockerd.
+    """Search a name for a regular expression. An invalid one matches nothing, as in dockerd."""
+    validator = _compile(pattern)
+    return validator is not None and validator.isinstance_python(name)
 
-    Raises:
-        ApiError: the search could take very long, because Python's engine backtracks.
-    """
-    bare = re.sub(r"\\.", "", pattern)
-    if re.search(r"\)[*+{]", bare) or len(re.findall(r"[*+?{]|\(", bare)) > PATTERN_LIMIT:
-        limit = f"more than {PATTERN_LIMIT} groups and repetitions"
-        raise not_simulated(f"patterns with a repeated group, or with {limit}")
+
+@lru_cache(maxsize=16)
+def _compile(pattern: str) -> SchemaValidator | None:
+    """Use pydantic's engine: like Go's, and unlike Python's, it takes linear time."""
+    # Go's `\w` is ASCII. With all of Unicode, repetitions soon exceed the engine's size limit.
+    narrowed = re.sub(r"\\.", lambda found: "[[:word:]]" if found[0] == r"\w" else found[0], pattern)
     try:
-        return re.search(pattern, name) is not None
-    except (re.error, OverflowError):
-        return False
+        return SchemaValidator(core_schema.str_schema(pattern=narrowed, regex_engine="rust-regex"))
+    except SchemaError:
+        return None
 
 
 def resolve(kind: str, ref: str, items: Sequence[ObjectT]) -> ObjectT:

@@ -46,16 +46,17 @@ class RawStream(Response):
     ASGI has no such upgrade. `server.py` provides `hijack` in the state of each connection.
     """
 
-    def __init__(self, handler: Callable[[asyncio.StreamReader], Chunks]) -> None:
+    def __init__(self, handler: Callable[[asyncio.StreamReader], Chunks], media_type: str | None) -> None:
         """`handler` gets the client's input and yields the output; an empty chunk sends nothing."""
         super().__init__()
         self._handler = handler
+        self._type = media_type or "application/vnd.docker.raw-stream"
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         reader, writer = scope["state"]["hijack"]()
         upgraded = b"101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp"
         status = upgraded if "upgrade" in Headers(scope=scope) else b"200 OK"
-        kind = b"Content-Type: application/vnd.docker.raw-stream"
+        kind = f"Content-Type: {self._type}".encode()
         writer.write(b"HTTP/1.1 %b\r\n%b\r\n\r\n" % (status, kind))
         try:
             # docker-py loses output that arrives before it has read the header.

@@ -56,6 +56,46 @@ class CredentialSpec(Value, frozen=True):
     """The name of that config; empty until the client has looked it up."""
 
 
+class SELinuxContext(Value, frozen=True):
+    """The SELinux label of a container."""
+
+    disable: bool = False
+    user: str = ""
+    role: str = ""
+    type: str = ""
+    level: str = ""
+
+
+class Security(Value, frozen=True):
+    """The confinement of a container. An empty mode isn't set."""
+
+    selinux: SELinuxContext | None = None
+    seccomp: str = ""
+    """`default`, `unconfined` or `custom`."""
+    seccomp_profile: bytes = b""
+    apparmor: str = ""
+    """`default` or `disabled`."""
+    no_new_privileges: bool = False
+
+    @property
+    def options(self) -> list[str]:
+        """The settings as values of `docker run --security-opt`."""
+        context, profile = self.selinux or SELinuxContext(), self.seccomp_profile
+        parts = ((name, getattr(context, name)) for name in ("user", "role", "level", "type"))
+        wanted = {
+            "label=disable": context.disable,
+            **{f"label={name}:{value}": value for name, value in parts},
+            "seccomp=unconfined": self.seccomp == "unconfined",
+            f"seccomp={profile.decode(errors='replace')}": self.seccomp == "custom",
+            "apparmor=unconfined": self.apparmor == "disabled",
+            NO_NEW_PRIVILEGES: self.no_new_privileges,
+        }
+        return [option for option, is_set in wanted.items() if is_set]
+
+
+NO_NEW_PRIVILEGES = "no-new-privileges=true"
+
+
 class ContainerOptions(Value, frozen=True):
     """Settings of a container that don't influence the swarm. Only a real engine uses them."""
 
@@ -79,6 +119,10 @@ class ContainerOptions(Value, frozen=True):
     capabilities_drop: tuple[str, ...] = ()
     ulimits: tuple[Ulimit, ...] = ()
     log_options: Labels = ()
+    security: Security | None = None
+    oom_score_adj: int = 0
+    swap_bytes: int | None = None
+    swappiness: int | None = None
 
 
 NO_OPTIONS = ContainerOptions()

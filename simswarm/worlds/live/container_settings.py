@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from operator import attrgetter
 
-from simswarm.swarm.base.engine import ContainerMount, ContainerOptions
+from simswarm.swarm.base.engine import NO_NEW_PRIVILEGES, ContainerMount, ContainerOptions
 from simswarm.swarm.model.specs import ContainerSpec, TaskSpec
 
 ALLOW_FLAG = "--allow-privileges"
@@ -66,8 +66,12 @@ CARRIED_OUT_BY_NODES = (
 LEFT_OUT: Mapping[str, str] = {
     "container.options.isolation": "its isolation",
     "container.options.credential_spec": "its credential spec",
+    "container.options.security": "its SELinux, seccomp, AppArmor and no-new-privileges options",
+    "container.options.oom_score_adj": "its OOM score",
+    "container.options.swap_bytes": "its swap limit",
+    "container.options.swappiness": "its swappiness",
 }
-"""Field → its name in a message. Both are for Windows."""
+"""Field → its name in a message. The first two are for Windows."""
 
 _HARMLESS_ULIMITS = ("core", "cpu", "data", "fsize", "locks", "nofile", "nproc", "rss", "stack")
 """The others can grant real-time priority or memory that the host can't reclaim."""
@@ -89,7 +93,10 @@ def left_out(task: TaskSpec) -> Iterator[str]:
 
 def privileges(options: ContainerOptions, mounts: Iterable[ContainerMount]) -> list[str]:
     """Return the settings that give a container more power over its host than it has by default."""
+    security = options.security.options if options.security else []
     return [
+        *(f"security option {one[:40]}" for one in security if one != NO_NEW_PRIVILEGES),
+        *([f"OOM score {options.oom_score_adj}"] if options.oom_score_adj < 0 else []),
         *(f"capability {name}" for name in options.capabilities_add),
         *(f"sysctl {name}" for name, _ in options.sysctls),
         *(f"ulimit {one.name}" for one in options.ulimits if one.name not in _HARMLESS_ULIMITS),

@@ -22,11 +22,12 @@ from starlette.types import Receive, Scope, Send
 from simswarm.docker.api.bodies import decode, parse_json
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.service_specs import service_spec
+from simswarm.docker.api.versions import negotiate
 from simswarm.runner.live.api.forwarding import Forwarded, engine_info
 from simswarm.runner.live.api.node_request import ROUTES, NodeRequest, swarm_info
 from simswarm.runner.live.api.sockets import api_socket
 from simswarm.runner.live.containers import prepare_services
-from simswarm.runner.serve.app import Headers, read_body, respond, split_version, version_numbers
+from simswarm.runner.serve.app import Headers, read_body, respond, split_version
 from simswarm.runner.serve.daemons import ApiState
 from simswarm.runner.serve.endpoints.networks import network_spec
 from simswarm.runner.serve.server import Listener
@@ -102,8 +103,8 @@ class LiveApi:
 
     def _node_request(self, http: Request, name: str, content: bytes, ref: str) -> NodeRequest:
         version, path = split_version(http)
-        numbers, turns = version_numbers(version), self._turns[name]
-        return NodeRequest(http, self._state, name, path, numbers, content, ref, self._fleet, turns)
+        api, turns = negotiate(self._world.record.engine_version, version), self._turns[name]
+        return NodeRequest(http, self._state, name, path, api, content, ref, self._fleet, turns)
 
     async def _prepare_service(self, content: bytes) -> None:
         spec = service_spec(decode(parse_json(content.decode(errors="replace")), "ServiceSpec"))

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json, omit_empty
+from simswarm.docker.api.service_json import health_json, mount_json
 from simswarm.docker.units import human_duration
 from simswarm.runner.serve.daemons import LocalContainer, long_id
 from simswarm.runner.serve.endpoints.images import IMAGE_CONFIG, image_id, volume_path
 from simswarm.runner.serve.endpoints.network_views import (
+    PREDEFINED,
     endpoint_json,
     endpoints_of,
     host_ports,
     task_of,
 )
+from simswarm.runner.serve.probes import Probes
 from simswarm.runner.serve.request import NEVER, ApiRequest
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.worlds.sim.machine.containers import Container
@@ -23,12 +26,12 @@ def _each(names: str, value: object) -> Json:
 
 
 _HOST_CONFIG = {
-    **_each("Binds VolumesFrom Links SecurityOpt Devices DeviceCgroupRules DeviceRequests", None),
+    **_each("Binds VolumesFrom Links Devices DeviceCgroupRules DeviceRequests", None),
     **_each("BlkioWeightDevice BlkioDeviceReadBps BlkioDeviceWriteBps MemorySwappiness", None),
     **_each("BlkioDeviceReadIOps BlkioDeviceWriteIOps", None),
     **_each("ContainerIDFile VolumeDriver Cgroup PidMode UTSMode UsernsMode CgroupParent", ""),
     **_each("CpusetCpus CpusetMems", ""),
-    **_each("OomScoreAdj CpuShares BlkioWeight CpuPeriod CpuQuota CpuRealtimePeriod CpuCount", 0),
+    **_each("CpuShares BlkioWeight CpuPeriod CpuQuota CpuRealtimePeriod CpuCount", 0),
     **_each("CpuRealtimeRuntime KernelMemory KernelMemoryTCP MemoryReservation MemorySwap", 0),
     **_each("CpuPercent IOMaximumIOps IOMaximumBandwidth", 0),
     **_each("Privileged PublishAllPorts OomKillDisable", False),
@@ -39,7 +42,6 @@ _HOST_CONFIG = {
     ],
     "ReadonlyPaths": [f"/proc/{name}" for name in ("bus", "fs", "irq", "sys", "sysrq-trigger")],
     "PortBindings": {},
-    "RestartPolicy": {"Name": "", "MaximumRetryCount": 0},
     "CgroupnsMode": "host",
     "IpcMode": "private",
     "ShmSize": 64 * 2**20,
@@ -109,6 +111,7 @@ def _mounts(request: ApiRequest, container: LocalContainer) -> list[Json]:
 def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
     """Convert a container to an entry of the list."""
     state, config = container.state, container.state.config
+    probes = _probes(request, container)
     words = (f"'{word}'" if " " in word else word for word in config.command + config.args)
     return {
         "Id": state.id,
@@ -126,10 +129,34 @@ def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
         "Labels": dict(config.labels),
         "State": _status(state),
         "Status": _status_text(state, request.session.world.now),
-        "HostConfig": {"NetworkMode": container.network_mode},
+        "HostConfig": {"NetworkMode": _network_mode(request, container)},
+        "Health": {"Status": health_of(state), "FailingStreak": probes.failing_streak},
         "NetworkSettings": {"Networks": endpoints_of(request, container)},
         "Mounts": _mounts(request, container),
     }
+
+
+def _probes(request: ApiRequest, container: LocalContainer) -> Probes:
+    request.daemon.follow_probes(request.host, container, request.session.world.now)
+    return container.probes
+
+
+def _health(request: ApiRequest, container: LocalContainer) -> Json:
+    if container.state.healthy is None:
+        return {}
+    probes = _probes(request, container)
+    log = [
+        dict.fromkeys(("Start", "End"), request.timestamp(request.host.wall(probe.at)))
+        | {"ExitCode": probe.exit_code, "Output": probe.output}
+        for probe in probes.log
+    ]
+    status = health_of(container.state)
+    return {"Status": status, "FailingStreak": probes.failing_streak, "Log": log}
+
+
+def _network_mode(request: ApiRequest, container: LocalContainer) -> str:
+    is_named = container.network_mode == "default" and request.api.newest >= 45
+    return "bridge" if is_named else container.network_mode
 
 
 def details_json(request: ApiRequest, container: LocalContainer) -> Json:
@@ -140,7 +167,6 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
 
     state, config = container.state, container.state.config
     words, folder = config.command + config.args, f"/var/lib/docker/containers/{state.id}"
-    health = {"Status": health_of(state), "FailingStreak": 0, "Log": []}
     return {
         "Id": state.id,
         "Created": timestamp(container.created),
@@ -155,7 +181,7 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
             "Error": "",
             "StartedAt": timestamp(state.started),
             "FinishedAt": timestamp(state.ended),
-            **omit_empty(Health=state.healthy is not None and health),
+            **omit_empty(Health=_health(request, container)),
         },
         "Image": image_id(config.image),
         "ResolvConfPath": f"{folder}/resolv.conf",
@@ -170,7 +196,7 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
         "ExecIDs": None,
         "HostConfig": _host_config(request, container),
         "GraphDriver": {
-            "Data": _each("LowerDir MergedDir UpperDir WorkDir", ""),
+            "Data": _each("LowerDir MergedDir UpperDir WorkDir", "") | {"ID": state.id},
             "Name": "overlay2",
         },
         "Mounts": _mounts(request, container),
@@ -179,6 +205,9 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
             "Hostname": config.hostname or state.id[:12],
             "User": config.options.user,
             "Tty": config.options.tty,
+            "OpenStdin": config.options.open_stdin,
+            "StdinOnce": container.stdin_once,
+            **omit_empty(Healthcheck=config.health and health_json(config.health)),
             "Env": config.env,
             "Cmd": config.args or None,
             "Image": config.image,
@@ -220,10 +249,13 @@ def _host_config(request: ApiRequest, container: LocalContainer) -> Json:
     config, task = container.state.config, task_of(request, container)
     options = config.options
     driver = "" if task is None else task.log_driver
+    mounts = [mount_json(one) for one in (task.spec.container.mounts if task else ())]
     hosts = [line.split() for line in options.hosts]
     return _HOST_CONFIG | {
         "LogConfig": {"Type": driver or "json-file", "Config": dict(options.log_options)},
-        "NetworkMode": container.network_mode,
+        "RestartPolicy": {"Name": "no" * (request.api.newest >= 44), "MaximumRetryCount": 0},
+        "OomScoreAdj": options.oom_score_adj,
+        "SecurityOpt": (options.security and options.security.options) or None,
         "AutoRemove": container.auto_remove,
         "CapAdd": options.capabilities_add or None,
         "CapDrop": options.capabilities_drop or None,
@@ -240,15 +272,32 @@ def _host_config(request: ApiRequest, container: LocalContainer) -> Json:
             {"Name": limit.name, "Hard": limit.hard, "Soft": limit.soft}
             for limit in options.ulimits
         ],
-        **omit_empty(Init=options.init, Sysctls=dict(options.sysctls)),
+        **omit_empty(Init=options.init, Sysctls=dict(options.sysctls), Mounts=mounts),
         **container.settings,
+        "NetworkMode": _network_mode(request, container),
     }
 
 
+def _with_names(request: ApiRequest, state: Container, endpoint: Json) -> Json:
+    """Add a container's names in a network. Before API 1.45, its short id is an alias."""
+    if request.api.newest < 44:
+        return endpoint
+    own = [state.id[:12], state.config.hostname or state.id[:12]]
+    aliases = [alias for alias in endpoint["Aliases"] or () if alias != own[0]]
+    names = list(dict.fromkeys([state.config.name, *aliases, *own]))
+    if request.api.asked < 45:
+        aliases = list(dict.fromkeys(aliases + own))
+    return endpoint | {"Aliases": aliases or None, "DNSNames": names}
+
+
 def _network_settings(request: ApiRequest, container: LocalContainer) -> Json:
-    endpoints, sandbox = endpoints_of(request, container), long_id(container.state.id)
+    sandbox = long_id(container.state.id)
+    endpoints = {
+        name: endpoint if name in PREDEFINED else _with_names(request, container.state, endpoint)
+        for name, endpoint in endpoints_of(request, container).items()
+    }
     bridge = endpoints.get("bridge") or endpoint_json("", "", "") | {"EndpointID": ""}
-    per_network = ("IPAMConfig", "Links", "Aliases", "NetworkID", "DriverOpts")
+    per_network = ("IPAMConfig", "Links", "Aliases", "NetworkID", "DriverOpts", "GwPriority", "DNSNames")
     return {
         **_each("Bridge LinkLocalIPv6Address", ""),
         **_each("SecondaryIPAddresses SecondaryIPv6Addresses", None),

@@ -10,6 +10,7 @@ import asyncio
 import re
 import time
 from collections.abc import AsyncGenerator, Coroutine, Mapping
+from contextlib import suppress
 
 from starlette.responses import Response
 
@@ -40,7 +41,7 @@ from simswarm.scenario.model import Event
 from simswarm.swarm.base.engine import ContainerConfig, ContainerOptions
 from simswarm.swarm.base.values import labels
 from simswarm.swarm.model.image_names import is_image_name
-from simswarm.worlds.sim.machine.containers import CANNOT_START, KILLED, Container
+from simswarm.worlds.sim.machine.containers import CANNOT_START, KILLED, Container, OutputLine
 from simswarm.worlds.sim.machine.shell import Shell, UnknownCommand
 
 ENGINE_FAILED = 128
@@ -98,6 +99,12 @@ async def _list(request: ApiRequest) -> object:
             raise not_simulated(f"the filter '{key}' for containers")
         if key in _FILTER_WORDS and value not in _FILTER_WORDS[key][0].split():
             raise ApiError(400, _FILTER_WORDS[key][1].format(value))
+        if key == "exited" and not re.fullmatch("[-+]?[0-9]+", value):
+            reason = f'strconv.Atoi: parsing "{value}": invalid syntax'
+            prefix = f"invalid filter 'exited={value}': " * (request.api.newest >= 42)
+            raise ApiError(400 if prefix else 500, prefix + reason)
+        if key in ("before", "since"):
+            find_container(request, value)
     shows_all = request.flag("all") or limit or "status" in dict(filters)
     shown = [
         summary_json(request, container)
@@ -158,8 +165,11 @@ async def _create(request: ApiRequest) -> Response:
         raise ApiError(404, f"No such image: {image}")
     mode = host_config.get("NetworkMode", "default")
     network = await find_network(request, "bridge" if mode == "default" else mode, to_attach=True)
-    if any(other.state.config.name == name for other in daemon.containers.values()):
-        raise ApiError(409, f'Conflict. The container name "/{name}" is already in use.')
+    for other in daemon.containers.values():
+        if other.state.config.name == name:
+            text = f'The container name "/{name}" is already in use by container "{other.state.id}"'
+            hint = "You have to remove (or rename) that container to be able to reuse that name"
+            raise ApiError(409, f"Conflict. {text}. {hint}.")
     config = ContainerConfig(
         name,
         image,
@@ -171,13 +181,13 @@ async def _create(request: ApiRequest) -> Response:
         env=tuple(body["Env"]),
         hostname=body["Hostname"],
         labels=labels(body["Labels"]),
-        options=ContainerOptions(tty=body["Tty"]),
+        options=ContainerOptions(tty=body["Tty"], open_stdin=body["OpenStdin"]),
     )
     world = request.session.world
     behaviour = world.images.of(image)
     state = Container(id, behaviour.complete(config), behaviour)
     container = LocalContainer(state, world.now, {}, mode, host_config["AutoRemove"])
-    container.settings = host_config
+    container.settings, container.stdin_once = host_config, body["StdinOnce"]
     connect(request, container, network, body["NetworkingConfig"]["EndpointsConfig"].get(mode, {}))
     daemon.containers[id], daemon.images[image] = container, None
     daemon.report("create", state, request.wall)
@@ -231,7 +241,25 @@ async def _run(request: ApiRequest, container: LocalContainer) -> None:
         pass  # it runs until it is stopped
 
 
-async def _exit(request: ApiRequest, container: LocalContainer, code: int) -> None:
+async def feed(request: ApiRequest, container: LocalContainer, stdin: asyncio.StreamReader) -> None:
+    """Pass a client's input to a container that runs `cat`. Other programs ignore theirs."""
+    config = container.state.config
+    if config.task or config.command + config.args != ("cat",) or not config.options.open_stdin:
+        return
+    while container.state.started is None and container.state.id in request.daemon.containers:
+        await asyncio.sleep(POLL_SECONDS)  # clients attach first
+    state = container.state
+    with suppress(ConnectionError, ValueError):  # the latter for a line that is too long
+        while (line := await stdin.readline()) and state.running:
+            text = line.decode(errors="replace").removesuffix("\n")
+            state.output = state.output or []
+            state.output.append(OutputLine(request.session.world.now, text))
+    if container.stdin_once and not config.options.tty:
+        await _exit(request, container, 0)
+
+
+async def _exit(request: ApiRequest, container: LocalContainer, code: int, *, signal: int = 0, is_stop: bool = False) -> None:
+    """End a container, by itself or by a signal."""
     state, config = container.state, container.state.config
     if not state.running:
         return
@@ -240,9 +268,10 @@ async def _exit(request: ApiRequest, container: LocalContainer, code: int) -> No
         request.session.inject(Event.model_validate({"at": "0s", "container": action}))
         await request.session.spend(RETURN_TIME)
         return
+    if signal:
+        request.daemon.report("kill", state, request.wall, signal=str(signal))
     state.end(code, request.session.world.now)
-    request.daemon.report("die", state, request.wall)
-    request.daemon.disconnect(container, list(container.connected), request.wall)
+    request.daemon.report_exit(container, request.wall, request.api, is_stop=is_stop)
     if container.auto_remove:
         _destroy(request, container)
 
@@ -257,7 +286,8 @@ async def _kill(request: ApiRequest) -> Response:
     container = find_running(request, request.ref, prefix)
     signal = request.query("signal").upper().removeprefix("SIG")
     if signal in _EXIT_BY_SIGNAL:
-        await _exit(request, container, _EXIT_BY_SIGNAL[signal])
+        code = _EXIT_BY_SIGNAL[signal]
+        await _exit(request, container, code, signal=9 if code == KILLED else 15)
     elif signal not in _IGNORED_SIGNALS:
         raise not_simulated(f"the signal '{signal}'")
     return Response(status_code=204)
@@ -266,7 +296,7 @@ async def _kill(request: ApiRequest) -> Response:
 async def _stop(request: ApiRequest) -> Response:
     container = find_container(request, request.ref)
     status = 204 if container.state.running else 304
-    await _exit(request, container, 0)
+    await _exit(request, container, 0, signal=15, is_stop=True)
     return Response(status_code=status)
 
 
@@ -274,17 +304,28 @@ async def _restart(request: ApiRequest) -> Response:
     """Restart a container. A task's container is only stopped, and Swarm replaces it."""
     container = find_container(request, request.ref)
     auto_remove, container.auto_remove = container.auto_remove, False
-    await _exit(request, container, 0)
+    await _exit(request, container, 0, signal=15, is_stop=True)
     container.auto_remove = auto_remove
-    return Response(status_code=204) if container.state.config.task else await _start(request)
+    if not container.state.config.task:
+        await _start(request)
+        request.daemon.report("restart", container.state, request.wall)
+    return Response(status_code=204)
+
+
+def _is_running_text(request: ApiRequest, state: Container) -> str:
+    if request.api.newest < 44:
+        hint = "Stop the container before attempting removal or force remove"
+        return f"You cannot remove a running container {state.id}. {hint}"
+    name = request.ref if request.api.newest >= 50 else f"/{state.config.name}"
+    hint = "stop the container before removing or force remove"
+    return f'cannot remove container "{name}": container is running: {hint}'
 
 
 async def _remove(request: ApiRequest) -> Response:
     container = find_container(request, request.ref)
     if container.state.running and not request.flag("force"):
-        hint = "Stop the container before attempting removal or force remove"
-        raise ApiError(409, f"You cannot remove a running container {container.state.id}. {hint}")
-    await _exit(request, container, KILLED)
+        raise ApiError(409, _is_running_text(request, container.state))
+    await _exit(request, container, KILLED, signal=9)
     _destroy(request, container)
     return Response(status_code=204)
 
@@ -292,6 +333,8 @@ async def _remove(request: ApiRequest) -> Response:
 async def _wait(request: ApiRequest) -> Response:
     container, condition = find_container(request, request.ref), request.query("condition")
     last_exit = container.state.ended
+    if request.api.newest >= 42 and condition not in ("", "not-running", "next-exit", "removed"):
+        raise ApiError(400, f'invalid condition: "{condition}"')
 
     def is_over() -> bool:
         if container.state.id not in request.daemon.containers:
@@ -304,7 +347,8 @@ async def _wait(request: ApiRequest) -> Response:
         with request.session.streaming():
             while not is_over():
                 await asyncio.sleep(POLL_SECONDS)
-        yield json_line({"Error": None, "StatusCode": container.state.exit_code or 0})
+        error = {"Error": None} if request.api.newest < 42 else {}
+        yield json_line({**error, "StatusCode": container.state.exit_code or 0})
 
     return Stream(result(), "application/json")
 

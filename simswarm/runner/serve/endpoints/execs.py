@@ -29,6 +29,7 @@ async def _create(request: ApiRequest) -> Response:
         raise ApiError(400, "No exec command specified")
     container, id = find_running(request, request.ref), request.daemon.new_id()
     execs[id] = body | {"ContainerID": container.state.id, "Running": False, "ExitCode": None}
+    request.daemon.report_exec("create", container.state, request.wall, id, body["Cmd"])
     if len(execs) > EXECS_KEPT:
         del execs[next(iter(execs))]
     return json_response({"Id": id}, 201)
@@ -72,9 +73,10 @@ async def _start(request: ApiRequest) -> Response:
     shell.has_terminal = found["Tty"]
     shell.hosts = _neighbours(request, container)
     found["Running"] = True
+    request.daemon.report_exec("start", container.state, request.wall, request.ref, found["Cmd"])
     talk = partial(_talk, request, found, container, shell)
     if not body["Detach"]:
-        return RawStream(talk)
+        return RawStream(talk, request.stream_type(tty=found["Tty"]))
     no_input = asyncio.StreamReader()
     no_input.feed_eof()
     run_in_background(_discard(talk(no_input, is_detached=True)))
@@ -133,6 +135,8 @@ async def _talk(
         )
     finally:
         found.update(Running=False, ExitCode=code)
+        result = {"execID": request.ref, "exitCode": str(code)}
+        request.daemon.report("exec_die", container.state, request.wall, **result)
 
 
 ROUTES: Routes = {

@@ -12,6 +12,7 @@ from simswarm.docker.errors import rpc_error
 from simswarm.docker.units import log_time
 from simswarm.runner.serve.daemons import LocalContainer
 from simswarm.runner.serve.endpoints.container_views import find_container
+from simswarm.runner.serve.endpoints.containers import feed, run_in_background
 from simswarm.runner.serve.endpoints.services import find_service, find_task
 from simswarm.runner.serve.request import ApiRequest, Routes, SwarmRequest, SwarmRoutes
 from simswarm.runner.serve.streams import (
@@ -60,13 +61,18 @@ def _encode(request: SwarmRequest, line: LogLine, details: str, *, tty: bool) ->
 async def _of_service(request: SwarmRequest) -> Response:
     options, service = _options(request, is_of_swarm=True), await find_service(request, request.ref)
     subscription = SubscribeLogs(LogSelector(services=(service.id,)), options)
-    return Stream(_from_swarm(request, subscription, service.spec.task))
+    return _swarm_stream(request, subscription, service.spec.task)
 
 
 async def _of_task(request: SwarmRequest) -> Response:
     options, task = _options(request, is_of_swarm=True), await find_task(request)
     subscription = SubscribeLogs(LogSelector(tasks=(task.id,)), options)
-    return Stream(_from_swarm(request, subscription, task.spec))
+    return _swarm_stream(request, subscription, task.spec)
+
+
+def _swarm_stream(request: SwarmRequest, subscription: SubscribeLogs, spec: TaskSpec) -> Stream:
+    media_type = request.stream_type(tty=spec.container.options.tty)
+    return Stream(_from_swarm(request, subscription, spec), media_type)
 
 
 async def _from_swarm(request: SwarmRequest, subscription: SubscribeLogs, spec: TaskSpec) -> Chunks:
@@ -88,14 +94,22 @@ async def _of_container(request: ApiRequest) -> Response:
     options, container = _options(request, is_of_swarm=False), find_container(request, request.ref)
     skipped = 0 if options.tail is None else max(0, len(container.state.log()) - options.tail)
     until = None if request.query("until") == "0" else request.instant("until")
-    return Stream(_from_container(request, container, options, skipped, until))
+    media_type = request.stream_type(tty=container.state.config.options.tty)
+    return Stream(_from_container(request, container, options, skipped, until), media_type)
 
 
 async def _attach(request: ApiRequest) -> Response:
     container = find_container(request, request.ref)
     skipped = 0 if request.flag("logs") else len(container.state.log())
     options = LogOptions(follow=request.flag("stream"))
-    return RawStream(lambda stdin: _from_container(request, container, options, skipped))
+    request.daemon.report("attach", container.state, request.wall)
+
+    def talk(stdin: asyncio.StreamReader) -> Chunks:
+        if request.flag("stdin"):
+            run_in_background(feed(request, container, stdin))
+        return _from_container(request, container, options, skipped)
+
+    return RawStream(talk, request.stream_type(tty=container.state.config.options.tty))
 
 
 async def _from_container(

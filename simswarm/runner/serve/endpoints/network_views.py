@@ -63,6 +63,7 @@ def add_local_network(request: ApiRequest, id: str, body: Json) -> None:
         "Created": request.wall,
         "Scope": "local",
         "Driver": "null" if body["ConfigOnly"] else body["Driver"] or "bridge",
+        "EnableIPv4": body.get("EnableIPv4", True),
         "EnableIPv6": body["EnableIPv6"],
         "IPAM": {"Driver": "default", "Options": None, "Config": []} | body.get("IPAM", {}),
         **{key: body[key] for key in switches},
@@ -106,7 +107,7 @@ async def visible_networks(request: ApiRequest, *, to_attach: bool = False) -> l
 def swarm_networks(request: SwarmRequest, networks: Sequence[Network]) -> list[Json]:
     """Convert the networks of the swarm that clients see."""
     return [
-        network_json(network) | {"Created": request.timestamp(network.meta.created_at)}
+        network_json(network) | {"Created": request.timestamp(network.meta.created_at), "EnableIPv4": True}
         for network in networks
         if not network.spec.is_predefined
     ]
@@ -214,7 +215,8 @@ def endpoint_json(network_id: str, owner: str, address: str) -> Json:
     """Describe an endpoint. `address` has a prefix length, or is empty."""
     ip, _, length = address.partition("/")
     return {
-        **dict.fromkeys(("IPAMConfig", "Links", "Aliases")),
+        **dict.fromkeys(("IPAMConfig", "Links", "Aliases", "DNSNames")),
+        "GwPriority": 0,
         "NetworkID": network_id,
         "EndpointID": long_id(network_id, owner),
         "Gateway": "",

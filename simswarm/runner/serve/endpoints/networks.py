@@ -13,6 +13,7 @@ from ipaddress import IPv4Network
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError, not_simulated
+from simswarm.docker.api.ipam import check_ipam
 from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.dates import parse_timestamp
 from simswarm.docker.client.filters import NETWORKS, Test, select
@@ -38,6 +39,10 @@ from simswarm.swarm.wire.control import CreateNetwork, NetworkResult, Removed, R
 _ON_WORKER = (
     "Cannot create a multi-host network from a worker node. "
     "Please create the network from a manager node."
+)
+_NO_MANAGER = (
+    'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect '
+    "this node to swarm and try again."
 )
 _LOCAL_POOLS = (
     *(f"172.{number}.0.0/16" for number in range(19, 32)),
@@ -97,20 +102,39 @@ def network_spec(body: Json) -> NetworkSpec:
     )
 
 
+def _check_name(request: ApiRequest, body: Json, known: list[Json]) -> None:
+    name, is_old = body["Name"], request.api.newest < 44
+    taken = ApiError(409, f"network with name {name} already exists")
+    if name in views.PREDEFINED and is_old:
+        raise ApiError(403, f"{name} is a pre-defined network and cannot be created")
+    if name in ("bridge", "host") and request.node.manager is not None:
+        raise taken  # the swarm has networks of these names
+    if name in (*views.PREDEFINED, "default"):
+        raise ApiError(403, f"operation is not permitted on predefined {name} network ")
+    is_checked = "CheckDuplicate" in body or not is_old
+    if is_checked and is_old and not name:
+        raise taken  # dockerd looks an empty name up as a request for its default network
+    if not is_old and not name.strip():
+        raise ApiError(400, f"invalid name: {name}")
+    if any(other["Name"] == name and (is_checked or other["Scope"] == "swarm") for other in known):
+        raise taken
+
+
 async def _create(request: ApiRequest) -> Response:
     body = request.body("NetworkCreateRequest")
     name, driver, known = body["Name"], body["Driver"], await views.visible_networks(request)
-    if name in views.PREDEFINED:
-        raise ApiError(403, f"{name} is a pre-defined network and cannot be created")
-    if name == "default":
-        raise ApiError(403, "operation is not permitted on predefined default network ")
-    for other in known:
-        is_checked = "CheckDuplicate" in body
-        # dockerd looks an empty name up as a request for its default network
-        if (is_checked and not name) or (
-            other["Name"] == name and (is_checked or other["Scope"] == "swarm")
-        ):
-            raise ApiError(409, f"network with name {name} already exists")
+    _check_name(request, body, known)
+    if request.api.asked < 48:
+        body.pop("EnableIPv4", None)
+    if request.api.newest >= 42 and driver == OVERLAY and request.node.manager is None:
+        raise ApiError(403, _NO_MANAGER)
+    if request.api.newest >= 44:
+        check_ipam(body)
+    if not body.get("EnableIPv4", True):
+        if driver == OVERLAY or body["Scope"] == "swarm":
+            raise ApiError(400, "IPv4 cannot be disabled in a Swarm scoped network")
+        if not body["EnableIPv6"]:
+            raise ApiError(400, "IPv4 or IPv6 must be enabled")
     if driver in ("host", "null"):
         raise ApiError(403, f'only one instance of "{driver}" network is allowed')
     if driver == OVERLAY and body["Scope"] == "local":
@@ -133,7 +157,7 @@ async def _create(request: ApiRequest) -> Response:
 
 def _with_subnet(body: Json, known: list[Json]) -> Json:
     """Choose a subnet for a local network that has none; refuse one that is taken."""
-    if body["ConfigOnly"]:
+    if body["ConfigOnly"] or not body.get("EnableIPv4", True):
         return body
     if "Config" in body.get("IPAM", {}):
         local = [item for item in known if item["Scope"] == "local" and not item["ConfigOnly"]]
@@ -163,6 +187,10 @@ async def _delete(request: ApiRequest, network: Json) -> None:
         name == views.GATEWAY_BRIDGE and views.is_gateway_in_use(request)
     ):
         reason = f"network {name} id {id} has active endpoints"
+        if request.api.newest >= 49:
+            members = views.inspect_network(request, network, verbose=False)["Containers"] or {}
+            listed = (f'name:"{one["Name"]}" id:"{one["EndpointID"][:12]}"' for one in members.values())
+            reason = f"network {name} has active endpoints ({', '.join(listed)})"
         raise ApiError(403, f"error while removing network: {reason}")
     if network["Scope"] == "swarm":
         await request.ask(RemoveNetwork(id), Removed)

@@ -14,7 +14,7 @@ from simswarm.docker.api.bodies import decode
 from simswarm.docker.api.errors import ApiError, api_error
 from simswarm.docker.api.object_json import Json, omit_empty
 from simswarm.docker.api.service_json import port_json, service_json, task_json
-from simswarm.docker.api.service_specs import drop_newer_fields, service_spec, with_defaults
+from simswarm.docker.api.service_specs import as_accepted, service_spec, with_defaults
 from simswarm.docker.client.filters import SERVICES, TASKS, Test, select
 from simswarm.docker.errors import Refusal, rpc_error
 from simswarm.runner.serve.endpoints.images import image_digest, is_in_registry
@@ -81,7 +81,7 @@ def _json(request: SwarmRequest, service: Service, tasks: Sequence[Task] | None 
 
 async def _list(request: SwarmRequest) -> object:
     filters = request.filters(_SERVICE_FILTERS, 400)
-    with_status = request.api_version >= (1, 41) and request.strict_flag("status")
+    with_status = request.api.asked >= 41 and request.strict_flag("status")
     services = (await request.ask(control.ListServices(), control.ServiceList)).services
     tasks: dict[str, list[Task]] = {}
     if with_status:
@@ -119,12 +119,12 @@ async def _network_id(request: SwarmRequest, ref: str) -> str:
 async def _prepare(request: SwarmRequest, body: Json) -> tuple[ServiceSpec, list[str]]:
     """Resolve a spec's networks and, for old clients, its image. Return it with warnings."""
     request.require_manager()
-    drop_newer_fields(body, request.api_version)
+    body |= as_accepted(body, request.api)
     task, warnings = body["TaskTemplate"], []
     for reference in task.get("Networks", body.get("Networks", ())):
         reference["Target"] = await _network_id(request, reference["Target"])
     image = task.get("ContainerSpec", {}).get("Image", "")
-    if request.api_version < (1, 30) and is_image_name(image) and "@" not in image:
+    if request.api.asked < 30 and is_image_name(image) and "@" not in image:
         if isinstance(request, ApiRequest) and is_in_registry(request, image):
             task["ContainerSpec"]["Image"] = f"{tagged(image)}@{image_digest(image)}"
         else:
@@ -221,6 +221,8 @@ def _task_json(request: SwarmRequest, task: Task, spec: Json | None, networks: J
         attachment["Network"] = networks.get(attachment["Network"]["ID"], attachment["Network"])
     if ports := [port_json(port) for port in host_ports(task) for _ in ("IPv4", "IPv6")]:
         shown["Status"]["PortStatus"] = {"Ports": ports}
+    volumes = [omit_empty(ID=one.id, Source=one.source, Target=one.target) for one in task.volumes]
+    shown["Volumes"] = volumes or None
     return shown
 
 

@@ -9,7 +9,7 @@ import re
 from ipaddress import IPv4Network, ip_address
 
 from simswarm.docker.api.bodies import decode
-from simswarm.docker.api.errors import ApiError, api_error, not_simulated
+from simswarm.docker.api.errors import ApiError, api_error
 from simswarm.docker.api.object_json import (
     SWARM_PORT,
     Json,
@@ -21,7 +21,6 @@ from simswarm.docker.client import Conversation, Done, NodeChange, operations
 from simswarm.docker.errors import Refusal, rpc_error
 from simswarm.runner.serve.endpoints.nodes import availability_of
 from simswarm.runner.serve.request import NEVER, ApiRequest, Routes
-from simswarm.swarm.base.time import MILLISECOND, Duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.controlapi.cluster import validate_cluster
 from simswarm.swarm.model.defaults import ADDRESS_POOL
@@ -36,7 +35,6 @@ from simswarm.swarm.pki.certificates import key_id_of
 from simswarm.swarm.wire import control
 
 DATA_PATH_PORT = 4789
-SHORTEST_HEARTBEAT: Duration = 100 * MILLISECOND
 _ROTATIONS = {
     "rotateWorkerToken": control.Rotate.WORKER_TOKEN,
     "rotateManagerToken": control.Rotate.MANAGER_TOKEN,
@@ -63,6 +61,14 @@ _UNKNOWN_CLUSTER = {
 }
 
 
+def node_state(request: ApiRequest) -> str:
+    """Return the node's `LocalNodeState`."""
+    idle = request.node.lifecycle.idle
+    if idle is None and request.node.agent is not None:
+        return "active" if request.daemon.is_ready else "pending"
+    return _STATES.get(idle or Idle.UNREADABLE, "inactive")
+
+
 async def swarm_info(request: ApiRequest) -> Json:
     """Return the field `Swarm` of `/info`."""
     end = request.daemon.booted_at + JOIN_TIMEOUT  # a starting dockerd waits before it answers
@@ -75,11 +81,10 @@ async def swarm_info(request: ApiRequest) -> Json:
         {"NodeID": engines.state.daemons[name].node_id, "Addr": engines.manager_address(name)}
         for name in node.lifecycle.config.managers
     ]
-    state = "active" if request.daemon.is_ready else "pending"
     info: Json = {
         "NodeID": node.node_id,
         "NodeAddr": request.daemon.address if is_active or idle in _STATES else "",
-        "LocalNodeState": state if is_active else _STATES.get(idle or Idle.UNREADABLE, "inactive"),
+        "LocalNodeState": node_state(request),
         "ControlAvailable": node.manager is not None,
         "Error": refusals.LOCKED_TEXT if idle is Idle.LOCKED else "",
         "RemoteManagers": managers if is_active else None,
@@ -141,8 +146,6 @@ def _merged(base: ClusterSpec, body: Json) -> ClusterSpec:
         if item["Protocol"].lower() != "cfssl":
             raise ApiError(400, f'invalid protocol: "{item["Protocol"]}"')
     heartbeat = body["Dispatcher"].get("HeartbeatPeriod", base.dispatcher_heartbeat)
-    if 0 < heartbeat < SHORTEST_HEARTBEAT:
-        raise not_simulated("heartbeat periods below 100 ms")
     history = body["Orchestration"].get("TaskHistoryRetentionLimit", base.task_history_limit)
     return replace(
         base,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from uuid import UUID
 
 from starlette.responses import PlainTextResponse, Response
 
@@ -12,12 +13,9 @@ from simswarm.docker.api.object_json import Json, generic_json
 from simswarm.runner.serve.daemons import long_id
 from simswarm.runner.serve.endpoints.container_views import summary_json
 from simswarm.runner.serve.endpoints.images import images_json, volumes_json
-from simswarm.runner.serve.endpoints.swarm import swarm_info
+from simswarm.runner.serve.endpoints.swarm import node_state, swarm_info
 from simswarm.runner.serve.request import ApiRequest, Routes
 
-API_VERSION, MIN_API_VERSION = "1.41", "1.24"
-ENGINE_VERSION = "20.10.24"
-"""The engine whose API is served, whichever rules `cluster.engine` selects for the swarm."""
 _KERNEL = "simulated"
 _CONSTANT_INFO: Json = {
     **dict.fromkeys(("MemoryLimit", "SwapLimit", "KernelMemory", "KernelMemoryTCP"), True),
@@ -47,26 +45,30 @@ _CONSTANT_INFO: Json = {
         "Mirrors": [],
     },
     "DockerRootDir": "/var/lib/docker",
-    "ServerVersion": ENGINE_VERSION,
-    "Runtimes": {
-        name: {"path": "runc"}
-        for name in ("io.containerd.runc.v2", "io.containerd.runtime.v1.linux", "runc")
-    },
     "DefaultRuntime": "runc",
     "InitBinary": "docker-init",
-    "SecurityOptions": ["name=seccomp,profile=default"],
+    "CDISpecDirs": ["/etc/cdi", "/var/run/cdi"],
+    "Containerd": {
+        "Address": "/run/containerd/containerd.sock",
+        "Namespaces": {"Containers": "moby", "Plugins": "plugins.moby"},
+    },
+    "FirewallBackend": {"Driver": "iptables"},
 }
 
 
 async def _ping(request: ApiRequest) -> Response:
     headers = {"Cache-Control": "no-cache, no-store, must-revalidate", "Pragma": "no-cache"}
+    if request.api.newest >= 42:
+        state, role = node_state(request), "manager" if request.node.manager else "worker"
+        headers["Builder-Version"] = "2"
+        headers["Swarm"] = f"{state}/{role}" if state == "active" else state
     return PlainTextResponse("OK" if request.http.method == "GET" else "", headers=headers)
 
 
 async def _version(request: ApiRequest) -> Json:
     details = {
-        "ApiVersion": API_VERSION,
-        "MinAPIVersion": MIN_API_VERSION,
+        "ApiVersion": f"1.{request.api.newest}",
+        "MinAPIVersion": f"1.{request.api.oldest}",
         "GitCommit": "simswarm",
         "GoVersion": "none",
         "Os": "linux",
@@ -74,12 +76,26 @@ async def _version(request: ApiRequest) -> Json:
         "KernelVersion": _KERNEL,
         "BuildTime": request.timestamp(request.host.wall(0)),
     }
-    engine = {"Name": "Engine", "Version": ENGINE_VERSION}
+    engine = {"Name": "Engine", "Version": request.api.release}
     return {
         "Platform": {"Name": f"simswarm {__version__}"},
         "Components": [engine | {"Details": details | {"Experimental": "false"}}],
-        "Version": ENGINE_VERSION,
+        "Version": request.api.release,
         **details,
+    }
+
+
+def _engine_info(request: ApiRequest) -> Json:
+    """Return the fields of `/info` whose values depend on the engine."""
+    id, runtimes = long_id(request.name), ["io.containerd.runc.v2", "runc"]
+    is_old = request.api.newest < 42
+    if request.api.newest < 43:
+        runtimes.append("io.containerd.runtime.v1.linux")
+    return {
+        "ID": ":".join(re.findall("....", id[:48].upper())) if is_old else str(UUID(id[:32])),
+        "ServerVersion": request.api.release,
+        "Runtimes": {name: {"path": "runc", "status": {}} for name in sorted(runtimes)},
+        "SecurityOptions": [f"name=seccomp,profile={'default' if is_old else 'builtin'}"],
     }
 
 
@@ -88,7 +104,7 @@ async def _info(request: ApiRequest) -> Json:
     machine, containers = request.host.config.description, request.daemon.containers.values()
     running = sum(container.state.running for container in containers)
     return _CONSTANT_INFO | {
-        "ID": ":".join(re.findall("....", long_id(request.name)[:48].upper())),
+        **_engine_info(request),
         "Name": machine.hostname,
         "Containers": len(containers),
         "ContainersRunning": running,

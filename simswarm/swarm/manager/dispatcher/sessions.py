@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from simswarm.swarm.base.effects import Identity, Outbox, TimerKey
 from simswarm.swarm.base.entropy import Entropy, new_id
-from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.manager.dispatcher.assignments import AssignmentStream
 from simswarm.swarm.manager.routing import Route
@@ -156,6 +156,6 @@ class Sessions:
         return session
 
     def _draw_period(self) -> Duration:
-        # a very short configured period must stay positive
-        epsilon = min(HEARTBEAT_EPSILON, self.period // 2)
-        return self.period + self._entropy.integer(-epsilon, epsilon)
+        period = max(self.period, SHORTEST_PERIOD)
+        epsilon = min(HEARTBEAT_EPSILON, period // 2)  # a short period must stay positive
+        return period + self._entropy.integer(-epsilon, epsilon)

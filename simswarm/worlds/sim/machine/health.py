@@ -90,7 +90,7 @@ class HealthMonitor:
     # ── probes, one by one ───────────────────────────────────────────────────────────────────
 
     def _schedule_probe(self) -> None:
-        delay, start_interval = _intervals(self._check, self.rules)
+        delay, start_interval = probe_intervals(self._check, self.rules)
         remaining = self._check.start_period - self._age
         if remaining > 0 and not self.container.healthy:
             delay = start_interval
@@ -137,7 +137,7 @@ def first_health_result(
     is unknown, so such a check passes as soon as the program is ready.
     """
     check = check or HealthCheck()
-    interval, start_interval = _intervals(check, rules)
+    interval, start_interval = probe_intervals(check, rules)
     # Time of the first check whose failure counts.
     counted = max(1, -(-check.start_period // start_interval)) * start_interval
     if check.start_period and rules.check_ends_start_period:
@@ -154,7 +154,7 @@ def first_health_result(
     return min(passed, unhealthy_at), passed <= unhealthy_at
 
 
-def _intervals(check: HealthCheck, rules: Rules) -> tuple[Duration, Duration]:
+def probe_intervals(check: HealthCheck, rules: Rules) -> tuple[Duration, Duration]:
     """Return the time between two probes: as a rule, and during the start period."""
     interval = check.interval or CHECK_INTERVAL
     if not (check.start_period and rules.start_interval):

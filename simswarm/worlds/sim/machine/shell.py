@@ -31,6 +31,9 @@ FOREVER: Duration = 100_000 * HOUR
 _PART = re.compile(r"""'[^']*'|"[^"\\`]*"|(?:\$\(\([^()]*\)\)|[^\s'"\\`;&|<>()*?#])++""")
 _TOKEN = re.compile(rf"[ \t]*(&&|\|\||1?>&2|[;&\n]|(?:{_PART.pattern})++)")
 _VARIABLE = re.compile(r"\$(?:\(\( *\$?(\w+) *([-+]) *([0-9]{1,9}) *\)\)|\{(\w+)\}|(\w+)|)")
+_SET_BY_SHELL = re.compile(r"[0-9]\w+|0|_|PATH|HOME|PWD|S?RANDOM|SECONDS|E?UID|PPID|SHLVL|BASH\w*")
+_SYSTEM_FOLDER = re.compile(r"^(/usr)?/bin/")
+"""Elsewhere, a program called `test` or `sleep` is the image's own."""
 _SEPARATORS = (";", "\n", "&", "&&", "||")
 _TO_STDERR = (">&2", "1>&2")
 _UNITS = {"": SECOND, "s": SECOND, "m": MINUTE, "h": HOUR, "d": 24 * HOUR}
@@ -98,7 +101,9 @@ class Shell:
             return int(end.args[0])
 
     def _program(self, words: Sequence[str]) -> Process:
-        match [posixpath.basename(word) for word in words[:1]] + list(words[1:]):
+        match [_SYSTEM_FOLDER.sub("", word) for word in words[:1]] + list(words[1:]):
+            case ["trap", _, *signals] if {"0", "EXIT", "ERR"} & {*signals} and "exit" in words[1]:
+                raise UnknownCommand(" ".join(words))  # it changes the exit code
             case ["true" | ":" | "trap", *_]:
                 pass
             case ["false", *_]:
@@ -113,8 +118,10 @@ class Shell:
             case ["wait"]:
                 yield self._background
                 self._background = 0
-            case ["echo", "-n", *texts]:
-                yield Output(" ".join(texts).encode())
+            case ["echo", flags, *texts] if re.fullmatch("-[neE]+", flags):
+                if "e" in flags and any("\\" in text for text in texts):
+                    raise UnknownCommand(" ".join(words))
+                yield Output(" ".join(texts).encode() + b"\n" * ("n" not in flags))
             case ["echo", *texts]:
                 yield _lines([" ".join(texts)])
             case ["hostname"]:
@@ -221,18 +228,27 @@ class Shell:
         return code
 
     def _command(self, tokens: list[str]) -> Process:
-        words = [self._expand(token) for token in tokens if token not in _TO_STDERR]
         if len(tokens) == 1 and re.match(r"[A-Za-z_]\w*=", tokens[0]):
-            name, _, value = words[0].partition("=")
+            name, _, value = self._expand(tokens[0]).partition("=")
             self.variables[name] = value
             return 0
-        process, redirects = self._program(words), len(words) < len(tokens)
+        words = [word for token in tokens if token not in _TO_STDERR for word in self._split(token)]
+        process, redirects = self._program(words), any(token in _TO_STDERR for token in tokens)
         while True:
             try:
                 step = next(process)
             except StopIteration as end:
                 return int(end.value)
             yield Output(step.data, True) if redirects and isinstance(step, Output) else step
+
+    def _split(self, token: str) -> list[str]:
+        """Expand a token to words: a shell splits the values of variables outside quotes."""
+        parts, text = _PART.findall(token), self._expand(token)
+        values = "".join(self._expand(part) for part in parts if "$" in part and part[0] not in "'\"")
+        has_quotes = any(part[0] in "'\"" for part in parts)
+        if re.search(r"[*?\[]", values) or (has_quotes and re.search(r"\s", values)) or (values and "IFS" in self.variables):
+            raise UnknownCommand(token)
+        return [text] if has_quotes else text.split()
 
     def _expand(self, token: str) -> str:
         text = "".join(
@@ -245,22 +261,32 @@ class Shell:
 
     def _value(self, found: re.Match[str]) -> str:
         if found[1]:
+            if found[1] not in self.variables and found[1].isalpha() and _SET_BY_SHELL.fullmatch(found[1]):
+                raise UnknownCommand(found.string)
             left = found[1] if found[1].isdigit() else self.variables.get(found[1]) or "0"
             return str(_number(left) + int(found[2] + found[3]))
-        if found[0] == "$":
+        name = found[4] or found[5]
+        if not name or (name not in self.variables and _SET_BY_SHELL.fullmatch(name)):
             raise UnknownCommand(found.string)
-        return self.variables.get(found[4] or found[5], "")
+        return self.variables.get(name, "")
 
 
 def health_check_passes(shell: Shell, test: Sequence[str]) -> bool | None:
     """Return True if the command of a health check succeeds; None if it isn't understood."""
     words = ("sh", "-c", *test[1:]) if test and test[0] == "CMD-SHELL" else test[1:]
-    process = shell.run(words)
+    outcome = outcome_of(shell, words)
+    return None if outcome is None else outcome[0] == 0
+
+
+def outcome_of(shell: Shell, words: Sequence[str]) -> tuple[int, str] | None:
+    """Run a command without its pauses; return its exit code and output, or None if unknown."""
+    process, output = shell.run(words), b""
     try:
         while True:
-            next(process)
+            if isinstance(step := next(process), Output):
+                output = (output + step.data)[:TEXT_LIMIT]
     except StopIteration as end:
-        return not end.value
+        return end.value, output.decode(errors="replace")
     except UnknownCommand:
         return None
 
@@ -269,11 +295,17 @@ def _tokens(text: str) -> deque[str]:
     tokens, position, text = deque[str](), 0, text.strip()
     while position < len(text):
         found = _TOKEN.match(text, position)
-        if found is None:
+        if found is None or _is_pattern(found[1]):
             raise UnknownCommand(text)
         tokens.append(found[1])
         position = found.end()
     return tokens
+
+
+def _is_pattern(token: str) -> bool:
+    """Return True if a shell may expand a word: `{a,b}`, `{1..3}`, `[ab]` or `~`."""
+    bare = "".join("_" if part[0] in "'\"" else part for part in _PART.findall(token))
+    return ("[" in bare and "]" in bare) or re.search(r"\{[^{]*(,|\.\.)|(^|[=:])~", bare) is not None
 
 
 def _parse(tokens: deque[str], end: str, depth: int) -> _Script:
