@@ -31,6 +31,7 @@ from simswarm.scenario.model import actions
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.objects import Network
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.swarm.wire.control import Result
@@ -100,16 +101,9 @@ class Clients:
         self.open += 1
         self._begin(request)
 
-    def some_manager(self) -> str:
-        """Return a live manager, one with a quorum if possible."""
-        members = self._view.members
-        live = [name for name in members if self._view.truth.is_up(name)]
-        with_quorum = [name for name in live if self._view.reaches_quorum(name)]
-        return next(iter(with_quorum or live or members))
-
     def _begin(self, request: ClientRequest, number: int = 1) -> None:
         conversation = request.make()
-        target = self.some_manager() if request.host is None else request.host
+        target = self._view.some_manager() if request.host is None else request.host
         was_down = target in self._view.truth.down
         attempt = _Attempt(request, number, conversation, target, self._world.now, was_down)
         if target in self._view.nodes:
@@ -206,6 +200,11 @@ class ScenarioContext:
         """The networks of the node that `--host` names, or else of the first node."""
         host = parse(self._action.command).host or next(iter(self._view.nodes))
         return self._view.local_networks.setdefault(host, {})
+
+    def network_copies(self) -> Sequence[Network]:
+        """Return the swarm's networks that the node that is asked has."""
+        host = parse(self._action.command).host or self._view.some_manager()
+        return self._view.network_copies(host)
 
     def token(self, role: str) -> str:
         """Return the present join token of a role."""

@@ -253,7 +253,7 @@ class Cluster:
         parsed = parse(line)
         if not isinstance(parsed.command, Followable):
             raise InvalidSpec(f"only service logs and events can be followed, not: {line}")
-        node = parsed.host or self._runner.simulation.clients.some_manager()
+        node = parsed.host or self._runner.simulation.view.some_manager()
         return StreamingCommand(self._runner.world, node, parsed.command)
 
     def _run_docker(self, action: actions.Docker) -> str:

@@ -93,6 +93,9 @@ class Context:
     def has_swarm(self) -> bool:
         return True
 
+    def network_copies(self) -> tuple[()]:
+        return ()
+
     def token(self, role: str) -> str:
         return ""
 

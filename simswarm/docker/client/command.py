@@ -23,6 +23,7 @@ from simswarm.docker.compose.model import Config
 from simswarm.docker.flags import FlagSet, Parsed, UsageError
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.model.objects import Network
 
 
 class CommandContext(Protocol):
@@ -41,6 +42,10 @@ class CommandContext(Protocol):
     @property
     def local_networks(self) -> LocalNetworks:
         """The local networks of the node that the client talks to. Commands change them."""
+        ...
+
+    def network_copies(self) -> Sequence[Network]:
+        """Return that node's copies of the swarm's networks, which outlive a `network rm`."""
         ...
 
     def token(self, role: str) -> str:

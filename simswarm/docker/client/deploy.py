@@ -24,6 +24,7 @@ from simswarm.docker.client.local_networks import (
 )
 from simswarm.docker.client.new_networks import create_network
 from simswarm.docker.client.operations import (
+    Copies,
     networks,
     pick,
     secrets_and_configs,
@@ -86,6 +87,7 @@ def deploy(
     prune: bool = False,
     resolve_image: ResolveImage = "always",
     local: LocalNetworks | None = None,
+    copies: Copies = tuple,
 ) -> Script[str]:
     """Deploy a stack.
 
@@ -95,6 +97,8 @@ def deploy(
         prune: Remove services of the stack that the file lacks.
         resolve_image: `always` replaces an image that was changed by hand, the others don't.
         local: The networks that only the node that is asked has.
+        copies: Its copies of the swarm's networks. One that outlives `stack rm` is not created
+            again, so the services can't be created.
     """
     local = {} if local is None else local
     for remark in config.remarks:
@@ -103,7 +107,7 @@ def deploy(
     return (
         yield from run_all(
             *removal,
-            _create_networks(config, stack, local),
+            _create_networks(config, stack, local, copies),
             *(_deploy_secrets_and_configs(config, kind, stack) for kind in KINDS),
             _deploy_services(config, stack, resolve_image, local),
         )
@@ -137,12 +141,14 @@ def _prune(stack: StackName, config: Config) -> Script[str]:
 # ── networks, secrets and configs ────────────────────────────────────────────────────────────
 
 
-def _create_networks(config: Config, stack: StackName, local: LocalNetworks) -> Script[str]:
+def _create_networks(
+    config: Config, stack: StackName, local: LocalNetworks, copies: Copies
+) -> Script[str]:
     """Create the networks that services use and that aren't there yet."""
     used = used_networks(config, stack)
     if not used:
         return ""
-    known = yield from networks()
+    known = yield from networks(copies)
     for one in used.values():
         if one.external and one.name in local:
             raise Refusal(_EXTERNAL_LOCAL.format(one.name))

@@ -33,13 +33,18 @@ def create_local_network(
     spec: NetworkSpec, local: LocalNetworks, known: Iterable[Network], now: Instant = 0
 ) -> str:
     """Add a network to those of a node, and return its id. `known`: the swarm's networks."""
-    if spec.name in local or any(network.spec.name == spec.name for network in known):
-        raise Refusal(f"{FROM_DAEMON}network with name {spec.name} already exists")
+    refuse_taken_name(spec.name, (*local.values(), *known))
     id = hashlib.sha256(f"{spec.name} {now}".encode()).hexdigest()
     plan = spec.addresses or AddressPlan(Driver("default"))
     meta = Meta(created_at=now)
     local[spec.name] = Network(id, spec, meta=meta, state=spec.driver, addresses=plan)
     return id
+
+
+def refuse_taken_name(name: str, known: Iterable[Network]) -> None:
+    """Refuse a new network that has the name of a known one."""
+    if any(network.spec.name == name for network in known):
+        raise Refusal(f"{FROM_DAEMON}network with name {name} already exists")
 
 
 def refuse_second_instance(driver: str) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simswarm.docker.client.local_networks import LOCAL_DRIVERS
+from simswarm.docker.client.local_networks import LOCAL_DRIVERS, refuse_taken_name
 from simswarm.docker.client.script import Script, ask
 from simswarm.docker.errors import FROM_DAEMON, Refusal, rpc_error
 from simswarm.swarm.model.networks import NODE_LOCAL_DRIVERS, NetworkSpec, parse_subnet
@@ -18,8 +18,7 @@ from simswarm.swarm.wire.control import CreateNetwork, NetworkResult
 def create_network(spec: NetworkSpec, known: Sequence[Network]) -> Script[str]:
     """Create a network, unless its name is taken by a known one; return its id."""
     check_network(spec)
-    if any(one.spec.name == spec.name for one in known):
-        raise Refusal(f"{FROM_DAEMON}network with name {spec.name} already exists")
+    refuse_taken_name(spec.name, known)
     return (yield from ask(CreateNetwork(spec), NetworkResult)).network.id
 
 

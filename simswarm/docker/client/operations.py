@@ -79,6 +79,8 @@ from simswarm.swarm.wire.control import (
 
 NOT_A_MANAGER = "This node is not a swarm manager."
 """The beginning of the engine's error on workers, and on machines without a swarm."""
+Copies: TypeAlias = Callable[[], Sequence[Network]]
+"""Returns the copies of the swarm's networks that the node has at this moment."""
 T = TypeVar("T", bound=Service | Node | SecretOrConfig | Network | Volume)
 
 
@@ -102,7 +104,8 @@ def pick(kind: str, items: Sequence[T], wanted: str) -> T:
         if len(found) == 1:
             return found[0]
         if found:
-            why = " based on ID prefix" if kind == "network" else ""
+            basis = "name" if name_of(found[0]) == wanted else "ID prefix"
+            why = f" based on {basis}" if kind == "network" else ""
             text = f"{kind} {wanted} is ambiguous ({len(found)} matches found{why})"
             raise NameNotResolved(kind, wanted, text, ambiguous=True)
     raise NameNotResolved(kind, wanted, f"{kind} {wanted} not found")
@@ -126,12 +129,13 @@ def nodes(*named: str) -> Script[Sequence[Node]]:
     return (yield from ask(ListNodes(named, named, named), NodeList)).nodes
 
 
-def networks() -> Script[Sequence[Network]]:
-    """List all networks of the swarm; nodes that aren't managers show none."""
+def networks(copies: Copies = tuple) -> Script[Sequence[Network]]:
+    """List all networks of the swarm and the node's `copies`; only managers show the former."""
     result = yield ListNetworks()
     if isinstance(result, CallFailed) and result.message.startswith(NOT_A_MANAGER):
-        return ()
-    return expect_result(result, NetworkList).networks
+        return copies()
+    stored = expect_result(result, NetworkList).networks
+    return tuple({one.id: one for one in (*stored, *copies())}.values())
 
 
 def secrets_and_configs(kind: SecretOrConfigKind, *names: str) -> Script[Sequence[SecretOrConfig]]:
@@ -154,11 +158,16 @@ def _find_node(name: str) -> Script[Node]:
     return pick("node", (yield from nodes(name)), name)
 
 
-def _network_ids(names: Sequence[str]) -> Script[Mapping[str, str]]:
+def _network_ids(names: Sequence[str], copies: Copies) -> Script[Mapping[str, str]]:
     if not names:
         return {}
     known = yield from networks()
-    return {name: pick("network", known, name).id for name in names}
+    lingering = [one for one in copies() if all(one.spec.name != new.spec.name for new in known)]
+    found = {name: pick("network", (*known, *lingering), name) for name in names}
+    for network in found.values():
+        if network in lingering:  # the client finds the copy, and the swarm doesn't know its id
+            raise Refusal(f"{FROM_DAEMON}network {network.id} not found")
+    return {name: network.id for name, network in found.items()}
 
 
 def with_secret_or_config_ids(
@@ -203,10 +212,10 @@ def _tagged(spec: ServiceSpec) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, container=container))
 
 
-def _with_network_ids(spec: ServiceSpec) -> Script[ServiceSpec]:
+def _with_network_ids(spec: ServiceSpec, copies: Copies) -> Script[ServiceSpec]:
     """Replace names of networks by ids, in order of the ids, as docker sends them."""
     attached = spec.task.networks
-    ids = yield from _network_ids([one.target for one in attached])
+    ids = yield from _network_ids([one.target for one in attached], copies)
     found = sorted([replace(one, target=ids[one.target]) for one in attached], key=_target)
     return replace(spec, task=replace(spec.task, networks=tuple(found)))
 
@@ -226,9 +235,9 @@ def update_spec(service: Service, spec: ServiceSpec, *, rollback: bool = False) 
 
 
 @conversation
-def create(spec: ServiceSpec) -> Script[str]:
+def create(spec: ServiceSpec, copies: Copies = tuple) -> Script[str]:
     """Create a service."""
-    spec = yield from _with_network_ids(spec)
+    spec = yield from _with_network_ids(spec, copies)
     spec = _tagged((yield from _with_secret_or_config_ids(spec)))
     created = yield from ask(CreateService(spec, name_it=True), ServiceResult)
     return created.service.id
@@ -260,11 +269,11 @@ def scale(services: Sequence[tuple[str, int | str]]) -> Script[str]:
 
 
 @conversation
-def update(name: str, change: ServiceChange) -> Script[str]:
+def update(name: str, change: ServiceChange, copies: Copies = tuple) -> Script[str]:
     """Change a service."""
     service = yield from _find_service(name)
     attached = change.lists.get(NETWORKS, ListChange())
-    ids = yield from _network_ids((*attached.rm, *(one.target for one in attached.add)))
+    ids = yield from _network_ids((*attached.rm, *(one.target for one in attached.add)), copies)
     spec = changed_service(service.spec, change, ids)
     yield from update_spec(service, (yield from _with_secret_or_config_ids(spec, of_new=True)))
     return name

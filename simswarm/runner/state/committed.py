@@ -170,6 +170,8 @@ class CommittedState:
     services_by_name: dict[str, ServiceFacts] = field(default_factory=dict)
     nodes: dict[str, NodeFacts] = field(default_factory=dict)
     networks: dict[str, Network] = field(default_factory=dict)
+    removed_networks: dict[str, Network] = field(default_factory=dict)
+    """By id. Nodes may still have copies of them."""
     not_ready: dict[str, NodeFacts] = field(default_factory=dict)
     """Nodes that aren't ready, by id; usually few."""
     removed: dict[str, None] = field(default_factory=dict)
@@ -254,7 +256,7 @@ class CommittedState:
             elif type(item) is Network:
                 self.networks[item.id] = item
                 if deleted:
-                    del self.networks[item.id]
+                    self.removed_networks[item.id] = self.networks.pop(item.id)
             elif type(item) is Cluster:
                 self.cluster = item
 

@@ -87,6 +87,8 @@ class GroundTruth:
     """More than 1 violates Raft's election safety."""
     secret_holders: dict[tuple[str, str], dict[str, None]] = field(default_factory=dict)
     """("secret" or "config", name) → nodes whose agents hold it."""
+    network_copies: dict[str, dict[str, None]] = field(default_factory=dict)
+    """Node → the ids of the swarm's networks that its engine has for tasks."""
     last_commands: dict[str, dict[str, str]] = field(default_factory=dict)
     """Node → the newest command that a client sent there, its output and its error."""
     event_commands: dict[str, dict[str, str]] = field(default_factory=dict)
@@ -157,6 +159,8 @@ class GroundTruth:
                 self._on_health(record)
             case "engine.listen":
                 self._on_listen(record)
+            case "engine.network":
+                self._on_network(record)
             case "raft.role":
                 self._on_role(record)
             case "node.manager" if record.get("action") == "stop":
@@ -248,6 +252,13 @@ class GroundTruth:
                 if gone is not None:
                     self._adjust_healthy(gone, -1)
 
+    def _on_network(self, record: TraceRecord) -> None:
+        copies = self.network_copies.setdefault(record.node, {})
+        if record.get("action") == "create":
+            copies[record.get("id", "")] = None
+        else:
+            copies.pop(record.get("id", ""), None)
+
     def _on_health(self, record: TraceRecord) -> None:
         container = self.containers.get((record.node, record.get("task", "")))
         healthy = bool(record.get("healthy"))
@@ -298,6 +309,7 @@ class GroundTruth:
 
     def _on_crash(self, record: TraceRecord) -> None:
         self.down[record.node] = None
+        self.network_copies.pop(record.node, None)
         if record.get("reason"):
             self.halted[record.node] = str(record.get("reason"))
         if record.get("lose") == "disk":

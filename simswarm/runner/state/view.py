@@ -13,6 +13,7 @@ from simswarm.runner.state.requests import Requests
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.model.objects import Network
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
@@ -69,6 +70,19 @@ class ClusterView:
         """Return the tables of a simulated node; None if it is down, live or doesn't gossip."""
         host = self._world.hosts.get(name)
         return tables_of(host) if isinstance(host, Host) else None
+
+    def network_copies(self, name: str) -> list[Network]:
+        """Return the swarm's networks that a node's engine has, even if they were removed since."""
+        known, facts = self.committed, self.committed.node_named(name)
+        attached = () if facts is None or name in self.truth.left else facts.node.attachments
+        ingress = [
+            network.id
+            for attachment in attached
+            if (network := known.networks.get(attachment.network_id)) and network.spec.ingress
+        ]
+        ids = dict.fromkeys((*ingress, *self.truth.network_copies.get(name, ())))
+        found = (known.networks.get(id) or known.removed_networks.get(id) for id in ids)
+        return [network for network in found if network is not None]
 
     def is_server(self, image: str) -> bool:
         """True if the containers of a simulated image ever accept connections."""
@@ -151,6 +165,13 @@ class ClusterView:
         return name in up and sum(one == name or self.can_talk(name, one) for one in up) * 2 > len(
             members
         )
+
+    def some_manager(self) -> str:
+        """Return a live manager, one with a quorum if possible."""
+        members = self.members
+        live = [name for name in members if self.truth.is_up(name)]
+        with_quorum = [name for name in live if self.reaches_quorum(name)]
+        return next(iter(with_quorum or live or members))
 
     def has_working_leader(self) -> bool:
         """True if a leader is up and reaches a quorum of the managers."""

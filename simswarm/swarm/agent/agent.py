@@ -205,6 +205,7 @@ class Agent:
 
     def finish(self) -> None:
         """Write what was recorded for this input, then send reports."""
+        self._worker.start_waiting_tasks()
         self._database.flush()
         self._reporter.send_next(self.session, self._database.token)
 
@@ -216,6 +217,10 @@ class Agent:
 
     def on_session_message(self, message: SessionMessage) -> None:
         """Store the node object and the list of managers; forget managers that aren't listed."""
+        if self.node is not None and self.node.attachments != message.node.attachments:
+            kept = {attachment.network_id for attachment in message.node.attachments}
+            had = (attachment.network_id for attachment in self.node.attachments)
+            self._worker.on_detached(id for id in had if id not in kept)
         self.node = message.node
         for manager, weight in message.managers:
             self._remotes.observe(manager, weight)

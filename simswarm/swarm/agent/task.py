@@ -148,6 +148,12 @@ class TaskHost(Protocol):
     def has_volumes(self, task: Task) -> bool:
         """True if all cluster volumes of the task are available; else `advance` follows later."""
 
+    def create_networks(self, task: Task) -> str:
+        """Create the node's copies of the task's networks; return the error, if any."""
+
+    def has_networks(self, task: Task) -> bool:
+        """True if the node has all networks of the task; else `advance` follows later."""
+
     def set_timer(self, manager: TaskManager, delay: Duration) -> None:
         """Call the task manager's `on_timer` after this delay."""
 
@@ -334,7 +340,7 @@ class TaskManager:
             case Step.PREPARE:
                 return self._prepare()
             case Step.START:
-                self._start()
+                return self._start()
             case Step.WATCH:
                 return self._watch()
             case Step.SHUT_DOWN:
@@ -346,6 +352,8 @@ class TaskManager:
             self._enter(TaskState.READY, "prepared")
         elif not self._host.has_volumes(self.task):
             return False
+        elif error := self._host.create_networks(self.task):
+            self._fail(error)
         elif not self._pulled:
             self._run(PullImage(self.task.spec.container.image, self.task.id))
         else:
@@ -364,7 +372,7 @@ class TaskManager:
             return
         self._run(CreateContainer(config))
 
-    def _start(self) -> None:
+    def _start(self) -> bool:
         if self._gone:
             self._fail_without_container()
         elif self._end is not None:
@@ -374,8 +382,13 @@ class TaskManager:
         elif not self._present:
             # Prepared before a restart, but the engine no longer has the container.
             self._create()
+        elif error := self._host.create_networks(self.task):
+            self._fail(error)
+        elif not self._host.has_networks(self.task):
+            return False
         else:
             self._run_container()
+        return True
 
     def _run_container(self) -> None:
         try:

@@ -17,10 +17,11 @@ tasks are removed, which cleans up a node that has lost its database.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
 from simswarm.swarm.agent.container import VOLUME_OWNER, NodeDependencies, NodeVolumes, data_fields
+from simswarm.swarm.agent.network_copies import NetworkCopies
 from simswarm.swarm.agent.session import Reporter
 from simswarm.swarm.agent.task import TaskManager
 from simswarm.swarm.agent.taskdb import TaskDatabase
@@ -41,7 +42,14 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.defaults import TASK_RETRY_DELAY
-from simswarm.swarm.model.objects import NodeDescription, Task, TaskState, tasks_equal_stable
+from simswarm.swarm.model.objects import (
+    NodeDescription,
+    Task,
+    TaskState,
+    is_terminal,
+    tasks_equal_stable,
+)
+from simswarm.swarm.model.versions import rules_of
 from simswarm.swarm.wire.dispatcher import Assignments, AssignmentsKind, AssignTask, RemoveTask
 
 LIST_TIMER = TimerKey("agent", 0, "list")
@@ -58,6 +66,7 @@ class Worker:
     node: NodeDescription
     dependencies: NodeDependencies = field(init=False)
     volumes: NodeVolumes = field(init=False)
+    _networks: NetworkCopies = field(init=False)
     on_status: Callable[[Task], None] | None = None
     """Optional callback for every new status."""
     _managers: dict[str, TaskManager] = field(default_factory=dict)
@@ -77,6 +86,7 @@ class Worker:
     def __post_init__(self) -> None:
         self.dependencies = NodeDependencies(self._out)
         self.volumes = NodeVolumes(self._out, self)
+        self._networks = NetworkCopies(self._out)
 
     @property
     def is_idle(self) -> bool:
@@ -177,6 +187,18 @@ class Worker:
             if any(volume.id == id for volume in manager.task.volumes):
                 manager.advance()
 
+    def on_detached(self, networks: Iterable[str]) -> None:
+        """Delete the unused copies of networks that the managers have taken this node off."""
+        running = {task.id for task, _ in self.running_tasks()}
+        self._networks.detach(networks, running | {task.id for task in self.starting_tasks()})
+
+    def start_waiting_tasks(self) -> None:
+        """Continue the tasks that have waited for the name of a network."""
+        while self._networks.take_freed_name():
+            for manager in tuple(self._managers.values()):
+                if manager.task.status.state == TaskState.STARTING:
+                    manager.advance()
+
     def on_volume_released(self, id: str) -> None:
         self._reporter.put_released(id)
 
@@ -184,6 +206,8 @@ class Worker:
 
     def report(self, task: Task) -> None:
         """Record a task's new status, then report it."""
+        if is_terminal(task.status.state):
+            self._networks.release(task)
         if task.id in self._managers and self._database.put_status(task.id, task.status):
             self._reporter.put(task.id, task.status)
             if self.on_status is not None:
@@ -211,6 +235,12 @@ class Worker:
     def has_volumes(self, task: Task) -> bool:
         return self.volumes.has(task)
 
+    def create_networks(self, task: Task) -> str:
+        return self._networks.create(task, rules_of(self.node.engine_version))
+
+    def has_networks(self, task: Task) -> bool:
+        return self._networks.has_all(task)
+
     def set_timer(self, manager: TaskManager, delay: Duration) -> None:
         self._out.set_timer(TimerKey(TASK_OWNER, 0, manager.task.id), delay)
 
@@ -221,6 +251,7 @@ class Worker:
         """Forget a removed task; if it was assigned again in the meantime, start it."""
         task_id = manager.task.id
         del self._removing[task_id]
+        self._networks.release(manager.task)
         returning = self._reassigned.pop(task_id, None)
         if returning is not None:
             self._begin(returning, None)
@@ -259,6 +290,8 @@ class Worker:
     def _begin(self, task: Task, found: ContainerInfo | None) -> None:
         manager = TaskManager(self, task)
         self._managers[task.id] = manager
+        if found is not None and found.running and not is_terminal(task.status.state):
+            self.create_networks(task)
         manager.adopt(found)
         manager.advance()
 

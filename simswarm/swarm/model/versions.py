@@ -40,6 +40,7 @@ class Rules(Value, frozen=True):
     start_is_checked_every_5s: bool = False
     check_ends_start_period: bool = False
     volume_subpaths: bool = False
+    invalid_pool_request: bool = False
     logentries_is_removed: bool = False
 
 
@@ -52,6 +53,7 @@ SINCE: Mapping[str, Version] = {
     "accept_larger_counts": (25, 0, 4),  # moby/swarmkit d67eec88a
     "volume_subpaths": (26, 1),  # moby/moby#47711
     "start_is_checked_every_5s": (27, 0),  # moby/moby#47799
+    "invalid_pool_request": (27, 0),  # moby libnetwork/ipams/defaultipam/allocator.go
     "enforcer_skips_finished": (29, 6),  # moby/swarmkit 4e661c892
     "check_ends_start_period": (29, 8),  # moby/moby#52317
 }

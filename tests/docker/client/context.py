@@ -24,6 +24,9 @@ class FixedContext:
 
     has_swarm = False
 
+    def network_copies(self) -> tuple[()]:
+        return ()
+
     def token(self, role: str) -> str:
         return ""
 

@@ -69,6 +69,12 @@ class Shop:
     def has_volumes(self, task) -> bool:
         return True
 
+    def create_networks(self, task) -> str:
+        return ""
+
+    def has_networks(self, task) -> bool:
+        return True
+
     def set_timer(self, manager, delay) -> None:
         assert self.pause is None
         self.pause = delay

@@ -29,10 +29,10 @@ from simswarm.docker.client.formatters.table import LABELS, Columns, format_list
 from simswarm.docker.client.local_networks import (
     LOCAL_DRIVERS,
     NULL_DRIVER,
-    LocalNetworks,
     create_local_network,
     local_network_json,
     refuse_second_instance,
+    refuse_taken_name,
 )
 from simswarm.docker.client.new_networks import check_network, create_network
 from simswarm.docker.client.objects import format_inspect, inspect_syntax, list_syntax
@@ -75,13 +75,16 @@ class CreateNetworkCommand(Value, frozen=True):
         if self.spec.name in ("default", "none"):
             reason = f"operation is not permitted on predefined {self.spec.name} network"
             raise Refusal(FROM_DAEMON + reason)
-        local = context.local_networks
+        local, copies = context.local_networks, context.network_copies
         if self.is_local:
-            return create_local_network(self.spec, local, (yield from networks()), context.now)
+            return create_local_network(
+                self.spec, local, (yield from networks(copies)), context.now
+            )
         result = yield ListNetworks(names=(self.spec.name,))
         if isinstance(result, CallFailed) and "Worker nodes can't be used" in result.message:
+            refuse_taken_name(self.spec.name, (*copies(), *local.values()))
             raise Refusal(FROM_DAEMON + ON_A_WORKER)
-        known = (*expect_result(result, NetworkList).networks, *local.values())
+        known = (*expect_result(result, NetworkList).networks, *copies(), *local.values())
         return (yield from create_network(self.spec, known))
 
 
@@ -94,14 +97,15 @@ class RemoveNetworksCommand(Value, frozen=True):
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
         """Remove networks of the node or of the swarm; go on after one that fails."""
-        scripts = (self._remove(name, context.local_networks) for name in self.names)
+        scripts = (self._remove(name, context) for name in self.names)
         return run_all(*scripts, keep_going=True)
 
-    def _remove(self, name: str, local: LocalNetworks) -> Script[str]:
+    def _remove(self, name: str, context: CommandContext) -> Script[str]:
+        local, copies = context.local_networks, context.network_copies
         if name in ("bridge", "host", "none"):
             raise Refusal(f"{FROM_DAEMON}{name} is a pre-defined network and cannot be removed")
         try:
-            network = pick("network", (*(yield from networks()), *local.values()), name)
+            network = pick("network", (*(yield from networks(copies)), *local.values()), name)
         except NameNotResolved as error:
             if self.force and not error.ambiguous:
                 return ""
@@ -114,7 +118,7 @@ class RemoveNetworksCommand(Value, frozen=True):
 
 
 def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
-    found = yield from networks()
+    found = yield from networks(context.network_copies)
     shown = [network_json(one) for one in found if not one.spec.is_predefined]
     shown += map(local_network_json, context.local_networks.values())
     kept = select(shown, parsed.filters, NETWORKS)
@@ -123,7 +127,7 @@ def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
 
 def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
     local = context.local_networks.values()
-    known = (*(yield from networks()), *local)
+    known = (*(yield from networks(context.network_copies)), *local)
 
     def find(name: str) -> Mapping[str, Any]:
         network = pick("network", known, name)

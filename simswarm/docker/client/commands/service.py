@@ -67,7 +67,11 @@ class CreateCommand(Value, frozen=True):
         settings = self.service.settings.in_environment(context.variable)
         variables = ListChange((*read, *settings.lists.get(ENV, ListChange()).add))
         settings = replace(settings, lists={**settings.lists, ENV: variables})
-        return (yield from operations.create(replace(self.service, settings=settings).spec))
+        return (
+            yield from operations.create(
+                replace(self.service, settings=settings).spec, context.network_copies
+            )
+        )
 
     def _read(self, context: CommandContext) -> tuple[str, ...]:
         try:
@@ -89,7 +93,9 @@ class UpdateCommand(Value, frozen=True):
         """Start the command's script."""
         if self.rollback:
             return operations.rollback([self.service])
-        return operations.update(self.service, self.change.in_environment(context.variable))
+        return operations.update(
+            self.service, self.change.in_environment(context.variable), context.network_copies
+        )
 
 
 def has_start_interval(command: Command) -> bool:

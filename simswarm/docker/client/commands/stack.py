@@ -59,6 +59,7 @@ class DeployCommand(Value, frozen=True):
                 prune=self.prune,
                 resolve_image=self.resolve_image,
                 local=context.local_networks,
+                copies=context.network_copies,
             )
         )
 
@@ -123,28 +124,31 @@ def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
 _NOTHING = "Nothing found in stack: {}"
 
 
-def _remove_stack(stack: str) -> Script[str]:
+def _remove_stack(stack: str, context: CommandContext) -> Script[str]:
     """Remove the services of a stack, then the secrets, configs and networks that they used."""
-    removals: list[tuple[str, Request]] = []
+    removals: list[tuple[str, str, Request]] = []
     for kind in ("service", "secret", "config", "network"):
         find, request = operations.REMOVALS[kind]
-        found = _of_stack((yield from find()), stack)
-        removals += [(f"{kind} {one.spec.name}", request(one.id, False)) for one in found]
+        listing = operations.networks(context.network_copies) if kind == "network" else find()
+        found = _of_stack((yield from listing), stack)
+        removals += [
+            (f"{kind} {one.spec.name}", f"{kind} {one.id}", request(one.id, False)) for one in found
+        ]
     if not removals:
         return _NOTHING.format(stack)
     errors = []
-    for what, removal in removals:
+    for _, what, removal in removals:
         try:
             yield from ask(removal, Removed)
         except Refusal as refusal:
             errors.append(f"Failed to remove {what}: {refusal.error}")
     if errors:
         errors.append(f"Failed to remove some resources from stack: {stack}")
-    return finish("\n".join(f"Removing {what}" for what, _ in removals), "\n".join(errors))
+    return finish("\n".join(f"Removing {what}" for what, _, _ in removals), "\n".join(errors))
 
 
 def _remove(parsed: Parsed, context: CommandContext) -> Script[str]:
-    return run_all(*map(_remove_stack, parsed.args), keep_going=True)
+    return run_all(*(_remove_stack(name, context) for name in parsed.args), keep_going=True)
 
 
 def _of_stack(items: Sequence[T], stack: str) -> list[T]:

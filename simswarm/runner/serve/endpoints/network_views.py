@@ -91,16 +91,19 @@ async def visible_networks(request: ApiRequest, *, to_attach: bool = False) -> l
     """List local networks and the swarm's.
 
     A worker knows only those that it takes part in, but it can ask `to_attach` a container to any.
+    A network that was removed is listed until the node's last task there has stopped.
     """
     store, containers = request.store, request.daemon.containers.values()
-    used = {*_load_balancers(request), *(item.id for one in containers for item in one.connected)}
+    used = {item.id for one in containers for item in one.connected}
     found = [
         item for item in (store.find(Network) if store else ()) if to_attach or item.id in used
     ]
     if request.node.manager is not None:
         with suppress(Refusal):
             found = list((await request.ask(ListNetworks(), NetworkList)).networks)
-    return local_networks(request) + swarm_networks(request, found)
+    copies = request.session.runner.simulation.view.network_copies(request.name)
+    by_id = {network.id: network for network in (*found, *copies)}
+    return local_networks(request) + swarm_networks(request, list(by_id.values()))
 
 
 def swarm_networks(request: SwarmRequest, networks: Sequence[Network]) -> list[Json]:
