@@ -52,7 +52,7 @@ def test_a_network_of_one_node_is_unknown_to_others_and_of_no_use_to_services():
     with pytest.raises(SimswarmError, match="No such network: mine"):
         swarm.docker("service create --network mine nginx")
     assert swarm.docker("--host w1 network rm theirs") == "theirs"
-    assert swarm.docker("--host w1 network ls -q") == ""
+    assert swarm.docker("--host w1 network ls --format {{.Name}}") == "ingress"
 
 
 @pytest.fixture(scope="module")
