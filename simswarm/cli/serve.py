@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import math
 import re
 import shlex
 import sys
-from contextlib import closing, suppress
+from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -26,7 +25,6 @@ if TYPE_CHECKING:
 
 DEFAULT_FOLDER = Path(".simswarm/serve")
 DEFAULT_SCENARIO = "simswarm: 1\nname: session\n"
-FASTEST = 1e6
 
 
 @guarded
@@ -37,7 +35,7 @@ def serve(
     socket: Annotated[Path | None, typer.Option(help="The main Unix socket.")] = None,
     socket_dir: Annotated[Path | None, typer.Option(help="Folder for a socket per node.")] = None,
     tcp: Annotated[str | None, typer.Option(help="Also listen at HOST:PORT.")] = None,
-    speed: Annotated[str, typer.Option(help="Simulated seconds per second, or 'max'.")] = "1",
+    speed: Annotated[str, typer.Option(help="A factor, 0 for a manual clock, or 'max'.")] = "1",
     record: Annotated[Path | None, typer.Option(help="Save the session as a scenario.")] = None,
     no_swarm: Annotated[bool, typer.Option("--no-swarm", help="Start outside a swarm.")] = False,
     seed: Annotated[int | None, typer.Option(help="Instead of the scenario's own.", min=0)] = None,
@@ -95,14 +93,12 @@ def _load(file: str | None, given: dict[str, Any]) -> Scenario:
 
 
 def _speed(text: str) -> float:
-    if text == "max":
-        return math.inf
-    with suppress(ValueError):
-        if 0 < (factor := float(text.removesuffix("x"))) <= FASTEST:
-            return factor
-    raise InvalidUsage(
-        f"--speed: expected 'max' or a factor above 0, up to {FASTEST:,.0f}, found '{text}'"
-    )
+    from simswarm.runner.serve.session import parse_speed
+
+    try:
+        return parse_speed(text)
+    except ValueError as error:
+        raise InvalidUsage(f"--speed: {error}") from None
 
 
 def _tcp_address(text: str) -> tuple[str, int]:

@@ -11,13 +11,12 @@ Not here: a node's own view of its containers on a network (`Containers`, `Peers
 from __future__ import annotations
 
 import base64
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from enum import IntEnum
 from functools import lru_cache
 from typing import Any
 
 from simswarm.docker.units import moment, pretty_time
-from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import Labels
 from simswarm.swarm.model.defaults import ELECTION_TICKS, HEARTBEAT_TICKS
 from simswarm.swarm.model.networks import Subnet
@@ -44,15 +43,16 @@ SERIAL = "com.docker.network.ipam.serial"
 """An option that the manager adds to those of a network's IPAM driver."""
 
 Json = dict[str, Any]
+TimeConversion = Callable[[int], int]
 
 
-def metadata_json(id: str, meta: Meta, shift: Duration = 0) -> Json:
-    """Return the fields with which every object begins. `shift` is added to its times."""
+def metadata_json(id: str, meta: Meta, convert: TimeConversion = int) -> Json:
+    """Return the fields with which every object begins. `convert` is applied to its times."""
     return {
         "ID": id,
         "Version": {"Index": meta.version},
-        "CreatedAt": moment(max(0, meta.created_at + shift)),
-        "UpdatedAt": moment(max(0, meta.updated_at + shift)),
+        "CreatedAt": moment(convert(meta.created_at)),
+        "UpdatedAt": moment(convert(meta.updated_at)),
     }
 
 
@@ -123,10 +123,12 @@ def with_port(address: str) -> str:
     return address if ":" in address else f"{address}:{SWARM_PORT}"
 
 
-def node_json(node: Node, manager: ManagerStatus | None = None, shift: Duration = 0) -> Json:
+def node_json(
+    node: Node, manager: ManagerStatus | None = None, convert: TimeConversion = int
+) -> Json:
     """Convert a node. `manager`: its state as a Raft member, if it is one."""
     spec = node.spec
-    shown = metadata_json(node.id, node.meta, shift)
+    shown = metadata_json(node.id, node.meta, convert)
     shown["Spec"] = {
         **omit_empty(Name=spec.name if node.name != spec.name else ""),
         "Labels": mapping(spec.labels),

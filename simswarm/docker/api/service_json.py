@@ -10,6 +10,7 @@ from collections.abc import Iterable
 
 from simswarm.docker.api.object_json import (
     Json,
+    TimeConversion,
     dashed,
     enum_name,
     generic_json,
@@ -21,7 +22,6 @@ from simswarm.docker.spec_fields import default_settings
 from simswarm.docker.units import moment
 from simswarm.docker.values import size
 from simswarm.swarm.base.engine import CredentialSpec, HealthCheck
-from simswarm.swarm.base.time import Duration
 from simswarm.swarm.model.networks import NetworkReference
 from simswarm.swarm.model.objects import (
     STATE_NAMES,
@@ -331,16 +331,16 @@ def _update_status(status: UpdateStatus) -> Json:
     }
 
 
-def task_json(task: Task, spec: Json | None = None, shift: Duration = 0) -> Json:
-    """Convert a task. `spec`: its converted spec, if known. `shift` is added to its times."""
-    shown = metadata_json(task.id, task.meta, shift)
+def task_json(task: Task, spec: Json | None = None, convert: TimeConversion = int) -> Json:
+    """Convert a task. `spec`: its converted spec, if known. `convert` changes its times."""
+    shown = metadata_json(task.id, task.meta, convert)
     status = task.status
     shown["Labels"] = {}
     shown["Spec"] = spec or task_spec_json(task.spec)
     shown["ServiceID"] = task.service_id
     shown |= omit_empty(Slot=task.slot, NodeID=task.node_id)
     shown["Status"] = {
-        "Timestamp": moment(max(0, status.timestamp + shift)),
+        "Timestamp": moment(convert(status.timestamp)),
         "State": STATE_NAMES[status.state],
         **omit_empty(Message=status.message, Err=status.error),
     }

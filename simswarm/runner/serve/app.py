@@ -126,6 +126,8 @@ class EngineApp:
                 await engines.session.advance(POLL_TIME)
             if engines.node(node) is None:
                 raise request.no_answer()
+            if not request.is_read:
+                engines.session.tick()
             result = await handler(request)
         return result
 

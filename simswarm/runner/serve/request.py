@@ -6,7 +6,6 @@ import re
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cached_property
 from typing import Any, TypeAlias, TypeVar
 
 from starlette.requests import Request
@@ -20,17 +19,20 @@ from simswarm.docker.client.script import expect_result
 from simswarm.docker.flags import FALSE, TRUE
 from simswarm.docker.units import moment
 from simswarm.runner.serve.daemons import ApiState, Daemon, Engines
-from simswarm.runner.serve.session import Session
+from simswarm.runner.serve.session import MANUAL, Session
 from simswarm.runner.serve.streams import json_line
-from simswarm.swarm.base.errors import SimswarmError
+from simswarm.runner.serve.task_logs import TaskLogs
+from simswarm.swarm.base.errors import DeadlineExceeded, NoQuorum, SimswarmError
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.manager.controlapi.api import ControlApi
+from simswarm.swarm.manager.forwarding import NO_LEADER_TEXT
 from simswarm.swarm.model import objects
 from simswarm.swarm.model.secrets_configs import KINDS
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.store import Store
 from simswarm.swarm.wire import control
+from simswarm.swarm.wire.logs import SubscribeLogs
 from simswarm.worlds.sim.driver import Host
 
 ResultT = TypeVar("ResultT", bound=control.Result)
@@ -41,6 +43,7 @@ RETURN_TIME: Duration = 30 * MILLISECOND
 request, in which the allocator completes a new object."""
 PATTERN_LIMIT = 4
 NEVER = "0001-01-01T00:00:00Z"
+_WATCHING = re.compile(r"/(containers|exec)/[^/]+/(wait|attach|resize)")
 
 
 @dataclass(eq=False)
@@ -112,7 +115,7 @@ class SwarmRequest(ABC):
         return tuple((key, value) for key, values in by_key.items() for value in values)
 
     def instant(self, key: str, prefix: str = "") -> Instant | None:
-        """Read a Unix time from the client, and convert it to the nodes' wall-clock time.
+        """Read a Unix time, which can be compared with the results of `shown`.
 
         `prefix` begins the message for an invalid value.
         """
@@ -123,26 +126,21 @@ class SwarmRequest(ABC):
         if found is None:
             return None
         nanoseconds = int(found[1]) * SECOND + int((found[2] or "")[:9].ljust(9, "0"))
-        return max(0, nanoseconds - self.shift)
+        return max(0, nanoseconds)
 
     # ── time ─────────────────────────────────────────────────────────────────────────────────
 
-    @abstractmethod
-    def current_shift(self) -> Duration:
-        """Return the real time minus that of the nodes' wall clocks."""
-
-    @cached_property
-    def shift(self) -> Duration:
-        """The same shift for all timestamps of one answer."""
-        return self.current_shift()
+    def shown(self, wall: Instant) -> Instant:
+        """Convert a time of the nodes' wall clocks to the real time that clients see."""
+        return wall
 
     def timestamp(self, wall: Instant) -> str:
         """Convert a time of the nodes' wall clocks to real time, and format it."""
-        return moment(max(0, wall + self.shift))
+        return moment(self.shown(wall))
 
     def metadata(self, item: objects.StoredObject) -> Json:
         """Return an object's id, version and times for the client."""
-        return metadata_json(item.id, item.meta, self.shift)
+        return metadata_json(item.id, item.meta, self.shown)
 
     # ── the swarm ────────────────────────────────────────────────────────────────────────────
 
@@ -213,8 +211,18 @@ class ApiRequest(SwarmRequest):
         """Return the error for a node that is down."""
         return ApiError(503, f"The simulated node {self.name} is down or paused.")
 
-    def current_shift(self) -> Duration:
-        return self.session.shift()
+    def shown(self, wall: Instant) -> Instant:
+        return self.session.timestamps.shown(wall)
+
+    @property
+    def is_read(self) -> bool:
+        """True if the request changes nothing."""
+        return self.http.method in ("GET", "HEAD") or _WATCHING.fullmatch(self.path) is not None
+
+    @property
+    def may_take_time(self) -> bool:
+        """False if the request must be answered while the clock stands still."""
+        return self.session.speed != MANUAL or not self.is_read
 
     @property
     def wall(self) -> Instant:
@@ -240,7 +248,9 @@ class ApiRequest(SwarmRequest):
     def follow(
         self, message: Value, *, is_endless: bool
     ) -> AsyncGenerator[control.Result | None, None]:
-        return self.session.follow(self.name, message, self.text, is_endless=is_endless)
+        assert isinstance(message, SubscribeLogs), "events are read from the node"
+        logs = TaskLogs(self.engines, self._leader_name(), message)
+        return self.session.watch(logs.read, is_endless=is_endless)
 
     async def send(self, message: control.Request | control.LocalRequest) -> control.Result:
         """Send a request to the node, and return its answer.
@@ -256,15 +266,27 @@ class ApiRequest(SwarmRequest):
                     return found
             except SimswarmError as error:
                 return control.CallFailed(error.code, error.message)
+            if not self.may_take_time:
+                return self._unanswered()
         result = await self.session.call(self.name, message, self.text)
         if result is None:
             raise self.no_answer()
         await self.session.spend(RETURN_TIME)
         return result
 
-    def _leader(self) -> ControlApi | None:
+    def _unanswered(self) -> control.CallFailed:
+        """Return the error with which a read ends if no leader can be reached in time."""
+        if self._leader_name() == self.name:
+            return control.CallFailed(NoQuorum.code, NO_LEADER_TEXT)
+        return control.CallFailed(DeadlineExceeded.code, "context deadline exceeded")
+
+    def _leader_name(self) -> str:
+        """Return the node that this manager takes for the leader; else its own name."""
         assert self.node.manager is not None
-        name = self.node.manager.replica.consensus.remote_leader or self.name
+        return self.node.manager.replica.consensus.remote_leader or self.name
+
+    def _leader(self) -> ControlApi | None:
+        name = self._leader_name()
         leader, view = self._peer(name), self.session.runner.simulation.view
         if leader is None or leader.manager is None:
             return None

@@ -250,8 +250,9 @@ class Server:
         main = self._addresses.socket
         path = main.with_name(f"{main.stem}-fork{self._forks}.sock")
         end, state = request.session.now, deepcopy(request.engines.state)
+        timestamps = deepcopy(request.session.timestamps)
         session = Session(request.session.recorded_scenario(), request.session.speed)
-        session.waiting = list(request.session.waiting)
+        session.waiting, session.timestamps = list(request.session.waiting), timestamps
         self._cleanup.callback(session.close)
         while session.now < end:
             session.runner.advance(min(end, session.now + SECOND))

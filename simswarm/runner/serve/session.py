@@ -6,6 +6,7 @@ Invariants:
     I2. The simulation runs in the event loop, in turns of about `TURN_SECONDS`. Handlers see it
         between steps.
     I3. A simulation that is behind its speed leaves clients as much time as it takes itself.
+    I4. At the speed `MANUAL`, only `advance` and writes move the clock.
 """
 
 from __future__ import annotations
@@ -14,13 +15,16 @@ import asyncio
 import math
 import tempfile
 import time
-from collections.abc import AsyncGenerator, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
+from contextlib import contextmanager, nullcontext, suppress
 from heapq import heappop, heappush
 from itertools import count
+from typing import TypeVar
 
 from simswarm.runner.results.recorded_digest import digest_lines
 from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.serve.streams import POLL_SECONDS
+from simswarm.runner.serve.timestamps import Timestamps
 from simswarm.runner.state.variables import snapshot
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.variables import used_variables, without_variables
@@ -32,17 +36,36 @@ from simswarm.swarm.base.values import Value
 from simswarm.swarm.wire.control import Result
 from simswarm.worlds.sim.trace_store import TraceStore
 
+PartT = TypeVar("PartT")
+
+MANUAL = 0.0
+"""The speed at which only `advance` and the latency of writes move the clock."""
 MAX = math.inf
 """The speed at which time only passes while a request waits."""
+FASTEST = 1e6
 TURN_SECONDS = 0.02
 STREAM_SPEED = 1000
 """The limit of `MAX` while only streams are open; an idle swarm would age years in a minute."""
 LAG_LIMIT_SECONDS = 1.0
 """A simulation that is further behind its speed doesn't try to catch up."""
-CLOCK_TOLERANCE: Duration = 200 * MILLISECOND
-"""The shift of timestamps stays constant within this error, so that answers can be compared."""
+WATCH_PERIOD: Duration = 250 * MILLISECOND
+"""Streams collect their parts at least this often, however fast time passes."""
 BACKLOG_LIMIT = 10_000
-"""Parts of a stream that wait for a slow client. Further ones are dropped, as dockerd does."""
+"""Parts of a stream that wait for a slow client. Later ones may be lost, as in dockerd."""
+
+
+def parse_speed(text: str) -> float:
+    """Read `max` or a factor.
+
+    Raises:
+        ValueError: it is neither.
+    """
+    if text == "max":
+        return MAX
+    with suppress(ValueError):
+        if 0 <= (factor := float(text.removesuffix("x"))) <= FASTEST:
+            return factor
+    raise ValueError(f"expected 'max' or a factor from 0 to {FASTEST:,.0f}, found '{text}'")
 
 
 class Session:
@@ -75,11 +98,14 @@ class Session:
         self._spool.writelines(f"- {in_words(event)}\n" for event in events)
         self._anchor = (time.monotonic(), 0)
         """A real and a simulated time that correspond."""
-        self._shift: Duration = 0
+        self.timestamps = Timestamps(self.wall)
+        self._watchers: list[Callable[[], None]] = []
+        self._next_watch: Instant = 0
         self._sleepers: list[tuple[Instant, int, asyncio.Future[None]]] = []
         self._tickets = count()
         self._calls = self._streams = 0
         self._rush_until: Instant = 0
+        self._spent_until: Instant = 0
         self._wakeup = asyncio.Event()
         self.has_new_request = False
         """Set by the server for each request, and cleared by the next turn that is behind."""
@@ -95,12 +121,29 @@ class Session:
         """Nanoseconds since the swarm was up."""
         return self.runner.end
 
-    def shift(self) -> Duration:
-        """Return the time to add to simulated wall clocks, so that they show the real time."""
-        exact = time.time_ns() - self.world.wall_origin - self.now
-        if abs(exact - self._shift) > CLOCK_TOLERANCE:
-            self._shift = exact
-        return self._shift
+    @property
+    def wall(self) -> Instant:
+        """The time of a correct simulated wall clock."""
+        return self.world.wall_origin + self.now
+
+    def set_speed(self, speed: float) -> None:
+        """Go on at another speed."""
+        self.speed, self._anchor = speed, (time.monotonic(), self.now)
+        self._resume()
+
+    def _resume(self) -> None:
+        self.timestamps.resume(self.wall)
+        self._wakeup.set()
+
+    def tick(self) -> None:
+        """Let a nanosecond pass, so that a change gets the real present as its timestamp."""
+        self._resume()
+        self._advance(self.now + 1)
+
+    @property
+    def _is_driven(self) -> bool:
+        """True if requests move the clock, and real time doesn't."""
+        return self.speed in (MANUAL, MAX)
 
     async def run(self) -> None:
         """Let time pass until cancelled."""
@@ -109,7 +152,7 @@ class Session:
             self._wakeup.clear()
             is_behind = self._take_turn()
             pause = TURN_SECONDS / 10 if self._calls or self._sleepers else TURN_SECONDS
-            stands_still = self.speed == MAX and not self._streams
+            stands_still = self.speed == MANUAL or (self.speed == MAX and not self._streams)
             if is_behind:
                 # A request needs several rounds of the event loop; each would wait for a turn.
                 is_asked, self.has_new_request = self.has_new_request, False
@@ -122,19 +165,26 @@ class Session:
     def _take_turn(self) -> bool:
         """Advance towards the time that is due; return True if there is more to do."""
         start = time.monotonic()
-        due = self._due(start)
-        while self.now < max(due, self._rush_until) or (self.speed == MAX and self._calls):
+        end = max(self._due(start), self._rush_until, self._spent_until if self._is_driven else 0)
+        must_pause = False
+        while self.now < end or (self._is_driven and self._calls):
+            if must_pause:
+                return True
             limits = [max(self.world.env.next_due() - self.world.origin, self.now + MILLISECOND)]
             limits += [self._sleepers[0][0]] if self._sleepers else []
-            limits += [at for at in (due, self._rush_until) if at > self.now]
+            limits += [end] if end > self.now else []
+            sleepers = len(self._sleepers)
             self._advance(int(min(limits)))
             if self.waiting:
                 self._fire_waiting()
-            if time.monotonic() - start > TURN_SECONDS:
-                return True
+            # A sleeper must go on at its own time, not at the end of an `advance`.
+            has_woken = len(self._sleepers) < sleepers and self.now < self._rush_until
+            must_pause = has_woken or time.monotonic() - start > TURN_SECONDS
         return False
 
     def _due(self, real: float) -> Instant:
+        if self.speed == MANUAL:
+            return self.now
         if self.speed == MAX:
             return self.now + (int(TURN_SECONDS * STREAM_SPEED * SECOND) if self._streams else 0)
         rate = self.speed * SECOND
@@ -145,6 +195,11 @@ class Session:
 
     def _advance(self, to: Instant) -> None:
         self.runner.advance(to)
+        self.timestamps.follow(self.wall)
+        if to >= self._next_watch:
+            self._next_watch = to + WATCH_PERIOD
+            for collect in self._watchers:
+                collect()
         while self._sleepers and self._sleepers[0][0] <= to:
             sleeper = heappop(self._sleepers)[2]
             if not sleeper.done():
@@ -163,12 +218,47 @@ class Session:
         while self.now < end:  # in parts, so that time stops soon after a cancellation
             part = min(end - self.now, 60 * SECOND)
             self._rush_until = max(self._rush_until, self.now + part)
-            self._wakeup.set()
+            self._resume()
             await self.sleep(part)
 
     async def spend(self, span: Duration) -> None:
         """Let a request take a span of simulated time."""
-        await (self.advance if self.speed == MAX else self.sleep)(span)
+        self._spent_until = max(self._spent_until, self.now + span)
+        self._wakeup.set()
+        await self.sleep(span)
+
+    async def wait(self, span: Duration) -> None:
+        """Let a stream wait for a span of simulated time."""
+        if self.speed == MAX:
+            await self.spend(span)
+        else:
+            with self.streaming():
+                await self.sleep(span)
+
+    async def watch(
+        self, read: Callable[[], Iterable[PartT]], *, is_endless: bool
+    ) -> AsyncGenerator[PartT, None]:
+        """Yield what `read` returns, now and as time passes, until the caller closes this.
+
+        `read` must not change the simulation. `is_endless`: keep time running at `MAX`.
+        """
+        parts = list(read())
+
+        def collect() -> None:
+            if len(parts) < BACKLOG_LIMIT:
+                parts.extend(read())
+
+        self._watchers.append(collect)
+        try:
+            with self.streaming() if is_endless else nullcontext():
+                while True:
+                    ready, parts = parts, []
+                    for part in ready:
+                        yield part
+                    await asyncio.sleep(POLL_SECONDS)
+                    collect()
+        finally:
+            self._watchers.remove(collect)
 
     @contextmanager
     def streaming(self) -> Iterator[None]:
@@ -189,6 +279,7 @@ class Session:
 
     def inject(self, event: Event, at: Instant | None = None) -> None:
         """Fire an event now, or schedule it for a later time. One with `every` starts now."""
+        self._resume()
         while self.world.env.next_due() <= self.world.now:
             self._advance(self.now + 1)
         now, number = self.now + 1, self._number
@@ -206,7 +297,6 @@ class Session:
             self.runner.simulation.timeline.forget(number)
         elif event.id is not None:
             self.event_ids.append(event.id)
-        self._wakeup.set()
 
     def await_trigger(self, event: Event) -> None:
         """Inject an event when its `after` or `when` is due; it is recorded with that time."""
@@ -245,37 +335,9 @@ class Session:
 
         self._listeners[number] = receive
         self._calls += 1
-        self._inject_call(actions.Call(node=node, text=text, request=request))
+        call = actions.Call(node=node, text=text, request=request)
+        self.inject(Event.model_construct(id=None, call=call))
         return await answers.get()
-
-    async def follow(
-        self, node: str, request: Value, text: str, *, is_endless: bool
-    ) -> AsyncGenerator[Result | None, None]:
-        """Yield the parts of an answer. The caller recognises the last one, and closes this."""
-        parts, number = asyncio.Queue[Result | None](BACKLOG_LIMIT), self._number
-
-        def receive(part: Result | None) -> None:
-            with suppress(asyncio.QueueFull):
-                parts.put_nowait(part)
-
-        self._listeners[number] = receive
-        id = f"stream-{number}"
-        self._inject_call(actions.Call(node=node, text=text, request=request), id)
-        try:
-            while not is_endless:
-                while parts.empty():
-                    await self.spend(10 * MILLISECOND)
-                yield parts.get_nowait()
-            with self.streaming():
-                while True:
-                    yield await parts.get()
-        finally:
-            del self._listeners[number]
-            if not self._spool.closed:
-                self._inject_call(actions.Call(node=node, text=f"{text} ends", cancel=id))
-
-    def _inject_call(self, call: actions.Call, id: str | None = None) -> None:
-        self.inject(Event.model_construct(id=id, call=call))
 
     # ── results ──────────────────────────────────────────────────────────────────────────────
 

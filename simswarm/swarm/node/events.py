@@ -18,6 +18,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Sequence
 from enum import IntEnum
+from itertools import islice
 
 from simswarm.swarm.base.effects import Call, Outbox, TimerKey
 from simswarm.swarm.base.errors import RemoteProtocolError
@@ -53,6 +54,8 @@ class EngineEvents:
         self._history: deque[tuple[Instant, Sequence[Change]]] = deque(maxlen=HISTORY_LIMIT)
         """Commits, each with the time when this node learned of it. Each has at least one event;
         events are derived only when a client asks for them."""
+        self.commits = 0
+        """The number of commits that the history has got."""
         self._followers: dict[int, None] = {}
         """The ids of their calls."""
 
@@ -67,6 +70,7 @@ class EngineEvents:
         if now.mono < self._watches_from:
             return
         self._history.append((now.wall, changes))
+        self.commits += 1
         if self._followers:
             events = events_of(changes, _KINDS)
             reply = EventBatch(
@@ -108,21 +112,25 @@ class EngineEvents:
             del self._followers[call]
             self._out.reply(call, EventBatch(last=True))
 
+    def after(self, commits: int) -> list[SwarmEvent]:
+        """Return the events of the history without those of the first `commits`, oldest first."""
+        skipped = max(0, len(self._history) - (self.commits - commits))
+        return [
+            _swarm_event(_time_of(event, seen_at), event)
+            for seen_at, changes in islice(self._history, skipped, None)
+            for event in events_of(changes, _KINDS)
+        ]
+
     def _past_events(self, request: FollowEvents) -> tuple[SwarmEvent, ...]:
         """Return the events of the requested period from the history, oldest first."""
         if request.since is None and request.until is None:
             return ()
         found: list[SwarmEvent] = []
-        history = [
-            (_time_of(event, seen_at), event)
-            for seen_at, changes in self._history
-            for event in events_of(changes, _KINDS)
-        ]
-        for at, event in reversed(history[-HISTORY_LIMIT:]):
-            if at < (request.since or 0):
+        for event in reversed(self.after(0)[-HISTORY_LIMIT:]):
+            if event.at < (request.since or 0):
                 break
-            if request.until is None or at <= request.until:
-                found.append(_swarm_event(at, event))
+            if request.until is None or event.at <= request.until:
+                found.append(event)
         return tuple(reversed(found))
 
 

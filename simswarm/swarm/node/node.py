@@ -90,8 +90,8 @@ class Node:
         self, config: NodeConfig, entropy: Entropy, now: Now, share: Share = share_nothing
     ) -> None:
         self._out = Outbox(codec.encode, now, share)
-        self._events = EngineEvents(self._out)
-        self.lifecycle = SwarmLifecycle(config, self._out, entropy, self._events)
+        self.events = EngineEvents(self._out)
+        self.lifecycle = SwarmLifecycle(config, self._out, entropy, self.events)
         self._stepping = False
         self._stopping = False
         self._halted = False
@@ -240,7 +240,7 @@ class Node:
             if lifecycle.networks is not None:
                 lifecycle.networks.on_timer()
         elif owner == EVENTS_OWNER:
-            self._events.on_timer(key)
+            self.events.on_timer(key)
         elif lifecycle.manager is not None:
             lifecycle.manager.timer(key)
 
@@ -293,7 +293,7 @@ class Node:
         if tag in OWN_CALLS:
             self.lifecycle.call(call)
         elif tag in _FOLLOW_EVENTS:
-            self._events.accept(call)
+            self.events.accept(call)
         elif self.lifecycle.idle is Idle.LOCKED:
             try:
                 self.lifecycle.call(call)
@@ -305,7 +305,7 @@ class Node:
             self._out.reply(call.id, CallFailed("unavailable", self.lifecycle.refusal))
 
     def _call_cancelled(self, cancelled: CallCancelled) -> None:
-        if not self._events.cancel(cancelled.id) and self.manager is not None:
+        if not self.events.cancel(cancelled.id) and self.manager is not None:
             self.manager.call_cancelled(cancelled.id)
 
     def _shutdown(self, shutdown: Shutdown) -> None:

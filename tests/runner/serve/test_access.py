@@ -49,7 +49,7 @@ def test_host_and_origin_are_checked_on_every_path(server, path):
         (["--tcp", "0.0.0.0:2375"], "only a loopback address"),
         (["--tcp", "0.0.0.0:2375", "--tls-cert", "a", "--tls-key", "b"], "--tls-ca"),
         (["--tcp", "nowhere"], "HOST:PORT"),
-        (["--speed", "nan"], "above 0"),
+        (["--speed", "nan"], "from 0 to"),
     ],
 )
 def test_unsafe_and_wrong_options_are_refused(options, text, capsys):

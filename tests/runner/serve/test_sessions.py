@@ -5,7 +5,6 @@ import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -34,14 +33,6 @@ def test_time_never_runs_ahead_of_its_factor():
             assert time.monotonic() - start < 25, "no faster than real time"
             time.sleep(0.05)
         assert time.monotonic() - start > 0.5  # 1.5 s, less the lag that it may catch up
-
-
-def test_timestamps_are_shifted_to_the_clients_clock(server):
-    server.create("old")
-    server.advance("5m")
-    before = time.time()
-    created = datetime.fromisoformat(server.get("/services/old")["CreatedAt"]).timestamp()
-    assert before - 302 < created < time.time() - 299
 
 
 def test_each_socket_answers_as_its_node_and_the_main_one_survives_m1(server):

@@ -18,7 +18,7 @@ from simswarm.runner.serve.endpoints import logs, nodes, secrets, services
 from simswarm.runner.serve.endpoints.network_views import swarm_networks
 from simswarm.runner.serve.endpoints.networks import network_spec
 from simswarm.runner.serve.request import SwarmRequest, SwarmRoutes, json_response, resolve
-from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.networks import OVERLAY
 from simswarm.swarm.model.objects import Network
@@ -36,9 +36,6 @@ class NodeRequest(SwarmRequest):
     fleet: Fleet
     turns: asyncio.Semaphore
     """Limits the open calls to this node: its control socket takes only a few connections."""
-
-    def current_shift(self) -> Duration:
-        return 0
 
     def require_manager(self) -> None:
         """Do nothing: a worker refuses the call itself."""

@@ -116,7 +116,7 @@ def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
         "Image": config.image,
         "ImageID": image_id(config.image),
         "Command": " ".join(words),
-        "Created": (request.host.wall(container.created) + request.shift) // SECOND,
+        "Created": request.shown(request.host.wall(container.created)) // SECOND,
         "Ports": [
             {"IP": address, "PrivatePort": port.target, "PublicPort": port.published}
             | {"Type": port.protocol}

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Mapping
+import time
+from collections.abc import Iterator, Mapping
 from contextlib import aclosing
 from typing import Any
 
@@ -14,10 +14,9 @@ from simswarm.docker.api.object_json import Json, enum_name
 from simswarm.docker.client.filters import Filters, Test, has_label, select
 from simswarm.runner.serve.daemons import event_json
 from simswarm.runner.serve.request import ApiRequest, Routes
-from simswarm.runner.serve.session import BACKLOG_LIMIT
-from simswarm.runner.serve.streams import POLL_SECONDS, Chunks, Stream, json_line
+from simswarm.runner.serve.streams import Chunks, Stream, json_line
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.wire.watch import EventBatch, FollowEvents
+from simswarm.swarm.wire.watch import FollowEvents, SwarmEvent
 
 
 def _is_about(event: Mapping[str, Any], value: str) -> bool:
@@ -47,51 +46,33 @@ async def _events(request: ApiRequest) -> Response:
     return Stream(_merge(request, period, filters), "application/json")
 
 
-async def _collect(request: ApiRequest, period: FollowEvents, events: list[Json]) -> None:
-    """Append the swarm's events to a list until the period ends or the node goes down."""
-    parts = request.session.follow(
-        request.name, period, request.text, is_endless=period.until is None
-    )
-    async with aclosing(parts):
-        async for part in parts:
-            if not isinstance(part, EventBatch):
-                return
-            for event in part.events:
-                kind, attributes = event.kind.lower(), dict(event.attributes)
-                events.append(
-                    event_json(
-                        kind, enum_name(event.action), event.id, attributes, "swarm", event.at
-                    )
-                )
-            del events[BACKLOG_LIMIT:]
-            if part.last:
-                return
+def _swarm_event_json(event: SwarmEvent) -> Json:
+    kind, attributes = event.kind.lower(), dict(event.attributes)
+    return event_json(kind, enum_name(event.action), event.id, attributes, "swarm", event.at)
 
 
 async def _merge(request: ApiRequest, period: FollowEvents, filters: Filters) -> Chunks:
-    daemon, pending = request.daemon, list[Json]()
-    seen = daemon.serial if period == FollowEvents() else 0
+    """Yield the events of a period, which is in the timestamps that clients see."""
+    daemon, node = request.daemon, request.node
+    serial, commits = (daemon.serial, node.events.commits) if period == FollowEvents() else (0, 0)
     times = range(period.since or 0, 2**64 if period.until is None else period.until + 1)
-    collector = asyncio.create_task(_collect(request, period, pending))
-    try:
-        while True:
-            is_over, _ = await asyncio.wait([collector], timeout=POLL_SECONDS)
-            pending += [
-                event
-                for serial, event in daemon.events
-                if serial > seen and event["timeNano"] in times
-            ]
-            events = sorted(select(pending, filters, _FILTERS), key=lambda event: event["timeNano"])
-            seen, shift = daemon.serial, request.session.shift()
-            pending.clear()
-            for event in events:
-                at = event["timeNano"] + shift
-                yield json_line({**event, "time": at // SECOND, "timeNano": at})
-            if is_over:
-                collector.result()
+
+    def read() -> Iterator[Json | None]:
+        nonlocal serial, commits
+        new = [_swarm_event_json(event) for event in node.events.after(commits)]
+        new += [event for number, event in daemon.events if number > serial]
+        serial, commits = daemon.serial, node.events.commits
+        for event in sorted(select(new, filters, _FILTERS), key=lambda event: event["timeNano"]):
+            if (at := request.shown(event["timeNano"])) in times:
+                yield {**event, "time": at // SECOND, "timeNano": at}
+        if time.time_ns() >= times.stop or request.host.node is not node:
+            yield None
+
+    async with aclosing(request.session.watch(read, is_endless=period.until is None)) as events:
+        async for event in events:
+            if event is None:
                 return
-    finally:
-        collector.cancel()
+            yield json_line(event)
 
 
 ROUTES: Routes = {"GET /events": _events}

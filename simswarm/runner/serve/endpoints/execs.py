@@ -107,7 +107,7 @@ async def _talk(
     *,
     is_detached: bool = False,
 ) -> Chunks:
-    wait = request.session.sleep if is_detached else request.session.spend
+    wait = request.session.sleep if is_detached else request.session.wait
     code, tty, process = KILLED, found["Tty"], shell.run(found["Cmd"])
     try:
         while (

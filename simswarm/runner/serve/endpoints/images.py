@@ -70,7 +70,7 @@ def images_json(request: ApiRequest) -> list[Json]:
     return [
         {
             "Containers": -1,
-            "Created": (request.host.wall(0) + request.shift) // SECOND,
+            "Created": request.shown(request.host.wall(0)) // SECOND,
             "Id": image_id(tag),
             "Labels": None,
             "ParentId": "",

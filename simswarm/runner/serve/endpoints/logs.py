@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from contextlib import aclosing
 
 from starlette.responses import Response
@@ -47,7 +48,7 @@ def _options(request: SwarmRequest, *, is_of_swarm: bool) -> LogOptions:
 def _encode(request: SwarmRequest, line: LogLine, details: str, *, tty: bool) -> bytes:
     if not request.flag("stderr" if line.is_error and not tty else "stdout"):
         return b""
-    words = [log_time(line.at + request.current_shift())] if request.flag("timestamps") else []
+    words = [log_time(request.shown(line.at))] if request.flag("timestamps") else []
     words += [details] if request.flag("details") else []
     prefix, stream = (
         "".join(f"{word} " for word in words).encode(),
@@ -114,8 +115,9 @@ async def _from_container(
             LogLine(request.host.wall(at), text, error) for at, text, error in state.log()[seen:]
         ]
         seen += len(lines)
-        yield b"".join(_encode(request, line, "", tty=tty) for line in lines if line.at in period)
-        if is_over or not options.follow or request.wall >= period.stop:
+        lines = [line for line in lines if request.shown(line.at) in period]
+        yield b"".join(_encode(request, line, "", tty=tty) for line in lines)
+        if is_over or not options.follow or time.time_ns() >= period.stop:
             return
         with request.session.streaming():
             await asyncio.sleep(POLL_SECONDS)

@@ -39,7 +39,7 @@ def availability_of(body: Json) -> Availability:
 
 def _json(request: SwarmRequest, node: Node, managers: Sequence[ManagerStatus]) -> Json:
     manager = next((status for status in managers if status.node_id == node.id), None)
-    shown = node_json(node, manager, request.shift)
+    shown = node_json(node, manager, request.shown)
     if node.status.address:
         shown["Status"]["Addr"] = request.address(node.status.address)
     if manager is not None:

@@ -214,7 +214,7 @@ def _sent_spec(request: SwarmRequest, task: Task) -> Json | None:
 
 
 def _task_json(request: SwarmRequest, task: Task, spec: Json | None, networks: Json) -> Json:
-    shown = task_json(task, spec, request.shift)
+    shown = task_json(task, spec, request.shown)
     if task.status.state < TaskState.STARTING:
         shown["Status"].pop("ContainerStatus", None)
     for attachment in shown.get("NetworksAttachments", ()):

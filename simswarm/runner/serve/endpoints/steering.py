@@ -13,8 +13,9 @@ from simswarm.docker.client.command import Scripted
 from simswarm.docker.client.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.runner.serve.request import RETURN_TIME, ApiRequest, Routes
-from simswarm.runner.serve.session import MAX, Session
+from simswarm.runner.serve.session import MAX, Session, parse_speed
 from simswarm.runner.serve.streams import POLL_SECONDS, Chunks, Stream
+from simswarm.runner.serve.timestamps import Timestamps
 from simswarm.runner.simulation import asks_about_gossip
 from simswarm.runner.state.targets import named_nodes
 from simswarm.scenario.loading.load import load_data
@@ -81,6 +82,25 @@ async def _advance(request: ApiRequest) -> Json:
             await session.advance(_duration(span))
         case _:
             raise ApiError(400, f"expected {example}")
+    return await _status(request)
+
+
+async def _speed(request: ApiRequest) -> Json:
+    given = dict(request.http.query_params) | _mapping(request, "{speed: 0}")
+    if given.keys() != {"speed"}:
+        raise ApiError(400, "expected {speed: 0}, {speed: 10} or {speed: max}")
+    try:
+        request.session.set_speed(parse_speed(str(given["speed"])))
+    except ValueError as error:
+        raise ApiError(400, str(error)) from None
+    return await _status(request)
+
+
+async def _backdate(request: ApiRequest) -> Json:
+    session = request.session
+    if session.timestamps.is_used:
+        raise ApiError(409, "a client has seen a timestamp, which can't change: backdate earlier")
+    session.timestamps = Timestamps(session.wall)
     return await _status(request)
 
 
@@ -216,6 +236,8 @@ ROUTES: Routes = {
     "GET /simswarm/": _status,
     "GET /simswarm/status": _status,
     "POST /simswarm/advance": _advance,
+    "POST /simswarm/speed": _speed,
+    "POST /simswarm/backdate": _backdate,
     "POST /simswarm/inject": _inject,
     "GET /simswarm/trace": _trace,
     "GET /simswarm/save": _save,

@@ -66,6 +66,7 @@ _UNKNOWN_CLUSTER = {
 async def swarm_info(request: ApiRequest) -> Json:
     """Return the field `Swarm` of `/info`."""
     end = request.daemon.booted_at + JOIN_TIMEOUT  # a starting dockerd waits before it answers
+    end = end if request.may_take_time else 0
     while request.node.agent and not request.daemon.is_ready and request.session.now < end:
         await request.session.spend(WATCH_DELAY)
     node, engines = request.node, request.engines
