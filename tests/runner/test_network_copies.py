@@ -7,6 +7,7 @@ import pytest
 from simswarm.runner.cluster import Cluster, CommandFailed
 
 STACK = """
+version: "3.8"
 services: {web: {image: "web:1", deploy: {placement: {constraints: [node.hostname == %s]}}}}
 networks: {default: {ipam: {config: [{subnet: 10.77.0.0/24}]}}}
 """
