@@ -108,9 +108,7 @@ class EngineApp:
         headers.append((b"Docker-Experimental", b"false"))
         content, engines = await read_body(http), target.engines
         engines.session.has_new_request = True
-        request = ApiRequest(
-            http, engines.state, node, path, api, content, ref, engines
-        )
+        request = ApiRequest(http, engines.state, node, path, api, content, ref, engines)
         if path.startswith("/simswarm/"):
             result = await _while_connected(http, handler(request))
         else:
@@ -118,6 +116,8 @@ class EngineApp:
                 await engines.session.advance(POLL_TIME)
             if engines.node(node) is None:
                 raise request.no_answer()
+            if not request.is_read:
+                engines.session.tick()
             result = await _in_version(handler, request)
         return result
 

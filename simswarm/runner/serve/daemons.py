@@ -12,6 +12,7 @@ from hashlib import sha256
 from ipaddress import IPv4Address
 from typing import NamedTuple
 
+from simswarm.docker.api.event_json import event_json
 from simswarm.docker.api.object_json import SWARM_PORT, Json
 from simswarm.docker.api.versions import Api, api_of
 from simswarm.runner.serve.probes import Probes
@@ -33,20 +34,6 @@ FIRST_ADDRESS = IPv4Address("10.20.0.11")
 def long_id(*parts: object) -> str:
     """Derive 64 hexadecimal digits, the form of the ids of local objects."""
     return sha256(repr(parts).encode()).hexdigest()
-
-
-def event_json(kind: str, action: str, id: str, attributes: Json, scope: str, at: Instant) -> Json:
-    """Return an entry of `GET /events`."""
-    is_container = kind == "container"
-    return {
-        **({"status": action, "id": id, "from": attributes["image"]} if is_container else {}),
-        "Type": kind,
-        "Action": action,
-        "Actor": {"ID": id, "Attributes": attributes},
-        "scope": scope,
-        "time": at // SECOND,
-        "timeNano": at,
-    }
 
 
 def _exec_action(step: str, words: Sequence[str]) -> str:
@@ -103,7 +90,9 @@ class Daemon:
     execs: dict[str, Json] = field(default_factory=dict)
     events: deque[tuple[int, Json]] = field(default_factory=lambda: deque(maxlen=HISTORY_LIMIT))
     """Local events, each with a serial number."""
-    probe_events: deque[tuple[int, Json]] = field(default_factory=lambda: deque(maxlen=HISTORY_LIMIT))
+    probe_events: deque[tuple[int, Json]] = field(
+        default_factory=lambda: deque(maxlen=HISTORY_LIMIT)
+    )
     """Events of health checks. They are kept apart, so that they don't displace the others."""
     serial: int = 0
     last_read: str = ""
@@ -118,17 +107,23 @@ class Daemon:
         """Add an event of a container; `at` is the node's wall clock."""
         self.events.append(self._event(action, container, at, more))
 
-    def _event(self, action: str, container: Container, at: Instant, more: Json) -> tuple[int, Json]:
+    def _event(
+        self, action: str, container: Container, at: Instant, more: Json
+    ) -> tuple[int, Json]:
         config = container.config
         attributes = {**dict(config.labels), "image": config.image, "name": config.name, **more}
         self.serial += 1
         return self.serial, event_json("container", action, container.id, attributes, "local", at)
 
-    def report_exec(self, step: str, container: Container, at: Instant, id: str, words: Sequence[str]) -> None:
+    def report_exec(
+        self, step: str, container: Container, at: Instant, id: str, words: Sequence[str]
+    ) -> None:
         """Report that a command in a container was created or started."""
         self.report(_exec_action(step, words), container, at, execID=id)
 
-    def report_exit(self, container: LocalContainer, at: Instant, api: Api, *, is_stop: bool) -> None:
+    def report_exit(
+        self, container: LocalContainer, at: Instant, api: Api, *, is_stop: bool
+    ) -> None:
         """Report that a container has ended. Newer engines do so last, after they cleaned up."""
         state, is_last = container.state, api.newest >= 42
         result = {"exitCode": str(state.exit_code)}

@@ -53,15 +53,23 @@ class Probes:
         while True:
             remaining = started + check.start_period - at
             if remaining > 0 and not _passes(container, at):
-                at += min(start_interval, remaining) if rules.check_ends_start_period else start_interval
+                at += (
+                    min(start_interval, remaining)
+                    if rules.check_ends_start_period
+                    else start_interval
+                )
             elif _passes(container, at) and _passes(container, end):
                 at += interval * max(1, (end - at) // interval - HISTORY_LIMIT // 3)
             else:
                 at += interval
             if at > end:
                 return list(new)
-            outcome = outcome or outcome_of(Shell.of(container.id, container.config), command) or (0, "")
-            new.append(self._add(container, Probe(at, command, *outcome), started + check.start_period))
+            outcome = (
+                outcome or outcome_of(Shell.of(container.id, container.config), command) or (0, "")
+            )
+            new.append(
+                self._add(container, Probe(at, command, *outcome), started + check.start_period)
+            )
 
     def _add(self, container: Container, probe: Probe, start_period_end: Instant) -> Probe:
         """Log a probe, with the result that the container's health requires."""

@@ -46,7 +46,9 @@ class RawStream(Response):
     ASGI has no such upgrade. `server.py` provides `hijack` in the state of each connection.
     """
 
-    def __init__(self, handler: Callable[[asyncio.StreamReader], Chunks], media_type: str | None) -> None:
+    def __init__(
+        self, handler: Callable[[asyncio.StreamReader], Chunks], media_type: str | None
+    ) -> None:
         """`handler` gets the client's input and yields the output; an empty chunk sends nothing."""
         super().__init__()
         self._handler = handler

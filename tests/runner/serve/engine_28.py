@@ -153,7 +153,7 @@ def containers():
         yield from (("GET", f"/v{version}/networks/{name}") for name in ("e28-net", "e28-local"))
     yield "GET", "/events?since={since}&until={now}&" + filtered("", container="e28-web")
     yield "DELETE", "/services/e28-web"
-    body = {"Image": "busybox:latest", "Cmd": ["cat"], "OpenStdin": True}
+    body = {"Image": "busybox:latest", "Cmd": ["cat"], "OpenStdin": True, "StopSignal": "KILL"}
     create = "POST", "/containers/create?name=e28-cat"
     yield from [(*create, body | {"HostConfig": {"NetworkMode": "e28-local"}})] * 2
     yield "POST", "/containers/e28-cat/kill"
@@ -165,7 +165,7 @@ def containers():
     yield from (("DELETE", path) for path in ("/containers/e28-cat", "/networks/e28-local"))
     yield "POST", "/networks/e28-local/connect", {"Container": "e28-cat"}
     yield "POST", "/networks/bridge/disconnect", {"Container": "e28-cat"}
-    yield "POST", "/containers/e28-cat/kill"
+    yield "POST", "/containers/e28-cat/stop?t=1"
     yield "POST", "/containers/e28-cat/wait"
     yield "DELETE", "/containers/e28-cat"
     yield "GET", "/events?since={since}&until={now}&" + filtered("", container="e28-cat")
@@ -173,14 +173,13 @@ def containers():
 
 def play(server, node, wait):
     """Return the answers to all requests. `wait` lets some seconds pass."""
-    answers, since, task = [], time.time() - 900, ""
-    if node != "docker":
-        since = time.time()
+    answers, since, task = [], time.time(), ""
     for method, path, *body in requests():
         if path.startswith("/tasks?") and "e28-web" in path:
-            wait(12)
+            while "running" not in [one["Status"]["State"] for one in server.get(path, node)]:
+                wait(1)
             task = server.get(path, node)[0]["Status"]["ContainerStatus"]["ContainerID"]
-        if path == "/networks/e28-net" or path.startswith("/events"):
+        if path == "/networks/e28-net":
             wait(5)
         own = path.format(task=task, since=f"{since:.0f}", now=f"{time.time():.3f}")
         headers = {"Content-Type": "application/json"}

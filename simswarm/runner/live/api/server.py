@@ -22,7 +22,7 @@ from starlette.types import Receive, Scope, Send
 from simswarm.docker.api.bodies import decode, parse_json
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.service_specs import service_spec
-from simswarm.docker.api.versions import negotiate
+from simswarm.docker.api.versions import answer_in_version, negotiate
 from simswarm.runner.live.api.forwarding import Forwarded, engine_info
 from simswarm.runner.live.api.node_request import ROUTES, NodeRequest, swarm_info
 from simswarm.runner.live.api.sockets import api_socket
@@ -98,7 +98,8 @@ class LiveApi:
             if method == http.method and (found := pattern.match(split_version(http)[1])):
                 content = await read_body(http) if content is None else content
                 ref = found.groupdict().get("ref", "")
-                return await handler(self._node_request(http, name, content, ref))
+                request = self._node_request(http, name, content, ref)
+                return answer_in_version(await handler(request), request.path, request.api)
         return Forwarded(host, http)
 
     def _node_request(self, http: Request, name: str, content: bytes, ref: str) -> NodeRequest:

@@ -48,7 +48,9 @@ def _json(request: ApiRequest, volume: Volume) -> Json:
     shown["ClusterVolume"] |= request.metadata(volume)
     spec, sent = shown["ClusterVolume"]["Spec"], request.state.extras.get(volume.id)
     if sent is not None:  # The model has no file system, and doesn't tell empty from absent.
-        spec["AccessMode"] |= {key: one for key, one in sent["AccessMode"].items() if "Volume" in key}
+        spec["AccessMode"] |= {
+            key: one for key, one in sent["AccessMode"].items() if "Volume" in key
+        }
         for key in {"AccessibilityRequirements", "CapacityRange"} - sent.keys():
             del spec[key]
     created = pretty_time(shown["ClusterVolume"]["CreatedAt"]).removesuffix("utc") + "UTC"

@@ -119,7 +119,7 @@ def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
         "Image": config.image,
         "ImageID": image_id(config.image),
         "Command": " ".join(words),
-        "Created": (request.host.wall(container.created) + request.shift) // SECOND,
+        "Created": request.shown(request.host.wall(container.created)) // SECOND,
         "Ports": [
             {"IP": address, "PrivatePort": port.target, "PublicPort": port.published}
             | {"Type": port.protocol}
@@ -297,7 +297,15 @@ def _network_settings(request: ApiRequest, container: LocalContainer) -> Json:
         for name, endpoint in endpoints_of(request, container).items()
     }
     bridge = endpoints.get("bridge") or endpoint_json("", "", "") | {"EndpointID": ""}
-    per_network = ("IPAMConfig", "Links", "Aliases", "NetworkID", "DriverOpts", "GwPriority", "DNSNames")
+    per_network = (
+        "IPAMConfig",
+        "Links",
+        "Aliases",
+        "NetworkID",
+        "DriverOpts",
+        "GwPriority",
+        "DNSNames",
+    )
     return {
         **_each("Bridge LinkLocalIPv6Address", ""),
         **_each("SecondaryIPAddresses SecondaryIPv6Addresses", None),

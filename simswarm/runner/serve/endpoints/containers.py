@@ -258,7 +258,14 @@ async def feed(request: ApiRequest, container: LocalContainer, stdin: asyncio.St
         await _exit(request, container, 0)
 
 
-async def _exit(request: ApiRequest, container: LocalContainer, code: int, *, signal: int = 0, is_stop: bool = False) -> None:
+async def _exit(
+    request: ApiRequest,
+    container: LocalContainer,
+    code: int,
+    *,
+    signal: int = 0,
+    is_stop: bool = False,
+) -> None:
     """End a container, by itself or by a signal."""
     state, config = container.state, container.state.config
     if not state.running:

@@ -189,7 +189,9 @@ async def _delete(request: ApiRequest, network: Json) -> None:
         reason = f"network {name} id {id} has active endpoints"
         if request.api.newest >= 49:
             members = views.inspect_network(request, network, verbose=False)["Containers"] or {}
-            listed = (f'name:"{one["Name"]}" id:"{one["EndpointID"][:12]}"' for one in members.values())
+            listed = (
+                f'name:"{one["Name"]}" id:"{one["EndpointID"][:12]}"' for one in members.values()
+            )
             reason = f"network {name} has active endpoints ({', '.join(listed)})"
         raise ApiError(403, f"error while removing network: {reason}")
     if network["Scope"] == "swarm":

@@ -34,6 +34,8 @@ from simswarm.swarm.model.defaults import (
 
 OWNER = "dispatcher"
 NOWHERE = Route("")
+SHORTEST_PERIOD: Duration = 100 * MILLISECOND
+"""A shorter period is stored, but not used: its heartbeats would bring the simulation to a halt."""
 
 
 class AgentRefusal(Value, frozen=True):

@@ -244,9 +244,15 @@ class Shell:
     def _split(self, token: str) -> list[str]:
         """Expand a token to words: a shell splits the values of variables outside quotes."""
         parts, text = _PART.findall(token), self._expand(token)
-        values = "".join(self._expand(part) for part in parts if "$" in part and part[0] not in "'\"")
+        values = "".join(
+            self._expand(part) for part in parts if "$" in part and part[0] not in "'\""
+        )
         has_quotes = any(part[0] in "'\"" for part in parts)
-        if re.search(r"[*?\[]", values) or (has_quotes and re.search(r"\s", values)) or (values and "IFS" in self.variables):
+        if (
+            re.search(r"[*?\[]", values)
+            or (has_quotes and re.search(r"\s", values))
+            or (values and "IFS" in self.variables)
+        ):
             raise UnknownCommand(token)
         return [text] if has_quotes else text.split()
 
@@ -261,7 +267,11 @@ class Shell:
 
     def _value(self, found: re.Match[str]) -> str:
         if found[1]:
-            if found[1] not in self.variables and found[1].isalpha() and _SET_BY_SHELL.fullmatch(found[1]):
+            if (
+                found[1] not in self.variables
+                and found[1].isalpha()
+                and _SET_BY_SHELL.fullmatch(found[1])
+            ):
                 raise UnknownCommand(found.string)
             left = found[1] if found[1].isdigit() else self.variables.get(found[1]) or "0"
             return str(_number(left) + int(found[2] + found[3]))
@@ -305,7 +315,9 @@ def _tokens(text: str) -> deque[str]:
 def _is_pattern(token: str) -> bool:
     """Return True if a shell may expand a word: `{a,b}`, `{1..3}`, `[ab]` or `~`."""
     bare = "".join("_" if part[0] in "'\"" else part for part in _PART.findall(token))
-    return ("[" in bare and "]" in bare) or re.search(r"\{[^{]*(,|\.\.)|(^|[=:])~", bare) is not None
+    return ("[" in bare and "]" in bare) or re.search(
+        r"\{[^{]*(,|\.\.)|(^|[=:])~", bare
+    ) is not None
 
 
 def _parse(tokens: deque[str], end: str, depth: int) -> _Script:
