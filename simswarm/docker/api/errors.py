@@ -16,6 +16,7 @@ _STATUS_BY_PREFIX = {
     "rpc error: code = Unimplemented": 501,
     "rpc error: code = Unavailable": 503,
     "Invalid filter": 400,
+    "invalid filter: 'type'": 500,
     "invalid filter": 400,
     "invalid value for filter": 400,
     "invalid key string": 400,

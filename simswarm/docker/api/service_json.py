@@ -246,6 +246,7 @@ def _file(kind: str, wanted: Reference) -> Json:
 
 
 def health_json(check: HealthCheck) -> Json:
+    """Convert a health check."""
     return omit_empty(
         Test=list(check.test),
         Interval=check.interval,

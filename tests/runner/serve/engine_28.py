@@ -22,6 +22,8 @@ HEADERS = ("Api-Version", "Builder-Version", "Swarm", "Content-Type")
 SECOND = 10**9
 OWN_KEYS = re.compile(r"\.(Labels|Options|Containers|Ports|status|DriverStatus|Details)$")
 """The keys below these depend on the machine."""
+WAITS = {("GET", "/services/e28-new"): 1, ("DELETE", "/networks/e28-net"): 5}
+"""Seconds before a request, for the allocator and for the removal of tasks."""
 SLEEP = {"Image": "busybox:latest", "Args": ["sleep", "600"], "StopGracePeriod": 1}
 NEW_FIELDS = {
     "Healthcheck": {
@@ -152,8 +154,13 @@ def containers():
         yield "GET", filtered(f"/v{version}/containers/json?", name="e28-web")
         yield from (("GET", f"/v{version}/networks/{name}") for name in ("e28-net", "e28-local"))
     yield "GET", "/events?since={since}&until={now}&" + filtered("", container="e28-web")
+    yield (
+        "GET",
+        "/events?since={since}&until={now}&"
+        + filtered("", container="e28-web", event="exec_start"),
+    )
     yield "DELETE", "/services/e28-web"
-    body = {"Image": "busybox:latest", "Cmd": ["cat"], "OpenStdin": True, "StopSignal": "KILL"}
+    body = {"Image": "busybox:latest", "Cmd": ["cat"], "OpenStdin": True}
     create = "POST", "/containers/create?name=e28-cat"
     yield from [(*create, body | {"HostConfig": {"NetworkMode": "e28-local"}})] * 2
     yield "POST", "/containers/e28-cat/kill"
@@ -165,7 +172,7 @@ def containers():
     yield from (("DELETE", path) for path in ("/containers/e28-cat", "/networks/e28-local"))
     yield "POST", "/networks/e28-local/connect", {"Container": "e28-cat"}
     yield "POST", "/networks/bridge/disconnect", {"Container": "e28-cat"}
-    yield "POST", "/containers/e28-cat/stop?t=1"
+    yield "POST", "/containers/e28-cat/stop?t=1&signal=KILL"
     yield "POST", "/containers/e28-cat/wait"
     yield "DELETE", "/containers/e28-cat"
     yield "GET", "/events?since={since}&until={now}&" + filtered("", container="e28-cat")
@@ -179,14 +186,16 @@ def play(server, node, wait):
             while "running" not in [one["Status"]["State"] for one in server.get(path, node)]:
                 wait(1)
             task = server.get(path, node)[0]["Status"]["ContainerStatus"]["ContainerID"]
-        if path == "/networks/e28-net":
-            wait(5)
-        own = path.format(task=task, since=f"{since:.0f}", now=f"{time.time():.3f}")
+        if (method, path) in WAITS:
+            wait(WAITS[method, path])
+        own = path.format(task=task, since=f"{since:.9f}", now=f"{time.time():.9f}")
         headers = {"Content-Type": "application/json"}
         status, found, headers = server.send(method, own, *body or [None], node, headers)
         if isinstance(found, bytes):
             is_events = path.startswith("/events")
             found = [*map(json.loads, found.splitlines())] if is_events else found.decode()
+        elif path.startswith("/events") and status == 200:
+            found = [found] if found else []
         if path == "/swarm":
             found["JoinTokens"] = dict.fromkeys(found["JoinTokens"], "")
         answers.append([status, found, {name: headers.get(name) for name in HEADERS}])
@@ -195,7 +204,7 @@ def play(server, node, wait):
 
 def keys(value, place=""):
     if isinstance(value, list):
-        return {key for item in value for key in keys(item, place)}
+        return {place} | {key for item in value for key in keys(item, place)}
     if not isinstance(value, dict) or OWN_KEYS.search(place):
         return {place}
     return {place} | {key for name, item in value.items() for key in keys(item, f"{place}.{name}")}

@@ -1,6 +1,7 @@
 simswarm: 1
 title: The three machines of the Engine API recordings
 cluster:
+  engine: "20.10"
   managers: 1
   workers: 2
   formed: false

@@ -122,7 +122,7 @@ def _check_name(request: ApiRequest, body: Json, known: list[Json]) -> None:
 
 async def _create(request: ApiRequest) -> Response:
     body = request.body("NetworkCreateRequest")
-    name, driver, known = body["Name"], body["Driver"], await views.visible_networks(request)
+    driver, known = body["Driver"], await views.visible_networks(request)
     _check_name(request, body, known)
     if request.api.asked < 48:
         body.pop("EnableIPv4", None)

@@ -157,7 +157,8 @@ async def _create(request: SwarmRequest) -> Response:
     spec, warnings = await _prepare(request, body)
     created = await request.ask(control.CreateService(spec, name_it=True), control.ServiceResult)
     await _remember(request, created.service, body)
-    return json_response(omit_empty(ID=created.service.id, Warnings=warnings), 201)
+    told = {"Warnings": warnings or None} if warnings or request.api.newest >= 44 else {}
+    return json_response({"ID": created.service.id, **told}, 201)
 
 
 async def _update(request: SwarmRequest) -> Json:

@@ -24,7 +24,10 @@ _CONSTANT_INFO: Json = {
     **dict.fromkeys(("Debug", "ExperimentalBuild", "LiveRestoreEnabled"), False),
     **dict.fromkeys(("ContainersPaused", "NFd", "NGoroutines", "NEventsListener"), 0),
     **dict.fromkeys(("HttpProxy", "HttpsProxy", "NoProxy", "Isolation"), ""),
-    **{f"{name}Commit": {"ID": "", "Expected": ""} for name in ("Containerd", "Runc", "Init")},
+    **{
+        f"{name}Commit": dict.fromkeys(("ID", "Expected"), "none")
+        for name in ("Containerd", "Runc", "Init")
+    },
     "OomKillDisable": True,
     "Driver": "overlay2",
     "DriverStatus": [],
