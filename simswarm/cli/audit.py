@@ -137,12 +137,14 @@ def _files(argument: str | None) -> list[Path]:
 def _copy_swarm(*, with_services: bool) -> tuple[Path, dict[str, str]]:
     """Save a copy of the running swarm. Return its scenario, and the node of each single task."""
     from simswarm.cli.init import read_running_swarm
-    from simswarm.runner.serve.from_swarm import SCENARIO_FILE, SwarmCopy
+    from simswarm.runner.serve.from_swarm.swarm_copy import SCENARIO_FILE, SwarmCopy
 
     copy = SwarmCopy(read_running_swarm(None), with_env=False, with_configs=False)
     folder = make_subfolder(AUDITS, "swarm-copy")
     for name, content in (copy.files() if with_services else copy.nodes_alone()).items():
-        write_file(folder / name, content, private=True)
+        if (path := folder / name).parent != folder:
+            make_subfolder(folder, path.parent.name)
+        write_file(path, content, private=True)
     return folder / SCENARIO_FILE, copy.nodes_of_single_tasks()
 
 

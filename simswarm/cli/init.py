@@ -21,7 +21,7 @@ from simswarm.swarm.base.printable import printable
 from simswarm.userfiles import make_subfolder, write_file
 
 if TYPE_CHECKING:
-    from simswarm.runner.serve.from_swarm import Snapshot
+    from simswarm.runner.serve.from_swarm.snapshot import Snapshot
 
 SCENARIO = "scenario.yaml"
 _SUFFIXES = (".yml", ".yaml")
@@ -102,7 +102,8 @@ def init(
             other = "another file with --out" if stack else "another folder"
             raise InvalidUsage(f"{path} exists: name {other}, or overwrite it with --force")
     _write(folder, paths, notes, private=with_env or with_configs)
-    say(f"next: simswarm run {shlex.quote(str(next(iter(paths))))}{options}")
+    command = "serve" if from_swarm else "run"
+    say(f"next: simswarm {command} {shlex.quote(str(next(iter(paths))))}{options}")
 
 
 def _write(
@@ -124,17 +125,30 @@ def _copy_of_swarm(
     context: str | None, *, with_env: bool, with_configs: bool
 ) -> tuple[dict[str, bytes], list[str]]:
     """Return the files that describe a running swarm, and notes on them."""
-    from simswarm.runner.serve.from_swarm import SwarmCopy
+    from simswarm.runner.serve.from_swarm.swarm_copy import SwarmCopy
 
-    copy = SwarmCopy(read_running_swarm(context), with_env=with_env, with_configs=with_configs)
-    files = copy.files()
-    note = "commands and labels are copied as they are: check them for passwords"
-    return files, [*copy.notes, note]
+    snapshot = read_running_swarm(context)
+    copy = SwarmCopy(snapshot, with_env=with_env, with_configs=with_configs)
+    files, notes = copy.files(), list(copy.notes)
+    if snapshot.secrets:
+        notes.append("secrets can't be read: a deploy to the copy takes them to be unchanged")
+    shown = {"variables": with_env, "configs": with_configs}
+    if hidden := " and ".join(kind for kind, is_shown in shown.items() if not is_shown):
+        notes.append(
+            f"{hidden} are replaced by six digits of their SHA-256, against which a reader "
+            "can test guesses of a weak password"
+        )
+    plain = "".join(f"{kind}, " for kind, is_shown in shown.items() if is_shown)
+    notes.append(
+        f"{plain}commands, labels and the options of drivers are copied as they are: "
+        "check them for passwords before you share the files"
+    )
+    return files, notes
 
 
 def read_running_swarm(context: str | None) -> Snapshot:
     """Read the swarm of a Docker context, or end the command with the reason why that fails."""
-    from simswarm.runner.serve.from_swarm import read_swarm
+    from simswarm.runner.serve.from_swarm.snapshot import read_swarm
 
     try:
         return read_swarm(context)

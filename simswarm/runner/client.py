@@ -89,7 +89,9 @@ class _Attempt(NamedTuple):
 class Clients:
     """Runs docker commands in the simulated swarm, any number at the same time."""
 
-    def __init__(self, world: World, view: ClusterView) -> None:
+    def __init__(self, world: World, view: ClusterView, adapt: Callable[[Value], Value]) -> None:
+        """`adapt` returns the request to send in place of a client's."""
+        self.adapt = adapt
         self._world = world
         self._view = view
         self.open = 0
@@ -134,7 +136,7 @@ class Clients:
             self._end(attempt, step)
         elif step is not None:
             on_reply = partial(self._on_reply, attempt)
-            self._world.call(attempt.target, step, on_reply, RESPONSE_TIMEOUT)
+            self._world.call(attempt.target, self.adapt(step), on_reply, RESPONSE_TIMEOUT)
 
     def _end(self, attempt: _Attempt, done: Done) -> None:
         """Record an attempt that has ended; retry if the request allows it for this error."""

@@ -68,7 +68,7 @@ class EventExecutor:
         self._observe = partial(world.observe, "", "event")
         self._view = view
         self._clients = clients
-        self.calls = RecordedCalls(world)
+        self.calls = RecordedCalls(world, clients.adapt)
         self.patches = Patches(world, view, clients)
         self._entropy = entropy
         self._random_faults = scenario.drawn_events

@@ -5,11 +5,13 @@ A served session and the replay of its recording both send their requests throug
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 from simswarm.runner.client import FOREVER, RESPONSE_TIMEOUT
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.values import Value
 from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.swarm.wire.control import CallFailed, Result
 from simswarm.swarm.wire.logs import SubscribeLogs
@@ -21,8 +23,8 @@ from simswarm.worlds.sim.world import World
 class RecordedCalls:
     """The `call` events of one run."""
 
-    def __init__(self, world: World) -> None:
-        self._world = world
+    def __init__(self, world: World, adapt: Callable[[Value], Value]) -> None:
+        self._world, self._adapt = world, adapt
         self._open: dict[str, int] = {}
         """Call ids by event id."""
         self.listeners: dict[int, OnReply] = {}
@@ -35,7 +37,7 @@ class RecordedCalls:
             return
         timeout = FOREVER if _is_stream(action) else RESPONSE_TIMEOUT
         on_reply = partial(self._on_reply, number, id, action, self._world.t)
-        call = self._world.call(action.node, action.request, on_reply, timeout)
+        call = self._world.call(action.node, self._adapt(action.request), on_reply, timeout)
         if id is not None:
             self._open[id] = call
 

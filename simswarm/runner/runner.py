@@ -55,7 +55,6 @@ from simswarm.runner.state.readiness import unknown_member
 from simswarm.runner.state.shortages import shortage_notes
 from simswarm.runner.waiting import (
     POLL_INTERVAL,
-    is_ready,
     time_limit,
     unready_reason,
     wait_for_gossip,
@@ -202,6 +201,7 @@ class ScenarioRunner:
         bootstrap = SwarmBootstrap(world, scenario.cluster, self.simulation.view.committed, on_wait)
         bootstrap.run()
         bootstrap.create(scenario.cluster.existing, existing_subnets(scenario))
+        self.simulation.copy.prepare()
         if scenario.cluster.formed:
             self._desynchronise_timers()
             has_requests = scenario.traffic or self.simulation.inferred.has_dependencies
@@ -239,6 +239,7 @@ class ScenarioRunner:
             if progress is not None:
                 progress(world.t, 0)
             self._run_before(world.t + POLL_INTERVAL)
+        simulation.copy.pause_nodes()
         simulation.move_origin(world.t)
         services = sorted(simulation.view.committed.services_by_name.items())
         tasks = tuple(f"{name}={facts.running}" for name, facts in services if not facts.is_job)
@@ -248,7 +249,9 @@ class ScenarioRunner:
 
     def _is_ready(self) -> bool:
         view = self.simulation.view
-        if self.simulation.clients.open or view.action_results.not_deployed or not is_ready(view):
+        if self.simulation.clients.open or view.action_results.not_deployed:
+            return False
+        if not self.simulation.copy.is_ready():
             return False
         return not (self.simulation.unknown_routes() or unknown_member(view))
 
@@ -510,7 +513,10 @@ class ScenarioRunner:
     def _warnings(self) -> list[str]:
         found = [*self.scenario.warnings, *self.simulation.actions.warnings]
         found += self.simulation.actions.patches.warnings
-        found += self.simulation.traffic.warnings()
+        found += [
+            *dict.fromkeys(self.simulation.copy.warnings),
+            *self.simulation.traffic.warnings(),
+        ]
         found += unused_image_notes(self.scenario).values()
         for event in [] if self.begin_failure else self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"

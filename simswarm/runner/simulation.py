@@ -22,6 +22,7 @@ from simswarm.check.gossip import GossipMonitor
 from simswarm.check.invariant import Invariant, Violation
 from simswarm.check.monitor import Monitor
 from simswarm.runner.client import Clients
+from simswarm.runner.copied_swarm import CopiedSwarm
 from simswarm.runner.event_executor import EventExecutor
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.checks import build_checkers
@@ -73,7 +74,8 @@ class Simulation:
         self.monitor.stream.on_first(self.on_committed)
         self.monitor.on_new_swarm = self._forget_swarm
         entropy = Entropy(seed).fork("scenario")
-        self.clients = Clients(world, view)
+        self.copy = CopiedSwarm(world, view, scenario)
+        self.clients = Clients(world, view, self.copy.adapt)
         self.actions = EventExecutor(world, view, self.clients, scenario, entropy)
         self.actions.patches.unknown_routes = self.unknown_routes
         self.timeline = Timeline(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 
 from simswarm.runner.state.readiness import stale_tables, unknown_member, unready_services
 from simswarm.runner.state.shortages import shortages
@@ -42,7 +42,8 @@ def time_limit(world: World, services: Iterable[ServiceSpec]) -> Duration:
 def time_to_start(world: World, service: ServiceSpec) -> Duration:
     """Return the time that a service is known to need to stop, and to be ready again."""
     task, mode = service.task, service.mode
-    image = world.images.of(task.container.image)
+    program = task.container.command + task.container.args
+    image = world.images.of_service(service.name, task.container.image, program)
     steps = image.pull, image.create, image.start
     total = sum(map(longest, steps)) + max(longest(image.listen), longest(image.healthy))
     if task.container.health is not None:
@@ -65,9 +66,10 @@ def longest(time: object) -> Duration:
     return 0
 
 
-def is_ready(view: ClusterView) -> bool:
-    """True if there is a leader, the nodes are ready, and all tasks run and listen."""
-    return view.is_cluster_ready() and not unready_services(view)
+def is_ready(view: ClusterView, excused: Collection[str] = ()) -> bool:
+    """True if there is a leader, the nodes are ready, and all tasks run and listen, except for
+    those of the `excused` services."""
+    return view.is_cluster_ready() and all(name in excused for name in unready_services(view))
 
 
 def unready_reason(world: World, view: ClusterView) -> str:

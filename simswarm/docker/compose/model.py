@@ -20,6 +20,7 @@ Path = tuple[str | int, ...]
 Purpose = Literal["deploy", "config", "config without variables"]
 """The command for which files are read: `stack deploy`, `stack config`, or `stack config
 --skip-interpolation`."""
+COPY_KEY = "x-copy"
 IgnoredKeys = tuple[tuple[str, Any], ...]
 """Keys with their values that only `docker stack config` shows."""
 Environment = tuple[tuple[str, str | None], ...]
@@ -329,3 +330,7 @@ class Config(Value, frozen=True):
     """Lines that the client prints before it deploys the stack."""
     version: str = ""
     extensions: IgnoredKeys = ()
+
+    def is_copy(self, stack: str | None) -> bool:
+        """True if it is deployed as the copy of a swarm (`copies.py`), which needs no name."""
+        return stack is None and dict(self.extensions).get(COPY_KEY) is True

@@ -12,6 +12,7 @@ from typing import TypeVar
 
 from simswarm.docker.capabilities import initial_capabilities
 from simswarm.docker.compose import model as compose
+from simswarm.docker.compose.copies import completed
 from simswarm.docker.compose.model import Config, NetworkConfig, ServiceConfig
 from simswarm.docker.compose.stacks import (
     DEFAULT_NETWORK,
@@ -95,7 +96,8 @@ def service_spec(
         StackRefusal: docker refuses the service.
         UnknownWord: only the engine will.
     """
-    return _Service(config, service, stack).convert(secrets, configs)
+    spec = _Service(config, service, stack).convert(secrets, configs)
+    return completed(spec, service) if config.is_copy(stack) else spec
 
 
 class _Service:
@@ -248,7 +250,7 @@ class _Service:
             target = declared.get(key, NetworkConfig()).name or scoped(self._stack, key)
             given = settings.get(key) or compose.ServiceNetworkConfig()
             aliases = given.aliases
-            if is_user_defined(target):
+            if is_user_defined(target) and not self._config.is_copy(self._stack):
                 aliases = (*aliases, self._service.name)
             yield NetworkReference(target, aliases, given.driver_opts)
 

@@ -59,6 +59,8 @@ def stack_labels(stack: StackName, given: Labels) -> Labels:
 def used_networks(config: Config, stack: StackName) -> Mapping[str, NetworkConfig]:
     """Return the networks that services use, by key, declared or not; others are not created."""
     declared = dict(config.networks)
+    if config.is_copy(stack):
+        return declared
     keys = dict.fromkeys(key for one in config.services for key in network_keys(one, stack))
     return {key: declared.get(key, NetworkConfig()) for key in keys}
 
@@ -72,6 +74,8 @@ def network_keys(service: ServiceConfig, stack: StackName) -> Sequence[str]:
 
 def with_default_network(config: Config) -> Config:
     """Attach services without networks to the default one, as in a stack that has a name."""
+    if config.is_copy(None):
+        return config
     services = (
         replace(service, networks=service.networks or ((DEFAULT_NETWORK, None),))
         for service in config.services

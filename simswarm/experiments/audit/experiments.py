@@ -280,7 +280,7 @@ class Bench:
 
     def start_up_time(self, service: str) -> Duration:
         """Return the longest time from the start of a service's container until it is ready."""
-        image = simulated_image(self._image(service)[1])
+        image = simulated_image(self.subject.scenario.behaviour(self.profiles[service].spec))
         return max(longest(image.listen), longest(image.healthy))
 
     def _new_image(self, release: Experiment) -> str:

@@ -35,7 +35,6 @@ from simswarm.swarm.model.specs import (
     ServiceSpec,
     task_count,
 )
-from simswarm.worlds.sim.machine.images import entry_name
 
 _QUORUM = re.compile("etcd|(cp-)?zookeeper|consul|cockroach|rqlite")
 _TOOL = re.compile(
@@ -115,8 +114,7 @@ def left_out(subject: Subject) -> dict[str, str]:
     reached = _routes(subject, Services(scenario))
     found = {}
     for service in Services(scenario):
-        container, restart = service.spec.task.container, service.spec.task.restart
-        exit = scenario.image(entry_name(container.image, scenario.images)).exit
+        exit, restart = scenario.behaviour(service.spec).exit, service.spec.task.restart
         is_restarted = restart is None or restart.condition == RestartCondition.ANY
         if service.is_job:
             found[service.name] = "a job"
@@ -153,7 +151,7 @@ def profiles(subject: Subject) -> dict[str, Profile]:
     for service in services:
         spec, route = service.spec, routes.get(service.name)
         container = spec.task.container
-        image = scenario.image(entry_name(container.image, scenario.images))
+        image = scenario.behaviour(spec)
         state = scenario.applications.get(spec.name, Application()).state
         storage = storage_of(service, state, subject.settings.shared)
         is_in_front = bool(service.ports) or _has_proxy_labels(service) or _is_proxied(route)
@@ -260,8 +258,7 @@ def _flows(subject: Subject, services: Services) -> Iterator[Flow]:
         if _has_proxy_labels(service) and service.names and not (is_routed or service.is_job):
             flows.append({"to": service.name, "via": "vip", "rate": "5/s"})
     for flow in flows:
-        image = services.by_name[flow["to"]].spec.task.container.image
-        if scenario.image(entry_name(image, scenario.images)).listen != "never":
+        if scenario.behaviour(services.by_name[flow["to"]].spec).listen != "never":
             yield Flow.model_validate(flow)
 
 

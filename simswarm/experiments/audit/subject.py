@@ -34,6 +34,7 @@ from simswarm.scenario.loading.stack_files import LOCKED, Source
 from simswarm.scenario.loading.write import as_file, flow
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
+from simswarm.scenario.model.copy import Copy
 from simswarm.scenario.text.files import read_text
 from simswarm.scenario.text.settings import assign
 from simswarm.swarm.base.errors import ScenarioError
@@ -205,6 +206,9 @@ def _subject(name: str, reading: Reading, around: Scenario) -> Subject:
         for event in around.events
         if event.at == 0 and event.verb in _NODE_STATES and event.undo_after is None
     ]
+    if around.copy_of is not None:
+        node_states += _node_states(around.copy_of)
+        data |= _measurements(around.copy_of, own)
     return Subject(
         {"simswarm": 1, "name": name, **_without(data, {*others, *around.applications} - own)},
         {stack.name: deepcopy(dict(stack.content)) for stack in scenario.stack},
@@ -214,6 +218,23 @@ def _subject(name: str, reading: Reading, around: Scenario) -> Subject:
         node_states=node_states,
         warnings=(*scenario.origin.file_warnings, *_unknown_services(around, own | others)),
     )
+
+
+def _node_states(copy: Copy) -> Iterator[Json]:
+    for name, node in copy.nodes.items():
+        verbs = {"drain": ["drain"], "pause": ["pause_node"]}.get(node.availability, [])
+        for verb in (*verbs, *(["crash"] if node.down else [])):
+            yield {"at": "0s", verb: {"target": name}}
+
+
+def _measurements(copy: Copy, services: Collection[str]) -> Json:
+    """Return a `copy` without the nodes of tasks, which experiments and fixes choose themselves."""
+    known = {
+        name: one.model_dump(exclude={"tasks"}, exclude_none=True)
+        for name, one in copy.services.items()
+        if name in services
+    }
+    return {"copy": {"services": known}} if known else {}
 
 
 def _unknown_services(scenario: Scenario, known: Collection[str]) -> Iterator[str]:
@@ -272,7 +293,7 @@ def _files(stacks: Mapping[str, Json]) -> Iterator[Json]:
 
 
 def _without(data: Json, services: Collection[str]) -> Json:
-    """Leave some services out of a scenario's `applications` and `traffic`."""
+    """Leave some services out of a scenario's `copy`, `applications` and `traffic`."""
 
     def application(keys: Json) -> Json:
         keys = dict(keys)
@@ -282,6 +303,11 @@ def _without(data: Json, services: Collection[str]) -> Json:
             keys["needs"] = {to: how for to, how in keys["needs"].items() if to not in services}
         return keys
 
+    if "copy" in data:
+        known = data["copy"]["services"].items()
+        data = data | {
+            "copy": {"services": {key: one for key, one in known if key not in services}}
+        }
     applications = data.get("applications", {}).items()
     return data | {
         "applications": {key: application(one) for key, one in applications if key not in services},

@@ -136,6 +136,8 @@ def _settings(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:
     for name, message in UNSUPPORTED_SETTINGS.items():
         if getattr(cluster, name):
             yield "E402", ("cluster", name), message, ""
+    if scenario.copy_of is not None:
+        yield "E402", ("copy",), "a real swarm can't be given another one's state", "remove it"
     for name in ("secrets", "configs"):
         if getattr(cluster.existing, name):
             message = f"the content of existing {name} isn't known"

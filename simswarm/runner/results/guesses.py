@@ -126,12 +126,25 @@ def _unknown_calls(scenario: Scenario, inferred: Inferred, usage: Usage) -> Iter
 def _of_images(scenario: Scenario, usage: Usage) -> Iterator[Guess]:
     for name in sorted(usage.pulled):
         image = scenario.images.get(name, ImageBehaviour())
-        if name in usage.started and image.listen is None:
+        measured = _measured_times(name, scenario)
+        if name in usage.started and image.listen is None and "listen" not in measured:
             yield Guess(image_key(name, "listen"), str(write_distribution(LISTEN)))
         if name in usage.started and image.sigterm is None:
             yield Guess(image_key(name, "sigterm"), SimulatedImage().sigterm)
-        for field in image.guessed_times:
+        for field in (one for one in image.guessed_times if one not in measured):
             yield Guess(image_key(name, field), str(write_distribution(getattr(image, field))))
+
+
+def _measured_times(image: str, scenario: Scenario) -> list[str]:
+    """Return the times that the scenario's `copy` has for all services of an image."""
+    known = {} if scenario.copy_of is None else scenario.copy_of.services
+    users = [
+        known.get(spec.name)
+        for spec in scenario.services
+        if known and image in image_entries([spec.task.container.image], scenario)
+    ]
+    fields = ("start", "listen") if users else ()
+    return [field for field in fields if all(getattr(one, field, None) for one in users)]
 
 
 def _of_needs(scenario: Scenario, usage: Usage) -> Iterator[Guess]:

@@ -4,6 +4,6 @@
     server.py   checks,  Docker's JSON  one node's   time, and
                 routes   and errors     view         the recording
 
-`session.py` is the only module that changes the simulation. `from_swarm.py` is a client of the same
+`session.py` is the only module that changes the simulation. `from_swarm/` is a client of the same
 API: it describes a running swarm as a scenario.
 """

@@ -42,7 +42,7 @@ def _has_run_once(view: ClusterView, service: ServiceFacts) -> bool:
     if service.is_job or task.restart is None or task.restart.condition is RestartCondition.ANY:
         return False
     is_over = not service.wanted and states.count(TaskState.COMPLETE) >= max(1, service.desired)
-    return is_over and view.ends_by_itself(task.container.image)
+    return is_over and view.ends_by_itself(service)
 
 
 def _lacks_node_tasks(view: ClusterView, service: ServiceFacts) -> bool:

@@ -74,9 +74,11 @@ class ClusterView:
         """True if the containers of a simulated image ever accept connections."""
         return self._world.images.of(image).listen is not None
 
-    def ends_by_itself(self, image: str) -> bool:
-        """True if the containers of a simulated image exit with code 0 after some time."""
-        exit = self._world.images.of(image).exit
+    def ends_by_itself(self, service: ServiceFacts) -> bool:
+        """True if the simulated containers of a service exit with code 0 after some time."""
+        container = service.service.spec.task.container
+        program = container.command + container.args
+        exit = self._world.images.of_service(service.name, container.image, program).exit
         return exit is not None and exit.code == 0
 
     def can_talk(self, a: str, b: str) -> bool:

@@ -35,6 +35,7 @@ from simswarm.scenario.grammar.moments import (
 )
 from simswarm.scenario.inference import flow_targets, infer
 from simswarm.scenario.loading.applications import application_errors
+from simswarm.scenario.loading.copy import copy_errors
 from simswarm.scenario.loading.networks import topology_errors
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
@@ -149,7 +150,8 @@ def reference_problems(reading: Reading) -> list[Problem]:
     checker.expectations()
     checker.sweep()
     nodes = names_of(reading.scenario).nodes
-    return checker.problems + topology_errors(reading, nodes) + application_errors(reading)
+    found = checker.problems + topology_errors(reading, nodes) + application_errors(reading)
+    return [*found, *copy_errors(reading)]
 
 
 class _Checker:

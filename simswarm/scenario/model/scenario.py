@@ -27,6 +27,7 @@ from simswarm.scenario.grammar.quantities import (
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.audit import AuditSettings
 from simswarm.scenario.model.cluster import Cluster
+from simswarm.scenario.model.copy import CopiedService, Copy
 from simswarm.scenario.model.environment import Variable, VariableField
 from simswarm.scenario.model.event import Event
 from simswarm.scenario.model.expect import Expectation
@@ -35,6 +36,7 @@ from simswarm.scenario.model.origin import Located
 from simswarm.scenario.model.stack import Stack, StacksField
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.worlds.sim.machine.images import entry_name
 from simswarm.yamltext import Document
 
 Fault = Literal["crash", "pause", "slow", "partition", "link", "disk", "clock", "operate"]
@@ -132,6 +134,8 @@ class Scenario(Located):
     env_file: ManyOrNone[Text] = ()
     """Files with more of them; `env` counts where both have one."""
     cluster: Cluster = Cluster()
+    copy_of: Annotated[Copy | None, Field(alias="copy")] = None
+    """The state of a real swarm at the beginning."""
     images: Mapping[str, ImageBehaviour] = Field(default_factory=dict)
     applications: Mapping[Text, Application] = Field(default_factory=dict)
     """By service: what it does with others."""
@@ -209,3 +213,9 @@ class Scenario(Located):
     def image(self, name: str) -> ImageBehaviour:
         """Return the behaviour of an image's containers from the start of the run."""
         return self.images.get(name, ImageBehaviour())
+
+    def behaviour(self, spec: ServiceSpec) -> ImageBehaviour:
+        """Return the behaviour of a service's containers from the start of the run."""
+        image = self.image(entry_name(spec.task.container.image, self.images))
+        known = {} if self.copy_of is None else self.copy_of.services
+        return known.get(spec.name, CopiedService()).behaviour(image)

@@ -48,6 +48,17 @@ class CreateService(Value, frozen=True, tag=40):
     """Generate a name if the spec has none."""
 
 
+class RestoreService(Value, frozen=True, tag=56):
+    """Create a service whose first tasks are meant for certain nodes. Answer: `ServiceResult`.
+
+    Docker has no such request; it gives the copy of a real swarm its tasks.
+    """
+
+    spec: ServiceSpec
+    places: tuple[tuple[int, str], ...]
+    """Slots and node ids."""
+
+
 class Update(Value, frozen=True):
     """The first fields of every update: the object's id, and the version that was read."""
 
@@ -485,6 +496,7 @@ ExtensionWrite = (
 
 Request = (
     CreateService
+    | RestoreService
     | UpdateService
     | RemoveService
     | ListServices

@@ -184,6 +184,10 @@ async def _update(request: SwarmRequest) -> Json:
     updated = await request.ask(update, control.ServiceResult)
     if not update.rollback:
         await _remember(request, updated.service, body)
+    if isinstance(request, ApiRequest):
+        unseen = request.session.runner.simulation.copy.warnings
+        warnings += [f"simswarm: {text}" for text in unseen]
+        unseen.clear()
     return {"Warnings": warnings or None}
 
 

@@ -198,6 +198,9 @@ class ControlApi:
                 id = new_id(self._entropy)
                 validate_service_spec(spec)
                 return partial(services.create_service, spec, id)
+            case control.RestoreService(spec, places):
+                create = self._operation(control.CreateService(spec))
+                return partial(services.restore_service, create, places, self._entropy)
             case control.UpdateService(id, version, spec):
                 if request.check_networks:
                     networks.check_networks_exist(self._store, spec)

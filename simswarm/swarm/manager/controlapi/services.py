@@ -12,6 +12,8 @@ checkPortConflicts).
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import (
     FailedPrecondition,
@@ -27,11 +29,14 @@ from simswarm.swarm.manager.controlapi.networks import (
 )
 from simswarm.swarm.manager.controlapi.secrets_configs import check_references
 from simswarm.swarm.manager.controlapi.validation import is_job_spec
-from simswarm.swarm.model.objects import JobStatus, Service, UpdateState, UpdateStatus
-from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.swarm.manager.orchestrator.tasks import is_valid_node, new_task
+from simswarm.swarm.model.constraints import satisfies
+from simswarm.swarm.model.objects import JobStatus, Node, Service, UpdateState, UpdateStatus
+from simswarm.swarm.model.specs import Replicated, ServiceSpec
 from simswarm.swarm.store import Tx, by_name
 from simswarm.swarm.wire.control import (
     Removed,
+    Result,
     ServiceResult,
     UpdateService,
 )
@@ -78,6 +83,25 @@ def create_service(spec: ServiceSpec, id: str, tx: Tx) -> ServiceResult:
         )
     job = JobStatus(0, tx.now.wall) if is_job_spec(spec) else None
     return ServiceResult(tx.create(Service(id, spec, spec_version=0, job=job)))
+
+
+def restore_service(
+    create: Callable[[Tx], Result], places: Sequence[tuple[int, str]], entropy: Entropy, tx: Tx
+) -> ServiceResult:
+    """Create a service, and in the same write its tasks for some slots and node ids.
+
+    The scheduler confirms these tasks as it does those of global services. Slots whose node doesn't
+    suit the service, and services that aren't replicated, are left to the orchestrator.
+    """
+    result = create(tx)
+    assert isinstance(result, ServiceResult)
+    spec = result.service.spec
+    replicas = spec.mode.replicas if isinstance(spec.mode, Replicated) else 0
+    for slot, node_id in places[:replicas]:
+        node = tx.get(Node, node_id)
+        if node and is_valid_node(node) and satisfies(spec.task.placement.constraints, node):
+            tx.create(new_task(tx, result.service, entropy, slot=slot, node_id=node_id))
+    return result
 
 
 def update_service(request: UpdateService, tx: Tx) -> ServiceResult:

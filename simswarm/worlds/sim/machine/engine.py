@@ -270,7 +270,7 @@ class Engine:
         return Done()
 
     def _create(self, config: ContainerConfig) -> Script:
-        create = self._images.of(config.image).create
+        create = self._images.of_container(config).create
         if isinstance(create, CannotCreate):
             yield LOOKUP_TIME
         else:
@@ -280,7 +280,7 @@ class Engine:
             return Done(container=existing.id)
         if config.image not in self._present:
             return Failed(f"No such image: {config.image}", missing=True)
-        behaviour = self._images.of(config.image)
+        behaviour = self._images.of_container(config)
         if isinstance(behaviour.create, CannotCreate):
             return Failed(NO_SOURCE.format("/missing"))
         binds = (mount.source for mount in config.mounts if mount.kind == "bind")
@@ -324,7 +324,7 @@ class Engine:
             yield LOOKUP_TIME
             return _no_such(id)
         if not container.ran:
-            container.behaviour = self._images.of(container.config.image)
+            container.behaviour = self._images.of_container(container.config)
         start = container.behaviour.start
         if container.ran or isinstance(start, CannotStart):
             yield LOOKUP_TIME
@@ -334,7 +334,7 @@ class Engine:
             if isinstance(start, CannotStart):
                 container.fail_to_start(CANNOT_START)
                 return Failed(_CANNOT_START_TEXT, exit_code=CANNOT_START)
-            if self._images.runs_commands and container.start_error:
+            if self._images.follows_command(container.config) and container.start_error:
                 container.fail_to_start(CANNOT_START)
                 return Failed(container.start_error, exit_code=CANNOT_START)
             self._on_started(container)
@@ -392,7 +392,7 @@ class Engine:
         if container.behaviour.listen is not None:
             listen = self._draw(container.behaviour.listen, f"{config.task}/listen")
             self._env.call_in(listen, self._on_listening, container)
-        if self._images.runs_commands:
+        if self._images.follows_command(config):
             process = Shell.of(container.id, config).run(config.command + config.args)
             self._resume((container, process))
         else:
@@ -411,7 +411,7 @@ class Engine:
     def _time_until_ready(self, container: Container, listen: Duration | None) -> Duration | None:
         """Return the time from the start until a container would pass a probe; None: never."""
         config, healthy, passes = container.config, container.behaviour.healthy, None
-        if self._images.runs_commands and config.health is not None:
+        if self._images.follows_command(config) and config.health is not None:
             passes = health_check_passes(Shell.of(container.id, config), config.health.test)
         if passes is False or isinstance(healthy, NeverHealthy):
             return None

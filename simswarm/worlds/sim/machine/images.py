@@ -89,6 +89,29 @@ class ImageBehaviour(Value, frozen=True):
         return replace(config, command=self.entrypoint, args=config.args or self.command)
 
 
+class KnownService(Value, frozen=True):
+    """The behaviour that a service was seen to have with one image and one command."""
+
+    image: str
+    program: tuple[str, ...]
+    behaviour: ImageBehaviour
+
+    def runs(self, image: str, program: tuple[str, ...]) -> bool:
+        """True if this is the image and the command that were seen."""
+        return entry_name(image, (self.image,)) == self.image and program == self.program
+
+    def without_failures(self) -> ImageBehaviour:
+        """Return the behaviour to expect of the service's next release."""
+        known, usual = self.behaviour, ImageBehaviour()
+        return replace(
+            known,
+            create=usual.create,
+            start=usual.start if isinstance(known.start, CannotStart) else known.start,
+            healthy=None if isinstance(known.healthy, NeverHealthy) else known.healthy,
+            exit=None if known.exit is None or known.exit.code else known.exit,
+        )
+
+
 class Images:
     """The images of one world, by name; `default` is the behaviour of all others."""
 
@@ -96,6 +119,8 @@ class Images:
         self._default = default
         self.runs_commands = False
         """True if a container's command takes precedence, as far as `shell.py` understands it."""
+        self.services: dict[str, KnownService] = {}
+        """By name: the services of a real swarm's copy."""
         self._behaviours: dict[str, ImageBehaviour] = {}
 
     def set(self, name: str, behaviour: ImageBehaviour) -> None:
@@ -105,6 +130,29 @@ class Images:
     def of(self, name: str) -> ImageBehaviour:
         """Return an image's behaviour; `name`, `name:latest`, `name@sha256:…` are one image."""
         return self._behaviours.get(entry_name(name, self._behaviours), self._default)
+
+    def of_service(self, service: str, image: str, program: tuple[str, ...]) -> ImageBehaviour:
+        """Return an image's behaviour in a service, whose own behaviour replaces the defaults."""
+        behaviour, known = self.of(image), self.services.get(service)
+        if known is None:
+            return behaviour
+        own = known.behaviour if known.runs(image, program) else known.without_failures()
+        unset = (
+            field
+            for field in own.__struct_fields__
+            if getattr(behaviour, field) == getattr(self._default, field)
+        )
+        return replace(behaviour, **{field: getattr(own, field) for field in unset})
+
+    def of_container(self, config: ContainerConfig) -> ImageBehaviour:
+        """Return the behaviour of a container."""
+        return self.of_service(config.service, config.image, config.command + config.args)
+
+    def follows_command(self, config: ContainerConfig) -> bool:
+        """True if a container does what its command says, and not what its service was seen to."""
+        known = self.services.get(config.service)
+        is_seen = known is not None and known.runs(config.image, config.command + config.args)
+        return self.runs_commands and not is_seen
 
 
 def entry_name(image: str, entries: Container[str]) -> str:

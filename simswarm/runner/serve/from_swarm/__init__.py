@@ -1,0 +1,5 @@
+"""Copies a running swarm into a scenario and a stack file. It sends only GET requests.
+
+`snapshot.py` reads the swarm, `stack_file.py` describes its services exactly, `history.py` measures
+their tasks, and `swarm_copy.py` writes the files. `runner/copied_swarm.py` begins a run from them.
+"""

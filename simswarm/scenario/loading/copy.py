@@ -1,0 +1,33 @@
+"""Checks that the `copy` of a scenario names its nodes and services."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from simswarm.problems import Problem, did_you_mean
+from simswarm.scenario.loading.reading import Reading
+from simswarm.yamltext import Path
+
+
+def copy_errors(reading: Reading) -> Iterator[Problem]:
+    """Yield an error for each node or service that isn't there at the start."""
+    scenario, copy = reading.scenario, reading.scenario.copy_of
+    if copy is None or reading.is_incomplete:
+        return
+    if not scenario.cluster.formed:
+        message = "a swarm that isn't formed can't be the copy of one"
+        yield reading.document.problem("E125", message, ("copy",), "leave out formed: false")
+    known = {
+        "node": [machine.name for machine in scenario.cluster.machines],
+        "service": [spec.name for spec in scenario.services],
+    }
+    named: list[tuple[str, str, Path]] = [("node", name, ("copy", "nodes")) for name in copy.nodes]
+    for name, service in copy.services.items():
+        named.append(("service", name, ("copy", "services")))
+        nodes = dict.fromkeys((service.tasks or {}).values())
+        named += [("node", node, ("copy", "services", name, "tasks")) for node in nodes]
+    for kind, name, path in named:
+        if name not in known[kind]:
+            hint = did_you_mean(name, known[kind]) or "remove it here too"
+            place = reading.place_of(name, path)
+            yield reading.document.problem("E105", f"there is no {kind} '{name}'", place, hint)
