@@ -19,6 +19,7 @@ from simswarm.runner.sim_settings import simulated_image
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.waiting import is_ready
 from simswarm.scenario.copied_constraints import constraint_parts, copied_constraint, subnet_label
+from simswarm.scenario.loading.stack_files import FOLDER
 from simswarm.scenario.model import ImageBehaviour, Scenario
 from simswarm.scenario.model.copy import UNKNOWN_SECRET, Copy, hidden_fingerprint
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration
@@ -184,7 +185,8 @@ class CopiedSwarm:
         container = spec.task.container
         for stored in filter(None, (facts.service.spec, facts.service.previous_spec)):
             container = self._with_env(spec.name, stored.task.container, container)
-        container = self._with_texts(facts.service.spec.task.container, container)
+        current = facts.service.spec.task.container
+        container = self._with_texts(current, _with_folders(current, container))
         return replace(spec, task=replace(spec.task, container=container))
 
     def _with_env(self, service: str, old: ContainerSpec, new: ContainerSpec) -> ContainerSpec:
@@ -232,3 +234,15 @@ class CopiedSwarm:
                 fields = ((key, getattr(old, key)) for key in new.__struct_fields__)
                 return replace(new, **{k: self._with_texts(v, getattr(new, k)) for k, v in fields})
         return new
+
+
+def _with_folders(old: ContainerSpec, new: ContainerSpec) -> ContainerSpec:
+    """Keep the real sources of relative bind mounts, which a simulated client puts in `FOLDER`."""
+    sources = {mount.target: mount.source for mount in old.mounts if mount.kind == "bind"}
+    mounts = []
+    for mount in new.mounts:
+        real = sources.get(mount.target, "")
+        is_relative = mount.kind == "bind" and f"{mount.source}/".startswith(f"{FOLDER}/")
+        is_same = is_relative and real and real.endswith(mount.source.removeprefix(FOLDER))
+        mounts.append(replace(mount, source=real) if is_same else mount)
+    return replace(new, mounts=tuple(mounts))
