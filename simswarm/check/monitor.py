@@ -175,7 +175,7 @@ class Monitor:
         """Follow a node that has booted from a disk with these contents."""
         self.trust.booted(host)
         if isinstance(host.node, Node):
-            self.disks.booted(host.name, host.node, is_restart=host.boot_number > 1)
+            self.disks.booted(is_restart=host.boot_number > 1)
         self._attach(host, effects)
 
     def _attach(self, host: Host, effects: list[Effect]) -> None:
@@ -344,8 +344,13 @@ class Monitor:
             notify(self.runs_once, self.runs_once.on_container, record)
         elif record.kind == "disk.fault":
             self.disks.on_disk_fault(record)
-        elif record.kind == "process.crash":
-            self.disks.on_crash(record)
+        elif record.kind == "node.failed":
+            self.stream.forget(record.node)
+            self.disks.on_refusal(record)
+        elif record.kind == "node.left" or (
+            record.kind == "process.crash" and record.get("lose") == "disk"
+        ):
+            self.disks.on_emptied(record.node)
 
     def _force_new_cluster(self, host: str, index: int) -> None:
         """Follow `--force-new-cluster`: this manager alone is now the group. The others are ignored

@@ -114,6 +114,7 @@ class Story:
             "node.state": self._on_node_state,
             "node.availability": self._on_availability,
             "node.locked": self._on_away,
+            "node.failed": self._on_away,
             "node.certificate": self._on_away,
             "raft.member": self._on_member,
             "raft.alone": self._on_alone,
@@ -375,7 +376,7 @@ class Story:
 
     def _on_away(self, record: TraceRecord) -> None:
         why = "it is locked and needs its unlock key"
-        if record.kind == "node.certificate":
+        if record.kind != "node.locked":
             why = one_line(str(record.get("message")))
         self._say_rarely(record.t, f"away {record.node}", f"{record.node} stays away: {why}")
 

@@ -192,8 +192,10 @@ class ScenarioContext:
 
     @property
     def has_swarm(self) -> bool:
-        """True if the scenario's swarm has been initialised."""
-        return self._view.committed.cluster is not None
+        """True if the scenario's swarm has been initialised, and still has a manager."""
+        view = self._view
+        is_deserted = all(name in view.truth.left for name in view.members)
+        return view.committed.cluster is not None and not is_deserted
 
     @property
     def local_networks(self) -> LocalNetworks:

@@ -495,6 +495,7 @@ class EventExecutor:
         """Describe the faults that are still active."""
         truth = self._view.truth
         states = {name: "booting" if name in truth.booting else "down" for name in truth.down}
+        states |= dict.fromkeys(truth.failed, "refusing its damaged disk")
         active = [f"{name} is still {state} at the end" for name, state in states.items()]
         active += [f"{name} is still off at the end" for name in self._world.switched_off]
         active += [f"{name} is still paused at the end" for name in truth.paused]

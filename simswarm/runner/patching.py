@@ -70,7 +70,7 @@ class Patches:
     def can_patch(self, name: str) -> bool:
         """True if a node is up and in the swarm."""
         truth, is_known = self._view.truth, self._view.committed.node_named(name) is not None
-        return is_known and name not in truth.left and name not in truth.down
+        return is_known and name not in truth.left and not truth.is_away(name)
 
     def start(self, event: Event, nodes: Sequence[str], boot: Boot) -> None:
         """Begin the patch of an event. At least one of the nodes can be patched now."""

@@ -77,8 +77,8 @@ def test_damage_is_found_at_the_next_boot_and_stays():
     )
     told = "\n".join(run.story())
     assert "disk of m2 is damaged: wal/" in told
-    assert "m2 stops: wal/" in told
-    assert "m2 is still down at the end" in run.result["warnings"]
+    assert "m2 stays away: wal/" in told
+    assert "m2 is still refusing its damaged disk at the end" in run.result["warnings"]
 
 
 def test_a_worker_that_lost_its_disk_comes_back_as_somebody_new():

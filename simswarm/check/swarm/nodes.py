@@ -29,7 +29,6 @@ from simswarm.swarm.agent import Agent
 from simswarm.swarm.base.time import MINUTE, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.objects import SecretOrConfigKey, Task, Volume, secrets_and_configs_of
-from simswarm.swarm.node import Node
 from simswarm.swarm.store import Change, Store
 
 TIME_LIMIT: Duration = MINUTE
@@ -73,13 +72,10 @@ class NodesRefuseOnlyDamagedDisks(HistoryInvariant):
 
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
-        self._nodes: dict[str, Node] = {}
-        """The nodes that are up, by name."""
         self._damaged: set[str] = set()
 
-    def booted(self, name: str, node: Node, *, is_restart: bool) -> None:
-        """Follow a node. It may refuse its disk at once, or later, when it is unlocked."""
-        self._nodes[name] = node
+    def booted(self, *, is_restart: bool) -> None:
+        """Count a boot. The node may refuse its disk at once, or later, when it is unlocked."""
         self.checked += is_restart
 
     def on_disk_fault(self, record: TraceRecord) -> None:
@@ -87,14 +83,14 @@ class NodesRefuseOnlyDamagedDisks(HistoryInvariant):
         if record.get("corrupt"):
             self._damaged.add(record.node)
 
-    def on_crash(self, record: TraceRecord) -> None:
-        """Check the reason why a node has stopped."""
-        name = record.node
-        node = self._nodes.pop(name, None)
-        if node is not None and node.has_refused_disk and name not in self._damaged:
-            self.fail(f"{name} refuses its disk, which no fault damaged: {record.get('reason')}")
-        if record.get("lose") == "disk":
-            self._damaged.discard(name)
+    def on_refusal(self, record: TraceRecord) -> None:
+        """Check a node that refuses its disk."""
+        if (name := record.node) not in self._damaged:
+            self.fail(f"{name} refuses its disk, which no fault damaged: {record.get('message')}")
+
+    def on_emptied(self, name: str) -> None:
+        """Note a disk that was lost, or whose node has left the swarm."""
+        self._damaged.discard(name)
 
 
 class NodesForgetDeletedTasks(HistoryInvariant):

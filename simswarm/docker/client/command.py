@@ -36,7 +36,7 @@ class CommandContext(Protocol):
 
     @property
     def has_swarm(self) -> bool:
-        """True once any simulated machine has created a swarm."""
+        """True if a simulated machine has created a swarm, and not all managers have left it."""
         ...
 
     @property

@@ -167,6 +167,8 @@ class Tracks:
                 self._update_node(node, role="", remark="has left the swarm")
             case "node.locked":
                 self._update_node(node, remark="needs the unlock key")
+            case "node.failed":
+                self._update_node(node, role="", remark="refuses its damaged disk")
             case "node.certificate":
                 self._update_node(node, remark=f"certificate {record.get('action')}")
             case "agent.session" if record.get("to") == "open":

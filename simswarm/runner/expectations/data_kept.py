@@ -217,7 +217,7 @@ class DataKept(AlwaysChecker):
                 continue
             words = f"{slot} has no new task: its data is on {writer.node}"
             # a global service has no task for a node that is down
-            if writer.node in self.view.truth.down and (slot in wanted or service.has_node_tasks):
+            if self.view.truth.is_away(writer.node) and (slot in wanted or service.has_node_tasks):
                 return f"{words}, which is down"
             if slot in wanted and _is_stuck(wanted[slot]):
                 return f"{words}, and no node is suitable"

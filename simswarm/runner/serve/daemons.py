@@ -81,8 +81,6 @@ class Daemon:
     """The last id that the node had. Its peers still know it while the node is down."""
     booted_at: Instant = 0
     """By the session's clock."""
-    is_ready: bool = False
-    """True once the node's agent has had a session since it started."""
     containers: dict[str, LocalContainer] = field(default_factory=dict)
     """By id."""
     networks: dict[str, Json] = field(default_factory=dict)
@@ -239,15 +237,13 @@ class Engines:
 
     def _follow(self, host: Host) -> None:
         if isinstance(node := host.node, Node):
-            daemon, agent = self.state.daemons[host.name], node.agent
+            daemon = self.state.daemons[host.name]
             daemon.node_id = node.node_id or daemon.node_id
-            daemon.is_ready = agent is not None and (daemon.is_ready or agent.is_registered)
 
     def on_crash(self, host: Host) -> None:
         """Forget a node's events, as dockerd does."""
         daemon = self.state.daemons[host.name]
         daemon.events.clear()
-        daemon.is_ready = False
 
 
 def _networks_of(host: Host, container: Container) -> list[NetworkSummary]:

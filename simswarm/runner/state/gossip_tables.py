@@ -87,7 +87,7 @@ def _expected(view: ClusterView, networks: Mapping[str, str]) -> Iterator[str]:
     """Yield what a node on these networks must know."""
     for node in _nodes(view):
         for attachment in node.attachments:
-            if attachment.network_id in networks and node.name not in view.truth.down:
+            if attachment.network_id in networks and not view.truth.is_away(node.name):
                 yield PEER.format(attachment.name, _ip(attachment.addresses[0]), node.name)
     for container in view.truth.containers.values():
         service = view.committed.services_by_name.get(container.service)

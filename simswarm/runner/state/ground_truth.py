@@ -65,6 +65,8 @@ class GroundTruth:
     """Nodes among them whose machine boots, and since when."""
     halted: dict[str, str] = field(default_factory=dict)
     """Nodes among them that stopped by themselves, and why."""
+    failed: dict[str, None] = field(default_factory=dict)
+    """Nodes whose engine runs, but has refused the swarm's damaged files."""
     left: dict[str, None] = field(default_factory=dict)
     """Nodes that have left the swarm and haven't joined again."""
     group: dict[int, str] = field(default_factory=dict)
@@ -110,6 +112,10 @@ class GroundTruth:
         """True if a node's process runs and is not paused."""
         return node not in self.down and node not in self.paused
 
+    def is_away(self, node: str) -> bool:
+        """True if a node can't run tasks, because it is down or has failed."""
+        return node in self.down or node in self.failed
+
     def count(self, service: str, image: str | None) -> int:
         """Count the healthy containers of a service; with `image`, only those that run it."""
         if image is None:
@@ -125,7 +131,7 @@ class GroundTruth:
 
     def serves(self, manager: str) -> bool:
         """True if a member of the Raft group is up and hasn't lost its Raft state."""
-        return self.is_up(manager) and manager not in self.lost_disks
+        return self.is_up(manager) and manager not in self.lost_disks and manager not in self.failed
 
     @property
     def leader(self) -> str:
@@ -167,7 +173,11 @@ class GroundTruth:
                 self.roles.pop(record.node, None)
             case "node.manager" if record.get("members") == ():
                 self.lost_disks.pop(record.node, None)  # it has created a swarm
+                self.damaged_disks.pop(record.node, None)
+            case "node.failed":
+                self.failed[record.node] = None
             case "node.left":
+                self.failed.pop(record.node, None)
                 self.left[record.node] = None
                 self._forget_gossip(record.node)
                 # a manager that left still counts for the Raft group
@@ -309,6 +319,7 @@ class GroundTruth:
 
     def _on_crash(self, record: TraceRecord) -> None:
         self.down[record.node] = None
+        self.failed.pop(record.node, None)
         self.network_copies.pop(record.node, None)
         if record.get("reason"):
             self.halted[record.node] = str(record.get("reason"))

@@ -74,7 +74,11 @@ class ClusterView:
     def network_copies(self, name: str) -> list[Network]:
         """Return the swarm's networks that a node's engine has, even if they were removed since."""
         known, facts = self.committed, self.committed.node_named(name)
-        attached = () if facts is None or name in self.truth.left else facts.node.attachments
+        attached = (
+            ()
+            if facts is None or name in self.truth.left or name in self.truth.failed
+            else facts.node.attachments
+        )
         ingress = [
             network.id
             for attachment in attached
@@ -130,7 +134,12 @@ class ClusterView:
     def _reaches_leader(self, name: str) -> bool:
         leader = self.truth.leader
         is_member = self.truth.is_up(name) and name not in self.truth.left
-        return bool(leader) and is_member and self.can_talk(leader, name)
+        return (
+            bool(leader)
+            and is_member
+            and name not in self.truth.failed
+            and self.can_talk(leader, name)
+        )
 
     def is_settled(self, service: ServiceFacts) -> bool:
         """True if a service has converged, both for the managers and in the engines."""
@@ -171,7 +180,8 @@ class ClusterView:
         members = self.members
         live = [name for name in members if self.truth.is_up(name)]
         with_quorum = [name for name in live if self.reaches_quorum(name)]
-        return next(iter(with_quorum or live or members))
+        sound = [name for name in live if name not in self.truth.failed]
+        return next(iter(with_quorum or sound or live or members))
 
     def has_working_leader(self) -> bool:
         """True if a leader is up and reaches a quorum of the managers."""

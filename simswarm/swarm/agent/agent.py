@@ -73,6 +73,8 @@ class Agent:
         self.node_id = node_id
         self.node: Node | None = None
         """This node's own object, as the managers last sent it."""
+        self.was_registered = False
+        """True once it has had a session."""
         self._stopped = False
         self._database = TaskDatabase(out, disk.get(TASKS_FILE, b""))
         self._reporter = Reporter(out, node_id)
@@ -213,6 +215,7 @@ class Agent:
 
     def on_registered(self) -> None:
         """Report all tasks again: the managers may have lost their status."""
+        self.was_registered = True
         self._worker.report_all()
 
     def on_session_message(self, message: SessionMessage) -> None:

@@ -16,13 +16,14 @@ Invariants:
     I2. Nothing that a peer or a client sends raises: a frame that can't be decoded, or that its
         sender may not send, is dropped and observed.
     I3. A write that fails stops the node, which relies on its writes being durable.
+    I4. A node that can't read its disk sends nothing to its peers until it has left the swarm.
 
 Source: swarmkit node/node.go.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeAlias, cast, get_args
 
 from simswarm.swarm.agent import Agent
@@ -90,13 +91,12 @@ class Node:
         self, config: NodeConfig, entropy: Entropy, now: Now, share: Share = share_nothing
     ) -> None:
         self._out = Outbox(codec.encode, now, share)
+        self._config, self._entropy = config, entropy
         self.events = EngineEvents(self._out)
         self.lifecycle = SwarmLifecycle(config, self._out, entropy, self.events)
         self._stepping = False
         self._stopping = False
         self._halted = False
-        self.has_refused_disk = False
-        """True if the node has halted because it can't read its disk."""
 
     @classmethod
     def boot(
@@ -110,13 +110,13 @@ class Node:
         """Start a machine from its disk; return it and its first effects.
 
         `entropy` must differ in every boot. If the disk is damaged in a way that no
-        crash explains, the only effect is `Halt`.
+        crash explains, the node takes no part in its swarm, and only answers its clients.
         """
         node = cls(config, entropy, now, share)
         try:
             node.lifecycle.boot(disk)
         except StorageCorrupt as error:
-            node._halt_on_corrupt_disk(error)
+            node._refuse_disk(error, disk)
         return node, node._out.drain()
 
     @property
@@ -258,7 +258,7 @@ class Node:
             try:
                 self.lifecycle.on_written(owner, token)
             except StorageCorrupt as damage:
-                self._halt_on_corrupt_disk(damage)
+                self._refuse_disk(damage, self._out.files)
 
     def _engine_result(self, result: EngineResult) -> None:
         if result.owner in AGENT_OWNERS:
@@ -295,10 +295,13 @@ class Node:
         elif tag in _FOLLOW_EVENTS:
             self.events.accept(call)
         elif self.lifecycle.idle is Idle.LOCKED:
+            files = tuple(self._out.files)
             try:
                 self.lifecycle.call(call)
             except StorageCorrupt as damage:
-                self._halt_on_corrupt_disk(damage)
+                self._refuse_disk(damage, files)
+                text = f"swarm component could not be started: {self.lifecycle.error}"
+                self._out.reply(call.id, CallFailed("", text))
         elif self.manager is not None and not self._stopping:
             self.manager.call(call)
         else:
@@ -320,11 +323,12 @@ class Node:
         self._halted = True
         self._out.halt(reason)
 
-    def _halt_on_corrupt_disk(self, error: StorageCorrupt) -> None:
-        """Halt, and drop the effects of this step: nothing may leave a node with a damaged disk."""
+    def _refuse_disk(self, error: StorageCorrupt, files: Iterable[str]) -> None:
+        """Drop all that this step has started: nothing may leave a node with a damaged disk."""
         self._out.drain()
-        self.has_refused_disk = True
-        self._halt(error.message)
+        self._out.files = dict.fromkeys(files)
+        self.lifecycle = SwarmLifecycle(self._config, self._out, self._entropy, self.events)
+        self.lifecycle.fail(error)
 
 
 _Handler = Callable[[Node, Any], None]

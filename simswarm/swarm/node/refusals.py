@@ -5,14 +5,20 @@ A machine may belong to a swarm without taking part (`Idle`). Docker's commands 
                 leave           init, join        init --force-new-cluster   all others
     JOINING     yes             refused           refused                    refused
     LOCKED      with --force    refused           refused                    refused but `unlock`
-    EXPIRED     yes             refused           refused                    refused
+    FAILED      yes             refused           refused                    refused
     UNREADABLE  refused         refused; the      refused                    refused
                                 files are gone
 
-Source: moby daemon/cluster (errors.go, cluster.go, swarm.go), as recorded.
+Source: moby daemon/cluster (errors.go, cluster.go, noderunner.go, swarm.go), swarmkit node/node.go;
+as recorded.
 """
 
 from enum import Enum
+
+from simswarm.swarm.agent.taskdb import TASKS_FILE
+from simswarm.swarm.node.contacts import CONTACTS_FILE
+from simswarm.swarm.node.credentials import IDENTITY_FILE
+from simswarm.swarm.wire.control import LocalNodeState
 
 
 class Idle(Enum):
@@ -22,8 +28,9 @@ class Idle(Enum):
     """No manager has admitted it yet."""
     LOCKED = 1
     """It was restarted and needs the unlock key."""
-    EXPIRED = 2
-    """Its certificate expired while it was off, or belongs to another root."""
+    FAILED = 2
+    """It can't use its files: they are damaged, or its certificate expired while it was off or
+    belongs to another root. The engine doesn't try again until it restarts."""
     UNREADABLE = 3
     """`--force-new-cluster` stopped it and could not read its locked disk. Until it restarts, the
     engine says that it is in no swarm."""
@@ -58,3 +65,44 @@ JOIN_TIMEOUT_TEXT = (
     "Timeout was reached before node joined. The attempt to join the swarm will continue in the "
     'background. Use the "docker info" command to see the current swarm status of your node.'
 )
+_BAD_CERTIFICATE = (
+    "error while loading TLS certificate in /var/lib/docker/swarm/certificates/swarm-node.crt: "
+)
+
+
+def refusal(idle: Idle | None, *, has_agent: bool) -> str:
+    """Return the error for requests that only managers answer."""
+    if idle is Idle.LOCKED:
+        return LOCKED_TEXT
+    is_worker = idle is Idle.JOINING or (idle is None and has_agent)
+    return NOT_A_MANAGER_TEXT if is_worker else NO_SWARM_TEXT
+
+
+def state_of(idle: Idle) -> LocalNodeState:
+    """Return the state that `docker info` shows."""
+    match idle:
+        case Idle.JOINING:
+            return "pending"
+        case Idle.LOCKED:
+            return "locked"
+        case Idle.FAILED:
+            return "error"
+        case Idle.UNREADABLE:
+            return "inactive"
+
+
+def untrusted_error(reason: str) -> str:
+    """Return the error of `docker info` for a certificate that isn't valid."""
+    is_late_or_early = reason.endswith(("has expired", "not valid yet"))
+    x509 = "x509: certificate has expired or is not yet valid"
+    return _BAD_CERTIFICATE + (x509 if is_late_or_early else reason)
+
+
+def damage_error(reason: str) -> str:
+    """Return the error of `docker info` for a damaged file; `reason` begins with its name."""
+    if reason.startswith(IDENTITY_FILE):
+        return _BAD_CERTIFICATE + reason
+    if reason.startswith((TASKS_FILE, CONTACTS_FILE)):
+        return reason
+    wal = "irreparable WAL error: " if reason.startswith("wal/") else ""
+    return f"manager stopped: can't initialize raft node: {wal}{reason}"

@@ -98,6 +98,8 @@ class SwarmLifecycle:
     networks: NodeNetworks | None = None
     """Present while there is an agent, if the configuration asks for gossip."""
     idle: Idle | None = None
+    error: str = ""
+    """The reason for `Idle.FAILED`, as `docker info` shows it."""
     _config_changes: int = 0
     """Number of changes of the configuration in this boot."""
     _boots: int = 0
@@ -142,6 +144,11 @@ class SwarmLifecycle:
             self.idle = Idle.LOCKED
             self._out.observe("node.locked", message=locked.message)
 
+    def fail(self, damage: StorageCorrupt) -> None:
+        """Take no part in the swarm until this machine leaves it; use it in place of `boot`."""
+        self.idle, self.error = Idle.FAILED, refusals.damage_error(damage.message)
+        self._out.observe("node.failed", message=damage.message)
+
     def _recover(self, unlock: bytes) -> None:
         """Like `boot`; raises `WrongKey` if the disk is locked, and this is not its key."""
         known = load_credentials(self._disk, unlock)
@@ -161,7 +168,7 @@ class SwarmLifecycle:
         try:
             verify(own.chain, own.trust, self._out.now.wall)
         except Untrusted as error:
-            self.idle = Idle.EXPIRED
+            self.idle, self.error = Idle.FAILED, refusals.untrusted_error(error.message)
             self._out.observe("node.certificate", action="expired", message=error.message)
             return
         self.enrolment.resume(own)
@@ -347,7 +354,7 @@ class SwarmLifecycle:
         if self._join_call or self.idle is Idle.JOINING:
             self._check_joining()
         if self._force_new_call and self._is_registered:
-            self._out.reply(self._force_new_call, self._info)
+            self._out.reply(self._force_new_call, self.info)
             self._force_new_call = 0
         leaves, agent = self._leave_call and not self._last_write, self.agent
         if (leaves or self.idle is Idle.UNREADABLE) and agent is not None and agent.is_idle:
@@ -371,23 +378,21 @@ class SwarmLifecycle:
     @property
     def refusal(self) -> str:
         """The error for requests that only managers answer."""
-        if self.idle is Idle.LOCKED:
-            return refusals.LOCKED_TEXT
-        is_worker = self.idle is None and self.agent is not None
-        return (
-            refusals.NOT_A_MANAGER_TEXT
-            if is_worker or self.idle is Idle.JOINING
-            else refusals.NO_SWARM_TEXT
-        )
+        return refusals.refusal(self.idle, has_agent=self.agent is not None)
 
     @property
     def _is_bound(self) -> bool:
         return self.agent is not None or self.idle is not None
 
     @property
-    def _info(self) -> Info:
-        id = "" if self.agent is None else self.agent.node_id
-        return Info(id, self.config.name, self.manager is not None, bound=self._is_bound)
+    def info(self) -> Info:
+        """The machine's own view of its membership, as in `docker info`."""
+        name, agent, idle = self.config.name, self.agent, self.idle
+        if idle is not None or agent is None:
+            error = refusals.LOCKED_TEXT if idle is Idle.LOCKED else self.error
+            return Info("", name, False, refusals.state_of(idle) if idle else "inactive", error)
+        is_ready = agent.was_registered
+        return Info(agent.node_id, name, bool(self.manager), "active" if is_ready else "pending")
 
     def call(self, call: Call) -> None:
         """Carry out a client's request to this machine.
@@ -398,7 +403,7 @@ class SwarmLifecycle:
         try:
             match codec.decode(call.frame):
                 case GetInfo():
-                    self._out.reply(call.id, self._info)
+                    self._out.reply(call.id, self.info)
                 case InitSwarm(spec):
                     config = with_managers(self.config, (self.config.address,))
                     config = config if spec is None else config.with_cluster(spec)
@@ -479,7 +484,7 @@ class SwarmLifecycle:
             answer: Value = CallFailed("invalid argument", enrolment.why)
             self._change_config(with_managers(self.config))
         elif self._is_registered and self._knows_cluster:
-            answer = self._info
+            answer = self.info
         elif too_long:
             answer = CallFailed("unavailable", refusals.JOIN_TIMEOUT_TEXT)
         else:
@@ -504,7 +509,7 @@ class SwarmLifecycle:
     def _leave(self, call: int, *, force: bool) -> None:
         if self.idle is Idle.LOCKED and not force:
             raise Unavailable(refusals.LOCKED_LEAVES_TEXT)
-        if self.idle in (Idle.JOINING, Idle.LOCKED, Idle.EXPIRED) and not self._join_call:
+        if self.idle in (Idle.JOINING, Idle.LOCKED, Idle.FAILED) and not self._join_call:
             self._leave_call, self._last_write = call, self._delete_membership()
             return
         if self.agent is None or self.idle is not None or self._leave_call:
@@ -518,7 +523,7 @@ class SwarmLifecycle:
     def _delete_membership(self) -> Token:
         """Delete the files of the swarm, and return the last write."""
         self._change_config(replace(with_managers(self.config), unlock_key="", raft=self._raft))
-        self.idle = None
+        self.idle, self.error = None, ""
         self._delete_files()
         self._config_replaced = True
         self._out.observe("node.left")

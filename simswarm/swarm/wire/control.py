@@ -11,6 +11,7 @@ Source: swarmkit api/control.proto. Not here: logs (`logs.py`), object changes a
 from __future__ import annotations
 
 from enum import IntEnum
+from typing import Literal
 
 from simswarm.swarm.base.values import Labels, Value
 from simswarm.swarm.model.networks import NetworkSpec
@@ -259,6 +260,9 @@ class NetworkList(Value, frozen=True, tag=71):
     networks: tuple[Network, ...]
 
 
+LocalNodeState = Literal["inactive", "pending", "active", "error", "locked"]
+
+
 class Info(Value, frozen=True, tag=97):
     """A node's information about itself. `node_id` is empty if it isn't in a swarm."""
 
@@ -266,10 +270,14 @@ class Info(Value, frozen=True, tag=97):
     name: str
     controls: bool
     """True if it is a manager."""
-    bound: bool = True
-    """True if it belongs to a swarm, even if it is still joining, locked, or has an expired
-    certificate.
-    """
+    state: LocalNodeState = "active"
+    error: str = ""
+    """The reason for the states `error` and `locked`."""
+
+    @property
+    def bound(self) -> bool:
+        """True if it belongs to a swarm, even if it is still joining, is locked, or has failed."""
+        return self.state != "inactive"
 
 
 class Removed(Value, frozen=True, tag=66):

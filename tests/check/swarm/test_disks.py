@@ -16,12 +16,11 @@ events:
 
 
 def verdict(*events):
-    """Return the run's verdict, the rule's number of checks, and whether a node has halted."""
+    """Return the run's verdict, the rule's number of checks, and whether a node has refused."""
     text = SCENARIO + "".join(f"  - {event}\n" for event in events)
     run = simswarm.run(text)
     (rule,) = (one for one in run.result["invariants"] if one["name"] == RULE)
-    reasons = [one.get("reason") for one in run.records if one.kind == "process.crash"]
-    return run.verdict, rule["checked"], any(reasons)
+    return run.verdict, rule["checked"], any(one.kind == "node.failed" for one in run.records)
 
 
 def test_a_node_that_reads_its_disk_is_checked_at_each_restart():

@@ -157,12 +157,13 @@ def test_machine_whose_certificate_expired_while_it_was_off_takes_no_part():
         {"identity": b"\x07"},
     ],
 )
-def test_damaged_disk_stops_the_node_before_it_does_anything(damage):
+def test_damaged_disk_keeps_the_node_from_doing_anything(damage):
     node, effects = boot(damage)
-    (halt,) = effects
-    assert isinstance(halt, Halt)
-    assert halt.reason.startswith(("identity:", "tasks:"))
-    assert give(node, Shutdown()) == []
+    (observed,) = effects
+    assert observed.kind == "node.failed"
+    assert dict(observed.fields)["message"].startswith(("identity:", "tasks:"))
+    assert node.lifecycle.info.state == "error"
+    assert give(node, Shutdown()) == [Halt("shutdown")]
 
 
 def test_role_is_what_the_certificate_says(formed):

@@ -22,6 +22,7 @@ from typing import NamedTuple
 from simswarm.docker.client.command import Command, Group, suggestion
 from simswarm.docker.client.commands import network, node, secrets, service, stack, swarm, volume
 from simswarm.docker.client.commands.events import EVENTS
+from simswarm.docker.client.commands.info import INFO
 from simswarm.docker.flags import Flag, FlagSet, UsageError
 from simswarm.swarm.base.errors import Unsupported
 
@@ -45,15 +46,15 @@ GROUPS = {
                 *("start", "stats", "stop", "top", "unpause", "update", "wait"),
             ),
         ),
-        Group("system", {"events": EVENTS}, not_yet=("df", "info", "prune")),
+        Group("system", {"events": EVENTS, "info": INFO}, not_yet=("df", "prune")),
     )
 }
 """All groups of docker's commands that concern a swarm."""
-_ALONE = {"events": EVENTS}
+_ALONE = {"events": EVENTS, "info": INFO}
 """Commands of one word."""
 _NOT_YET_ALONE = (
     *("attach", "build", "builder", "commit", "context", "cp", "create", "diff", "exec", "export"),
-    *("history", "image", "images", "import", "info", "inspect", "kill", "load", "login", "logout"),
+    *("history", "image", "images", "import", "inspect", "kill", "load", "login", "logout"),
     *("logs", "manifest", "pause", "plugin", "port", "ps", "pull", "push", "rename", "restart"),
     *("rm", "rmi", "run", "save", "search", "start", "stats", "stop", "tag", "top", "trust"),
     *("unpause", "update", "version", "wait"),

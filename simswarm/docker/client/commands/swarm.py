@@ -93,6 +93,10 @@ def _get_cluster() -> Script[Cluster]:
     return (yield from ask(GetCluster(), ClusterResult)).cluster
 
 
+def _info() -> Script[Info]:
+    return ask(GetInfo(), Info)
+
+
 def _update_cluster(cluster: Cluster, spec: ClusterSpec, *rotate: Rotate) -> Script[Cluster]:
     request = UpdateCluster(cluster.id, cluster.meta.version, spec, rotate)
     return (yield from ask(request, ClusterResult)).cluster
@@ -112,7 +116,7 @@ def _join_token(parsed: Parsed, context: CommandContext) -> Script[str]:
 def _show_join_token(role: str, *, quiet: bool = False) -> Script[str]:
     """Show a token, and the command with which a machine joins."""
     root_ca = (yield from _get_cluster()).root_ca
-    info = yield from ask(GetInfo(), Info)
+    info = yield from _info()
     managers = (yield from ask(ListNodes(), NodeList)).managers
     token = "" if root_ca is None else root_ca.token(NodeRole[role.upper()])
     if quiet or not token:
@@ -154,7 +158,7 @@ class UnlockCommand(Value, frozen=True):
             key = ""
         result = yield UnlockSwarm(key)
         message = result.message if isinstance(result, CallFailed) else ""
-        if message.startswith(operations.NOT_A_MANAGER) and "docker swarm init" in message:
+        if message.startswith(operations.NOT_A_MANAGER) and not (yield from _info()).bound:
             raise Refusal("Error: This node is not part of a swarm")
         if message == "swarm is not locked" or message.startswith(operations.NOT_A_MANAGER):
             raise Refusal("Error: swarm is not locked")
@@ -221,7 +225,7 @@ def _init(
     """
     lock = (_show_unlock_key(),) if settings.get("autolock") else ()
     return run_all(
-        _begin_anew(settings) if anew else _begin(settings, availability, context),
+        (_begin_anew if anew else _begin)(settings, availability, context),
         _show_join_token("worker"),
         _MORE_MANAGERS,
         *lock,
@@ -229,7 +233,7 @@ def _init(
 
 
 def _begin(settings: Settings, availability: Availability, context: CommandContext) -> Script[str]:
-    if context.has_swarm and not (yield from ask(GetInfo(), Info)).bound:
+    if context.has_swarm and not (yield from _info()).bound:
         raise Refusal(SECOND_SWARM)
     # a machine that is in the swarm refuses by itself
     spec = replace(ClusterSpec(), **settings) if settings else None
@@ -239,16 +243,30 @@ def _begin(settings: Settings, availability: Availability, context: CommandConte
     return _initialized(info)
 
 
-def _begin_anew(settings: Settings) -> Script[str]:
-    said = _initialized((yield from ask(ForceNewCluster(), Info)))
-    # as in Docker, this can turn autolock on, but not off
-    given = {name: value for name, value in settings.items() if value is not False}
-    return (yield from run_all(said, _change_settings(given))) if given else said
+def _begin_anew(
+    settings: Settings, availability: Availability, context: CommandContext
+) -> Script[str]:
+    """Continue alone. A machine that is in no swarm creates one, as without the flag."""
+    result = yield ForceNewCluster()
+    if isinstance(result, CallFailed) and "docker swarm init" in result.message:
+        return (yield from _begin(settings, availability, context))
+    return (yield from run_all(_initialized(expect_result(result, Info)), _merge(settings)))
 
 
-def _change_settings(settings: Settings) -> Script[str]:
+def _merge(settings: Settings) -> Script[str]:
+    """Merge settings into the swarm's, as the engine does: the pool of addresses stays, external
+    CAs are added, and the count of forced rotations starts again, which is one more rotation."""
     cluster = yield from _get_cluster()
-    yield from _update_cluster(cluster, replace(cluster.spec, **settings))
+    old = cluster.spec
+    new = replace(
+        replace(old, **settings),
+        address_pool=old.address_pool,
+        subnet_size=old.subnet_size,
+        external_cas=(*old.external_cas, *settings.get("external_cas", ())),
+        force_rotation=0,
+    )
+    if new != old:
+        yield from _update_cluster(cluster, new)
     return ""
 
 
@@ -414,6 +432,9 @@ def _checked_update(parsed: Parsed) -> Command:
 
 def _checked_init(parsed: Parsed) -> Command:
     settings = {**_settings(parsed), **_address_pool(parsed)}
+    for field in ("dispatcher_heartbeat", "snapshot_interval"):
+        if settings.get(field) == 0:  # the engine takes it for "not given"
+            del settings[field]
     availability = parsed.one("availability", _availability) or Availability.ACTIVE
     port = parsed.one("data-path-port", values.unsigned)
     if port and not 1024 <= port <= 49151:

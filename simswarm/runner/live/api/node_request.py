@@ -78,7 +78,8 @@ async def swarm_info(request: SwarmRequest) -> Json:
     return {
         "NodeID": info.node_id,
         "NodeAddr": request.address(request.name),
-        "LocalNodeState": "active" if info.node_id else "inactive",
+        "LocalNodeState": info.state,
+        "Error": info.error,
         "ControlAvailable": info.controls,
     }
 

@@ -189,8 +189,8 @@ class Translator:
 
     async def _info(self) -> control.Info:
         swarm = (await self._api.get("/info"))["Swarm"]
-        is_bound = swarm["LocalNodeState"] != "inactive"
-        return control.Info(swarm["NodeID"], self._name, swarm["ControlAvailable"], is_bound)
+        state, error = swarm["LocalNodeState"], swarm.get("Error", "")
+        return control.Info(swarm["NodeID"], self._name, swarm["ControlAvailable"], state, error)
 
     async def _tasks(self, request: control.ListTasks) -> control.TaskList:
         found = await self._api.get("/tasks")

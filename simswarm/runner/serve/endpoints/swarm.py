@@ -42,7 +42,6 @@ _ROTATIONS = {
     "rotateManagerToken": control.Rotate.MANAGER_TOKEN,
     "rotateManagerUnlockKey": control.Rotate.UNLOCK_KEY,
 }
-_STATES = {Idle.JOINING: "pending", Idle.LOCKED: "locked", Idle.EXPIRED: "error"}
 _TWO_MANAGERS = (
     "WARNING: Running Swarm in a two-manager configuration. This configuration provides\n"
     "         no fault tolerance, and poses a high risk to lose control over the cluster.\n"
@@ -67,23 +66,21 @@ async def swarm_info(request: ApiRequest) -> Json:
     """Return the field `Swarm` of `/info`."""
     end = request.daemon.booted_at + JOIN_TIMEOUT  # a starting dockerd waits before it answers
     end = end if request.may_take_time else 0
-    while request.node.agent and not request.daemon.is_ready and request.session.now < end:
+    while (agent := request.node.agent) and not agent.was_registered and request.session.now < end:
         await request.session.spend(WATCH_DELAY)
     node, engines = request.node, request.engines
-    idle = node.lifecycle.idle
-    is_active = idle is None and node.agent is not None
+    own = node.lifecycle.info
     managers = [
         {"NodeID": engines.state.daemons[name].node_id, "Addr": engines.manager_address(name)}
         for name in node.lifecycle.config.managers
     ]
-    state = "active" if request.daemon.is_ready else "pending"
     info: Json = {
-        "NodeID": node.node_id,
-        "NodeAddr": request.daemon.address if is_active or idle in _STATES else "",
-        "LocalNodeState": state if is_active else _STATES.get(idle or Idle.UNREADABLE, "inactive"),
+        "NodeID": own.node_id,
+        "NodeAddr": request.daemon.address if own.bound else "",
+        "LocalNodeState": own.state,
         "ControlAvailable": node.manager is not None,
-        "Error": refusals.LOCKED_TEXT if idle is Idle.LOCKED else "",
-        "RemoteManagers": managers if is_active else None,
+        "Error": own.error,
+        "RemoteManagers": managers if own.node_id else None,
     }
     if node.manager is None:
         return info
@@ -226,7 +223,7 @@ def _is_host_address(text: str) -> bool:
 
 
 def _refuse_member(request: ApiRequest) -> None:
-    if request.node.agent is not None or request.node.lifecycle.idle in _STATES:
+    if request.node.agent is not None or request.node.lifecycle.info.bound:
         raise ApiError(503, refusals.IN_A_SWARM_TEXT)
 
 
@@ -257,9 +254,7 @@ def _first_spec(request: ApiRequest, body: Json) -> ClusterSpec:
 async def _init(request: ApiRequest) -> str:
     body = request.body("InitRequest")
     if "ForceNewCluster" in body and (request.node.agent or request.node.lifecycle.idle):
-        info = await request.ask(control.ForceNewCluster(), control.Info)
-        await _await_restart(request)
-        return info.node_id
+        return await _force_new_cluster(request, body)
     _refuse_member(request)
     address, availability = _own_address(request, body), availability_of(body)
     spec = _first_spec(request, body)
@@ -274,6 +269,31 @@ async def _init(request: ApiRequest) -> str:
             request, operations.change_nodes([node_id], NodeChange(availability=availability))
         )
     return node_id
+
+
+async def _force_new_cluster(request: ApiRequest, body: Json) -> str:
+    """Continue alone, with the given settings merged into the swarm's.
+
+    As in Docker, the pools of addresses, the data path's port and the node's availability stay.
+    """
+    address, given = _own_address(request, body), body["Spec"]
+    availability_of(body)
+    _first_spec(request, body)  # refuse invalid settings before the other managers are dropped
+    info = await request.ask(control.ForceNewCluster(), control.Info)
+    request.daemon.address, request.daemon.port = address
+    await _await_restart(request)
+    cluster = await _cluster(request)
+    old, new = cluster.spec, _merged(cluster.spec, given)
+    new = replace(
+        new,
+        old_snapshots=new.old_snapshots or old.old_snapshots,
+        external_cas=old.external_cas + new.external_cas,
+    )
+    if new != old:
+        update = control.UpdateCluster(cluster.id, cluster.meta.version, new, ())
+        await request.ask(update, control.ClusterResult)
+    request.engines.state.extras.setdefault(cluster.id, {}).update(omit_empty(**_extras(given)))
+    return info.node_id
 
 
 async def _join(request: ApiRequest) -> None:
