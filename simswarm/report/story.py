@@ -576,6 +576,10 @@ SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
     "node.role": _role_words,
     "node.removed": lambda record: f"{record.get('subject')} is removed from the swarm",
     "node.left": lambda record: f"{record.node} has left the swarm, which isn't told",
+    "task.unbound": lambda record: (
+        f"the start of a task of {record.get('service')} on {record.node} was interrupted: "
+        "it counts as running, healthy or not, but gets no DNS name and no requests"
+    ),
     "disk.fault": lambda record: f"disk of {record.node} {describe_disk(record)}",
     "clock.fault": lambda record: f"clock of {record.node} {clock_words(record)}",
 }

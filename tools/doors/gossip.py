@@ -113,7 +113,7 @@ def _queued(members: ml.MemberList, name: str) -> str:
 
 def broadcast_queue(case: Json) -> Json:
     """Return the packets that the queue fills, and the messages that it is finished with."""
-    queue: BroadcastQueue[str] = BroadcastQueue(is_named=True)
+    queue: BroadcastQueue[str] = BroadcastQueue()
     steps = []
     for step in case["steps"]:
         if step["op"] == "queue":

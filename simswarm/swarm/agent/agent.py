@@ -114,7 +114,7 @@ class Agent:
         return self._worker.running_tasks()
 
     def starting_tasks(self) -> Iterator[Task]:
-        """Yield the tasks whose containers are being started, or aren't healthy yet."""
+        """Yield the tasks whose containers are being started, or whose start was interrupted."""
         return self._worker.starting_tasks()
 
     def boot(self) -> None:

@@ -9,11 +9,13 @@ node, creating the container fails. A command that fails temporarily (`temporary
 a second. A task that is no longer assigned to the node is shut down and its container removed,
 whatever its state.
 
-Two delays come from Swarm:
-- An update interrupts whatever the task is waiting for (a pull, a health check, the end of its
-  container), and the next step follows a second later. So a container is stopped a second after the
-  task's desired state has changed, but at once if its task was removed. The creation of a container
-  isn't interrupted.
+Three rules come from Swarm:
+- Any update interrupts what the task is waiting for (a pull, a health check, the end of its
+  container), and the step is repeated a second later. So a container is stopped a second after the
+  task's desired state has changed, but at once if its task was removed. A pull goes on meanwhile;
+  a failed health check goes unnoticed. Creating, starting and stopping a container always finish.
+- A repeated start finds the container started, and does nothing else: the task is RUNNING, healthy
+  or not, and never enters its service's DNS records and load balancer (moby/moby#35508).
 - A task on a network is first removed from its service's DNS records, and its container is stopped
   two seconds later, when all nodes know. This precedes every shutdown: on request, after a failed
   health check, and before a removal, even if the container has already exited.
@@ -24,9 +26,9 @@ Invariants:
     I3. The engine gets no commands for a task in a terminal state, unless it is being removed.
 
 Source: swarmkit agent/task.go (run), agent/exec/controller.go (Do, fatal), agent/worker.go
-(closeManager); moby daemon/cluster/executor/container/controller.go (Shutdown, Remove; error
-texts). Recorded on Docker 20.10.24: both delays; and an unhealthy container is stopped, after which
-its task is COMPLETE if the exit code is 0.
+(closeManager); moby daemon/cluster/executor/container/controller.go (Start, Wait, Shutdown,
+Remove; error texts). Recorded on Docker 20.10.24: both delays; and an unhealthy container is
+stopped, after which its task is COMPLETE if the exit code is 0.
 """
 
 from __future__ import annotations
@@ -118,9 +120,22 @@ class Pause(Enum):
 
     NONE = 0
     RETRY = 1
-    """The last step failed temporarily, or was interrupted."""
+    """The last step failed temporarily."""
     CONVERGENCE = 2
     """Other nodes have yet to remove the task from their DNS records."""
+    INTERRUPTED = 3
+    """An update has interrupted the last step."""
+
+
+class Start(Enum):
+    """The progress of a container's start."""
+
+    PLAIN = 0
+    UPDATED = 1
+    """The task was updated during the start; a wait for the health check will end at once."""
+    AWAITS_HEALTH = 2
+    INTERRUPTED = 3
+    """The container was started, but the step didn't get to its end."""
 
 
 class TaskHost(Protocol):
@@ -147,6 +162,9 @@ class TaskHost(Protocol):
 
     def has_volumes(self, task: Task) -> bool:
         """True if all cluster volumes of the task are available; else `advance` follows later."""
+
+    def on_unbound(self, task: Task) -> None:
+        """Called when a task becomes RUNNING without its health check, name and load balancing."""
 
     def set_timer(self, manager: TaskManager, delay: Duration) -> None:
         """Call the task manager's `on_timer` after this delay."""
@@ -175,6 +193,7 @@ class TaskManager:
     _command: int = 0
     _pause: Pause = Pause.NONE
     _pulled: bool = False
+    _start_phase: Start = Start.PLAIN
     _end: tuple[int, str] | None = None
     """Exit code and cause, once the container has exited."""
     _unhealthy: bool = False
@@ -195,7 +214,15 @@ class TaskManager:
     @property
     def is_running(self) -> bool:
         """True if the task's container runs, and has passed its health check."""
-        return self.task.status.state == TaskState.RUNNING and not self._stopped
+        state, phase = self.task.status.state, self._start_phase
+        return state == TaskState.RUNNING and not self._stopped and phase is not Start.INTERRUPTED
+
+    @property
+    def is_starting(self) -> bool:
+        """True while the container is being started, or runs after an interrupted start."""
+        if self._start_phase is Start.INTERRUPTED:
+            return not self._stopped
+        return self.task.status.state == TaskState.STARTING
 
     @property
     def takes_requests(self) -> bool:
@@ -228,6 +255,8 @@ class TaskManager:
                 self._enter(TaskState.RUNNING, "started")
         elif found is None:
             self._gone = True
+        elif self._end is not None and state == TaskState.STARTING:
+            self._start_phase = Start.INTERRUPTED
         elif self._end is None and state == TaskState.RUNNING:
             self._stopped = True
             self._end = (LOST_EXIT_CODE, "")
@@ -243,9 +272,9 @@ class TaskManager:
         if self._pause is Pause.CONVERGENCE:
             return
         if interrupted:
-            if isinstance(self._running, StartContainer):
-                self._cancel_command()
-            self._wait(Pause.RETRY, TASK_RETRY_DELAY)
+            self._interrupt()
+        elif isinstance(self._running, StartContainer):
+            self._start_phase = Start.UPDATED
         else:
             self._resume()
 
@@ -297,8 +326,19 @@ class TaskManager:
             return
         self.advance()
 
+    def on_awaits_health(self, pid: int) -> None:
+        """Note that the container runs, and that its start waits for the health check."""
+        if isinstance(self._running, StartContainer):
+            self._pid = pid
+            if self._start_phase is Start.UPDATED:
+                self._interrupt()
+            else:
+                self._start_phase = Start.AWAITS_HEALTH
+
     def on_unhealthy(self) -> None:
         """Stop the container after its health check has failed; the task then fails."""
+        if self._pause is Pause.INTERRUPTED:
+            return  # Only a step that is under way listens to the engine's events.
         if self.task.status.state in (TaskState.STARTING, TaskState.RUNNING) and not self._end:
             self._unhealthy = True
             if isinstance(self._running, StartContainer):
@@ -367,6 +407,10 @@ class TaskManager:
     def _start(self) -> None:
         if self._gone:
             self._fail_without_container()
+        elif self._start_phase is Start.INTERRUPTED:
+            self._enter(TaskState.RUNNING, "started")
+            if not self._stopped:
+                self._host.on_unbound(self.task)
         elif self._end is not None:
             self._finish(*self._end)
         elif self._unhealthy:
@@ -383,7 +427,7 @@ class TaskManager:
         except NotFound as missing:
             self._fail(f"starting container failed: {missing.message}")
             return
-        self._stopped = False
+        self._stopped, self._start_phase = False, Start.PLAIN
         self._run(StartContainer(self._container, self.task.id))
 
     def _watch(self) -> bool:
@@ -482,7 +526,15 @@ class TaskManager:
             return False
         if self._running is None:
             return self.task.status.state in (TaskState.PREPARING, TaskState.RUNNING)
-        return isinstance(self._running, PullImage | StartContainer)
+        if isinstance(self._running, StartContainer):
+            return self._start_phase is Start.AWAITS_HEALTH
+        return isinstance(self._running, PullImage)
+
+    def _interrupt(self) -> None:
+        if isinstance(self._running, StartContainer):
+            self._cancel_command()
+            self._start_phase = Start.INTERRUPTED
+        self._wait(Pause.INTERRUPTED, TASK_RETRY_DELAY)
 
     def _wait(self, pause: Pause, delay: Duration) -> None:
         self._pause = pause

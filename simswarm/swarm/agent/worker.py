@@ -26,6 +26,7 @@ from simswarm.swarm.agent.task import TaskManager
 from simswarm.swarm.agent.taskdb import TaskDatabase
 from simswarm.swarm.base.effects import Outbox, TimerKey
 from simswarm.swarm.base.engine import (
+    ContainerAwaitsHealth,
     ContainerDied,
     ContainerFile,
     ContainerInfo,
@@ -95,9 +96,9 @@ class Worker:
                 yield manager.task, manager.takes_requests
 
     def starting_tasks(self) -> Iterator[Task]:
-        """Yield the tasks whose containers are being started, or aren't healthy yet."""
+        """Yield the tasks whose containers are being started, or whose start was interrupted."""
         for manager in (*self._managers.values(), *self._removing.values()):
-            if manager.task.status.state == TaskState.STARTING:
+            if manager.is_starting:
                 yield manager.task
 
     # ── called by the agent ──────────────────────────────────────────────────────────────────
@@ -158,6 +159,8 @@ class Worker:
                 manager.on_died(code, error)
             case ContainerUnhealthy():
                 manager.on_unhealthy()
+            case ContainerAwaitsHealth(pid=pid):
+                manager.on_awaits_health(pid)
 
     def on_timer(self, key: TimerKey) -> None:
         """Request the list of containers again, or continue a task after a pause."""
@@ -210,6 +213,9 @@ class Worker:
 
     def has_volumes(self, task: Task) -> bool:
         return self.volumes.has(task)
+
+    def on_unbound(self, task: Task) -> None:
+        self._out.observe("task.unbound", task=task.id, service=task.service_name, slot=task.slot)
 
     def set_timer(self, manager: TaskManager, delay: Duration) -> None:
         self._out.set_timer(TimerKey(TASK_OWNER, 0, manager.task.id), delay)

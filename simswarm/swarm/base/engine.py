@@ -303,6 +303,12 @@ class ContainerUnhealthy(ContainerRef, frozen=True, tag=2):
     """The health check of a running container has failed too many times."""
 
 
+class ContainerAwaitsHealth(ContainerRef, frozen=True, tag=4):
+    """A container runs, and its `StartContainer` now waits for the health check."""
+
+    pid: int
+
+
 class LogLine(Value, frozen=True):
     """One line of a container's log."""
 
@@ -320,4 +326,4 @@ class ContainerPrinted(ContainerRef, frozen=True, tag=3):
     lines: tuple[LogLine, ...]
 
 
-EngineOccurrence = ContainerDied | ContainerUnhealthy | ContainerPrinted
+EngineOccurrence = ContainerDied | ContainerUnhealthy | ContainerAwaitsHealth | ContainerPrinted

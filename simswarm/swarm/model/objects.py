@@ -288,6 +288,8 @@ class Task(Value, frozen=True, tag=3):
     networks: tuple[Attachment, ...] = ()
     volumes: tuple[VolumeAttachment, ...] = ()
     """The cluster volumes that the scheduler assigned to the task."""
+    network_revision: int = 0
+    """Number of new leaders that have renewed the task's copies of its networks."""
 
     @property
     def name(self) -> str:

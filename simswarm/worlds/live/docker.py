@@ -37,6 +37,7 @@ from urllib3.exceptions import HTTPError
 from simswarm.swarm.base.engine import (
     CallSecretDriver,
     CallVolumePlugin,
+    ContainerAwaitsHealth,
     ContainerConfig,
     ContainerDied,
     ContainerInfo,
@@ -301,6 +302,7 @@ class DockerEngine(QueuedEngine):
             state = await self._state(container)
             health = state.get("Health", {}).get("Status", "none")
             if health not in ("none", "healthy"):
+                self.sink.engine_event(ContainerAwaitsHealth(container, task, state["Pid"]))
                 outcome = await health_result
                 if isinstance(outcome, Failed):
                     return outcome

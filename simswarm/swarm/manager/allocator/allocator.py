@@ -8,12 +8,16 @@ Allocations are kept in memory and in the objects. A new leader restores them fr
 before it allocates anything. A task waits until its service and all its networks are allocated.
 Only the *observed* state matters: a task that should already shut down still becomes PENDING.
 
+In Swarm a task contains copies of its networks, with their versions. A new leader writes every
+network again, and then every task that is on one and hasn't ended. The task's node takes that for
+an update (`agent/task.py`). Here the stage `renew` raises the task's `network_revision`.
+
 Invariants:
     I1. What an object in the store has is not allocated to another (exception: `services.py`).
-    I2. Only NEW tasks are written, each once.
+    I2. A leader writes each task at most once.
 
-Source: swarmkit manager/allocator/network.go (doNetworkInit, doNetworkAlloc, procTasksNetwork). Not
-here: how nodes use the addresses (gossip, data plane).
+Source: swarmkit manager/allocator/network.go (doNetworkInit, allocateTask, doNetworkAlloc,
+procTasksNetwork). Not here: how nodes use the addresses (gossip, data plane).
 """
 
 from __future__ import annotations
@@ -222,6 +226,7 @@ class NodeAddresses:
 
 ALLOCATE = "allocate"
 RETRY = "retry"
+RENEW = "renew"
 MESSAGE = "pending task scheduling"
 RETRY_INTERVAL: Duration = 5 * MINUTE
 
@@ -239,6 +244,8 @@ class Allocator(StagedLoop):
         self._nodes = NodeAddresses(self._networks)
         self._new: dict[str, None] = {}
         """NEW tasks that have not been tried yet, in order of creation."""
+        self._restored: dict[str, None] = {}
+        """Tasks whose addresses were restored, and that have yet to be written again."""
         self._todo_networks: dict[str, None] = {}
         self._todo_services: dict[str, None] = {}
         self._waiting_networks: dict[str, None] = {}
@@ -277,6 +284,7 @@ class Allocator(StagedLoop):
             elif task.networks and task.status.state <= TaskState.RUNNING:
                 self._tasks.restore(task)
                 self._nodes.restore_task(task)
+                self._restored[task.id] = None
         self._queue_work()
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:
@@ -338,6 +346,8 @@ class Allocator(StagedLoop):
 
     def _queue_work(self) -> None:
         """Queue the stages that have something to do."""
+        if self._restored:
+            self.add(RENEW)
         if self._todo_networks or self._todo_services or self._nodes.todo or self._new:
             self.add(ALLOCATE)
         now = self._out.now.mono
@@ -349,8 +359,12 @@ class Allocator(StagedLoop):
     # ── stages ───────────────────────────────────────────────────────────────────────────────
 
     def perform(self, stage: str, batch: Batch) -> None:
-        """Allocate for marked objects, or retry those that failed."""
+        """Allocate for marked objects, retry those that failed, or renew restored tasks."""
         tx = batch.tx
+        if stage == RENEW:
+            for id in batch.take(self._restored):
+                _renew(tx, id)
+            return
         if stage == RETRY:
             self._retry(tx, batch)
             return
@@ -450,6 +464,12 @@ class Allocator(StagedLoop):
         endpoint = task.endpoint if service is None else service.endpoint or task.endpoint
         tx.update(replace(task, status=status, networks=networks, endpoint=endpoint))
         return True
+
+
+def _renew(tx: Tx, id: str) -> None:
+    task = tx.get(Task, id)
+    if task is not None and task.status.state <= TaskState.RUNNING:
+        tx.update(replace(task, network_revision=task.network_revision + 1))
 
 
 def _pools(store: Store) -> Pools:

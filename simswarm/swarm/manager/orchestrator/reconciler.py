@@ -13,6 +13,7 @@ Restarts run before reconciling.
 A new leader first repairs what the previous one may have left half done: tasks without a service
 are deleted, delayed starts continue for the rest of their delay, and the restart history is rebuilt
 from the tasks of the newest spec version. The oldest of these was no restart and doesn't count.
+Tasks whose delay is over are started before anything is reconciled.
 
 Source: swarmkit manager/orchestrator/replicated/replicated.go (tick), global/global.go (Run),
 taskinit/init.go (CheckTasks), service.go (SetServiceTasksRemove).
@@ -126,6 +127,8 @@ class ServiceOrchestrator(StagedLoop):
         """Services whose tasks still have to be removed."""
         self._started: list[str] = []
         """Tasks started by the write in flight."""
+        self._starts_overdue_tasks = False
+        """True until this leader has started the tasks that were overdue when it took over."""
 
     def owns(self, service: Service | None) -> bool:
         """True if the service exists and is of this orchestrator's kind."""
@@ -151,6 +154,7 @@ class ServiceOrchestrator(StagedLoop):
     def start(self) -> None:
         """Repair tasks that previous leaders left, then reconcile all services."""
         self._check_tasks()
+        self._starts_overdue_tasks = bool(self.restarts.due)
         for service in self._store.find(Service):
             if self.owns(service):
                 self.to_reconcile[Service, service.id] = None
@@ -207,7 +211,7 @@ class ServiceOrchestrator(StagedLoop):
             self.add(WIND_DOWN)
         if self.to_restart:
             self.add(RESTART)
-        if self.to_reconcile:
+        if self.to_reconcile and not self._starts_overdue_tasks:
             self.add(RECONCILE)
         if self.restarts.due:
             self.add(START)
@@ -242,6 +246,8 @@ class ServiceOrchestrator(StagedLoop):
             if self.restarts.finish_start(task_id):
                 self.to_restart[task_id] = None
             self.updates.on_started(task_id)
+        if not self.restarts.due:
+            self._starts_overdue_tasks = False
         self.queue_work()
 
     def _has_removals(self) -> bool:

@@ -32,6 +32,7 @@ from typing import Literal
 from simswarm.swarm.base.engine import (
     CallSecretDriver,
     CallVolumePlugin,
+    ContainerAwaitsHealth,
     ContainerConfig,
     ContainerDied,
     ContainerUnhealthy,
@@ -342,6 +343,7 @@ class Engine:
             return _exited(container)
         if operation.cancelled or container.healthy is not False:
             return _running(container)
+        self._sink.engine_event(ContainerAwaitsHealth(id, container.config.task, pid=1))
         return None  # The health check will end it.
 
     def _stop(self, operation: _Operation, id: str, grace: Duration) -> Script:
