@@ -117,6 +117,7 @@ class Story:
             "node.certificate": self._on_away,
             "raft.member": self._on_member,
             "raft.alone": self._on_alone,
+            "raft.timeout": self._on_timeout,
             "store.wedged": self._on_wedged,
             "call": self._on_call,
             "invariant": self._on_invariant,
@@ -302,6 +303,11 @@ class Story:
             self._say_rarely(record.t, f"awaits {service} {volumes}", text)
 
     # ── Raft ─────────────────────────────────────────────────────────────────────────────────
+
+    def _on_timeout(self, record: TraceRecord) -> None:
+        kind = "snapshot" if record.get("snapshot") else "Raft message"
+        text = f"a {kind} from {record.node} to {record.get('subject')} times out: slow link"
+        self._say_rarely(record.t, text, text)
 
     def _on_role(self, record: TraceRecord) -> None:
         role, node = record.get("role"), record.node

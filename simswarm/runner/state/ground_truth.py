@@ -25,7 +25,7 @@ from simswarm.swarm.base.trace import TraceRecord
 class Container:
     """One container that runs."""
 
-    __slots__ = ("healthy", "image", "listening", "node", "service", "slot", "task")
+    __slots__ = ("healthy", "image", "is_bound", "listening", "node", "service", "slot", "task")
 
     def __init__(self, record: TraceRecord) -> None:
         self.task: str = record.get("task", "")
@@ -36,6 +36,8 @@ class Container:
         self.healthy = record.get("healthy") is not False
         self.listening = record.get("listening") is not False
         """True while it accepts connections."""
+        self.is_bound = True
+        """False if its start was interrupted, so that it never gets its service's requests."""
 
 
 class LeaderChange(NamedTuple):
@@ -57,7 +59,7 @@ class GroundTruth:
     healthy: dict[str, int] = field(default_factory=dict)
     """Service → containers that run and are healthy."""
     answering: Counter[str] = field(default_factory=Counter)
-    """Service → containers that run, are healthy and listen."""
+    """Service → containers that run, are healthy, listen and can get the service's requests."""
     _healthy_on: dict[tuple[str, str], int] = field(default_factory=dict)
     down: dict[str, None] = field(default_factory=dict)
     """Nodes whose process has crashed."""
@@ -157,6 +159,8 @@ class GroundTruth:
                 self._on_health(record)
             case "engine.listen":
                 self._on_listen(record)
+            case "task.unbound":
+                self._on_unbound(record)
             case "raft.role":
                 self._on_role(record)
             case "node.manager" if record.get("action") == "stop":
@@ -263,12 +267,19 @@ class GroundTruth:
             container.listening = bool(record.get("listening"))
             self._adjust_healthy(container, 1)
 
+    def _on_unbound(self, record: TraceRecord) -> None:
+        container = self.containers.get((record.node, record.get("task", "")))
+        if container is not None:
+            self._adjust_healthy(container, -1)
+            container.is_bound = False
+            self._adjust_healthy(container, 1)
+
     def _adjust_healthy(self, container: Container, sign: int) -> None:
         if container.healthy:
             service, place = container.service, (container.service, container.node)
             self.healthy[service] = self.healthy.get(service, 0) + sign
             self._healthy_on[place] = self._healthy_on.get(place, 0) + sign
-            self.answering[service] += sign * container.listening
+            self.answering[service] += sign * (container.listening and container.is_bound)
 
     def _on_role(self, record: TraceRecord) -> None:
         role, term = str(record.get("role", "")), int(record.get("term", 0))

@@ -42,7 +42,7 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.defaults import TASK_RETRY_DELAY
-from simswarm.swarm.model.objects import NodeDescription, Task, TaskState, tasks_equal_stable
+from simswarm.swarm.model.objects import NodeDescription, Task, tasks_equal_stable
 from simswarm.swarm.wire.dispatcher import Assignments, AssignmentsKind, AssignTask, RemoveTask
 
 LIST_TIMER = TimerKey("agent", 0, "list")

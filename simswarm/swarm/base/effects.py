@@ -104,6 +104,15 @@ class PeerLost(Value, frozen=True, tag="peer-lost"):
     channel: Channel
 
 
+class SendTimedOut(Value, frozen=True, tag="send-timed-out"):
+    """A Raft message got no response in time, because the link is slow. It may still arrive."""
+
+    target: Address
+    is_snapshot: bool
+    is_persistent: bool
+    """True if the smallest message would time out, too."""
+
+
 class TimerFired(Value, frozen=True, tag="timer"):
     """A timer's deadline has passed."""
 
@@ -167,6 +176,7 @@ class Shutdown(Value, frozen=True, tag="shutdown"):
 Input = (
     Deliver
     | PeerLost
+    | SendTimedOut
     | TimerFired
     | Written
     | EngineResult

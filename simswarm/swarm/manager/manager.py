@@ -39,6 +39,7 @@ from simswarm.swarm.base.effects import (
     Identity,
     Outbox,
     Posted,
+    SendTimedOut,
     TimerKey,
     Written,
 )
@@ -297,6 +298,15 @@ class Manager:
         if channel is Channel.CONTROL and self._loops is not None:
             self._loops.dispatcher.peer_lost(target)
         self.replica.consensus.process_ready()
+
+    def send_timed_out(self, timeout: SendTimedOut) -> None:
+        """Tell Raft that a message or snapshot has failed, so that it tries again."""
+        consensus, peer, is_snapshot = self.replica.consensus, timeout.target, timeout.is_snapshot
+        consensus.peer_lost(peer, Channel.BULK if is_snapshot else Channel.CONSENSUS)
+        if timeout.is_persistent:
+            consensus.group.mark_too_slow(consensus.raw.raft, peer)
+        self._out.observe("raft.timeout", subject=peer, snapshot=is_snapshot)
+        consensus.process_ready()
 
     def prepare_new_cluster(self) -> None:
         """Ignore the other members from now on, to continue without them.

@@ -20,6 +20,10 @@ WAL_SEGMENT_BYTES = 1 << 20
 """Own value: size at which a log segment is full. etcd uses 64 MB."""
 LOST_QUORUM_TICKS = 10
 """Ticks without a leader after which calls are refused."""
+SEND_TIMEOUT: Duration = 2 * SECOND
+"""SK manager/state/raft/raft.go NewNode: the time for one Raft message and its response."""
+SNAPSHOT_PIECE_BYTES = 4 << 20
+"""SK manager/state/raft/transport/peer.go GRPCMaxMsgSize."""
 
 # Store: SK manager/state/store/memory.go
 MAX_CHANGES_PER_TRANSACTION = 200

@@ -36,6 +36,7 @@ class Rules(Value, frozen=True):
     accept_larger_counts: bool = False
     enforcer_skips_finished: bool = False
     cluster_volumes: bool = False
+    timeout_for_each_piece: bool = False
     start_interval: bool = False
     start_is_checked_every_5s: bool = False
     check_ends_start_period: bool = False
@@ -47,6 +48,7 @@ SINCE: Mapping[str, Version] = {
     "cluster_volumes": (23, 0),  # moby/swarmkit 516e8f3cf
     "remove_tasks_of_removed_jobs": (23, 0, 2),  # moby/swarmkit 75e563b4b
     "enforcer_accepts_assigned_resources": (23, 0, 2),  # moby/swarmkit 770a4d305
+    "timeout_for_each_piece": (24, 0, 3),  # swarmkit's transport/peer.go at v24.0.2 and v24.0.3
     "logentries_is_removed": (25, 0),  # moby daemon/logger at v24.0.9 and v25.0.0
     "start_interval": (25, 0, 1),  # moby/moby#47162
     "accept_larger_counts": (25, 0, 4),  # moby/swarmkit d67eec88a

@@ -41,6 +41,7 @@ from simswarm.swarm.base.effects import (
     Outbox,
     PeerLost,
     Posted,
+    SendTimedOut,
     Share,
     Shutdown,
     TimerFired,
@@ -288,6 +289,10 @@ class Node:
         if self.agent is not None:
             self.agent.peer_lost(lost.target, lost.channel)
 
+    def _send_timed_out(self, timeout: SendTimedOut) -> None:
+        if self.manager is not None:
+            self.manager.send_timed_out(timeout)
+
     def _call(self, call: Call) -> None:
         tag = codec.tag_of(call.frame)
         if tag in OWN_CALLS:
@@ -331,6 +336,7 @@ _Handler = Callable[[Node, Any], None]
 _HANDLERS: Mapping[type, _Handler] = {
     Deliver: Node._deliver,
     PeerLost: Node._peer_lost,
+    SendTimedOut: Node._send_timed_out,
     TimerFired: Node._timer,
     Written: Node._written,
     EngineResult: Node._engine_result,

@@ -31,6 +31,7 @@ from simswarm.swarm.model.defaults import (
     LOG_ENTRIES_FOR_SLOW_FOLLOWERS,
     RAFT_TICK,
     SNAPSHOT_INTERVAL,
+    SNAPSHOT_PIECE_BYTES,
     WAL_SEGMENT_BYTES,
 )
 from simswarm.swarm.raft import (
@@ -119,7 +120,7 @@ class GroupSettings(Value, frozen=True):
     """Number of entries between two snapshots; 0 for no snapshots."""
     snapshot_keep: int = LOG_ENTRIES_FOR_SLOW_FOLLOWERS
     """Number of entries before a snapshot that stay in the log, for slow followers."""
-    chunk_bytes: int = CHUNK_BYTES
+    chunk_bytes: int = SNAPSHOT_PIECE_BYTES
     """Maximum number of bytes of a snapshot in one message."""
     datagrams: bool = False
     """Send everything as datagrams, which may be lost, duplicated and reordered."""
@@ -200,6 +201,8 @@ class Group:
         """Ids of all members that were ever removed."""
         self.unreachable: dict[RaftID, None] = {}
         """Members whose stream broke and that have not been heard since."""
+        self._too_slow: dict[Address, tuple[int, int]] = {}
+        """The term and tick at which a member last was too slow for any message."""
         for member in members:
             self.add(member)
 
@@ -278,6 +281,10 @@ class Group:
         """Note that the stream to a member broke."""
         self.unreachable[raft_id] = None
 
+    def mark_too_slow(self, raft: Raft, address: Address) -> None:
+        """Count a member as unreachable for some ticks, even if its own messages arrive."""
+        self._too_slow[address] = raft.term, raft.ticks
+
     def reachable(self, raft: Raft, raft_id: RaftID) -> bool:
         """True if the leader `raft` has recently heard from a member."""
         if raft_id == raft.id:
@@ -285,6 +292,10 @@ class Group:
         progress = raft.progress.get(raft_id)
         if progress is None or raft_id in self.unreachable:
             return False
+        for address, (term, ticks) in self._too_slow.items():
+            is_recent = term == raft.term and 0 <= raft.ticks - ticks <= SILENT_TICKS_LIMIT
+            if is_recent and self.at(address) == raft_id:
+                return False
         return raft.ticks - max(progress.heard, 0) <= SILENT_TICKS_LIMIT
 
 

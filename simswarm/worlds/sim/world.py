@@ -51,6 +51,7 @@ from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
 from simswarm.worlds.sim.network.links import Link
 from simswarm.worlds.sim.network.network import Network
 from simswarm.worlds.sim.network.profiles import Profile, lan
+from simswarm.worlds.sim.network.raft_transport import RaftTransport
 from simswarm.worlds.sim.network.tap import MessageTap
 from simswarm.worlds.sim.object_pool import ObjectPool
 from simswarm.worlds.sim.recorder import Level, Recorder
@@ -87,6 +88,7 @@ class World(BaseWorld[Host]):
         env, entropy = SimEnvironment(), Entropy(seed)
         self.object_pool = ObjectPool()
         """Switch it on to save memory in a large swarm."""
+        self._runs_swarm = boot is None
         boot = boot or partial(Node.boot, share=self.object_pool.share)
         shared = self._shared = WorldServices(env, entropy, boot)
         self.observers: list[Observer] = shared.observers
@@ -157,6 +159,8 @@ class World(BaseWorld[Host]):
             raise InvalidSpec(f"the address of {name} must be its name in simulations")
         host = Host(self._shared, config, self.profile, clock or ClockModel(), zone)
         host.service_time = service_time
+        if self._runs_swarm:
+            host.port.queue_for_peer = RaftTransport(self.env, self._shared.network, host).take
         host.engine.folders = Folders.of(name, self.folders)
         if identity:
             host.disk.place(IDENTITY_FILE, identity)

@@ -42,6 +42,7 @@ class Shop:
         self.cancelled: list[EngineCommand] = []
         self.pause: int | None = None
         self.gone = False
+        self.unbound = False
         self.now = 100
         self.manager = TaskManager(self, task or a_task())
         self.manager.adopt(found)
@@ -68,6 +69,9 @@ class Shop:
 
     def has_volumes(self, task) -> bool:
         return True
+
+    def on_unbound(self, task) -> None:
+        self.unbound = True
 
     def set_timer(self, manager, delay) -> None:
         assert self.pause is None
@@ -105,6 +109,12 @@ class Shop:
 
     def want(self, desired: S) -> None:
         self.manager.update(replace(self.manager.task, desired_state=desired))
+        self.manager.check_invariants()
+
+    def renew(self) -> None:
+        """Update the task as a new leader does."""
+        task = self.manager.task
+        self.manager.update(replace(task, network_revision=task.network_revision + 1))
         self.manager.check_invariants()
 
     def until(self, kind: type[EngineCommand]) -> Shop:
@@ -330,8 +340,9 @@ def test_shutdown_of_a_task_without_container_needs_no_engine():
 
 
 @pytest.mark.parametrize("kind", [PullImage, StartContainer])
-def test_shutdown_gives_up_a_pull_and_a_start(kind):
+def test_shutdown_gives_up_a_pull_and_a_wait_for_health(kind):
     shop = Shop().until(kind)
+    shop.manager.on_awaits_health(7)
     shop.want(S.SHUTDOWN)
     assert shop.wait() == 1 * SECOND
     assert [type(command) for command in shop.cancelled] == [kind]
@@ -418,6 +429,61 @@ def test_node_that_leaves_removes_its_tasks_at_once():
     shop = Shop(a_task(networks=(APPNET,))).up()
     shop.manager.remove(at_once=True)
     assert isinstance(shop.asks, StopContainer)
+
+
+# ── steps that an update interrupts ──────────────────────────────────────────────────────────
+
+
+@pytest.mark.parametrize("is_updated_first", [False, True])
+def test_repeated_start_neither_waits_for_health_nor_publishes_the_task(is_updated_first):
+    shop = Shop(a_task(networks=(APPNET,))).until(StartContainer)
+    steps = [lambda: shop.manager.on_awaits_health(7), shop.renew]
+    for step in reversed(steps) if is_updated_first else steps:
+        step()
+    assert (shop.status.state, shop.wait()) == (S.STARTING, 1 * SECOND)
+    assert shop.status == TaskStatus(S.RUNNING, 100, "started", "", ContainerStatus("c1", 7))
+    assert (shop.asks, shop.unbound) == (None, True)
+    assert (shop.manager.is_running, shop.manager.is_starting) == (False, True)
+    shop.manager.on_unhealthy()
+    assert shop.wait() == 2 * SECOND
+    assert isinstance(shop.asks, StopContainer)
+
+
+def test_start_without_a_health_check_is_not_interrupted():
+    shop = Shop(a_task(networks=(APPNET,))).until(StartContainer)
+    shop.renew()
+    assert (shop.cancelled, shop.pause) == ([], None)
+    assert shop.up().manager.is_running
+    assert not shop.unbound
+
+
+def test_shutdown_follows_a_start_without_a_health_check_at_once():
+    shop = Shop().until(StartContainer)
+    shop.want(S.SHUTDOWN)
+    shop.answer()
+    assert isinstance(shop.asks, StopContainer)
+
+
+def test_container_that_exits_before_the_repeated_start_has_been_running():
+    shop = Shop().until(StartContainer)
+    shop.manager.on_awaits_health(7)
+    shop.renew()
+    shop.manager.on_died(3, "")
+    shop.wait()
+    assert (states(shop)[-2:], shop.unbound) == ([S.RUNNING, S.FAILED], False)
+
+
+def test_start_is_repeated_after_a_boot_if_the_container_has_exited():
+    shop = Shop(a_task(state=S.STARTING), ContainerInfo("c1", "t1", running=False, exit_code=255))
+    assert (states(shop), shop.status.message) == ([S.RUNNING, S.FAILED], "started")
+
+
+def test_failed_health_check_goes_unnoticed_between_two_waits():
+    shop = Shop().up()
+    shop.renew()
+    shop.manager.on_unhealthy()
+    shop.wait()
+    assert (shop.asks, shop.manager.is_running) == (None, True)
 
 
 # ── trouble for the moment ───────────────────────────────────────────────────────────────────
@@ -574,6 +640,8 @@ EVENTS = st.one_of(
     st.tuples(st.just("died"), st.sampled_from([0, 1, 137])),
     st.tuples(st.just("unhealthy"), st.none()),
     st.tuples(st.just("wait"), st.none()),
+    st.tuples(st.just("renew"), st.none()),
+    st.tuples(st.just("awaits"), st.just(7)),
     st.tuples(st.just("remove"), st.none()),
 )
 FOUND = st.one_of(
@@ -611,6 +679,10 @@ def test_state_never_falls_and_one_command_runs_at_a_time(state, desired, found,
                 shop.manager.on_died(value, "")
             case "unhealthy":
                 shop.manager.on_unhealthy()
+            case "renew":
+                shop.renew()
+            case "awaits":
+                shop.manager.on_awaits_health(value)
             case "wait" if shop.pause is not None:
                 shop.wait()
             case "remove":

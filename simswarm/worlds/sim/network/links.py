@@ -25,9 +25,17 @@ from collections import deque
 from typing import Protocol
 
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.time import MICROSECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.wire.codec import tag_of
-from simswarm.worlds.sim.distributions import MILLION, Draws, Fixed, Sampler, sampler, span_around
+from simswarm.worlds.sim.distributions import (
+    MILLION,
+    U32,
+    Draws,
+    Fixed,
+    Sampler,
+    sampler,
+    span_around,
+)
 from simswarm.worlds.sim.network.faults import Condition, LinkFault, LinkKind, either_probability
 from simswarm.worlds.sim.network.kinds import kind_tags
 from simswarm.worlds.sim.network.profiles import LinkProfile
@@ -40,6 +48,8 @@ valid for up to 45 s (1.5 base_reachable_time), then for delay_first_probe_time 
 """
 ARP_INTERVAL: Duration = SECOND
 """Time between requests for an unknown address. Source: Linux retrans_time."""
+SLOW_LATENCY: Duration = 250 * MILLISECOND
+"""Own value: the median latency from which Raft's messages wait for each other."""
 
 
 class Flow(Protocol):
@@ -76,6 +86,8 @@ class Link:
         self.duplicate = 0
         self.reorder = 0
         self.bandwidth = 0
+        self.is_slow = False
+        """True with a limited bandwidth, or a latency of at least `SLOW_LATENCY`."""
         self.holds = False
         """Messages wait until this ends."""
         self.selective = False
@@ -103,6 +115,8 @@ class Link:
         self.reorder = either_probability(profile.reorder, fault.reorder)
         limits = [limit for limit in (profile.bandwidth, fault.bandwidth) if limit]
         self.bandwidth = min(limits, default=0)
+        median = self._base.at(U32 // 2) + fault.latency
+        self.is_slow = bool(self.bandwidth) or median >= SLOW_LATENCY
         self.holds = fault.hold
         self.selective = bool(fault.mtu or fault.drop)
         self.mtu = fault.mtu
@@ -180,10 +194,14 @@ class Link:
             return self.delay() + self.delay()
         return 0
 
+    def time_to_send(self, size: int) -> Duration:
+        """Return how long `size` bytes take to leave."""
+        return size * SECOND // self.bandwidth if self.bandwidth else 0
+
     def leaves(self, size: int, now: Instant, free: Instant) -> Instant:
         """Return when the last byte of a message has left; the sender's queue is empty by
         `free`.
         """
         if not self.bandwidth:
             return now
-        return max(now, free) + size * SECOND // self.bandwidth
+        return max(now, free) + self.time_to_send(size)

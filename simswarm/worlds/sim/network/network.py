@@ -54,6 +54,8 @@ class Network:
         self._ports: dict[str, Port] = {}
         self._links: dict[tuple[str, str, str], Link] = {}
         """By source, target and kind."""
+        self._has_been_slow = False
+        """True once any link was slow."""
         self.tap: Tap | None = None
         """Sees every message of streams that are opened from now on."""
 
@@ -71,7 +73,15 @@ class Network:
             flow = self._open(source, target, channel)
             if flow is None:
                 return
-        flow.send(frame)
+        queue = source.queue_for_peer if self._has_been_slow else None
+        if queue is None or not isinstance(flow, Stream) or not queue(flow, frame):
+            flow.send(frame)
+
+    def stream(self, source: Port, target: str, channel: Channel) -> Stream:
+        """Return the stream to a node that exists; open it if need be."""
+        flow = source.outgoing[channel].get(target) or self._open(source, target, channel)
+        assert isinstance(flow, Stream), "the channel has streams"
+        return flow
 
     def _open(self, source: Port, name: str, channel: Channel) -> Stream | Datagrams | None:
         target = self._ports.get(name)
@@ -120,6 +130,7 @@ class Network:
                 link_profile, is_routed = profile.between_zones, True
         condition = self.faults.condition(link.source, link.target, link.kind)
         link.configure(link_profile, condition)
+        self._has_been_slow |= link.is_slow
         is_silent = link.cut and not is_routed and self._cuts_all_kinds(link)
         link.set_silent(self._env.now, is_silent=is_silent)
 

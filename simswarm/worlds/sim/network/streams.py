@@ -46,6 +46,7 @@ from typing import Protocol
 
 from simswarm.swarm.base.effects import DATAGRAMS, STREAM_QUEUE_LIMIT, Channel
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.model.defaults import SEND_TIMEOUT
 from simswarm.swarm.pki.verify import NOT_VERIFIED
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.network.links import Link
@@ -61,10 +62,10 @@ SYN_LINEAR_TIMEOUTS = 5
 net.ipv4.tcp_syn_linear_timeouts more.
 """
 STREAM_TIMEOUT: dict[Channel, Duration] = {
-    Channel.CONSENSUS: 2 * SECOND,  # raft.go DefaultNodeConfig: SendTimeout
+    Channel.CONSENSUS: SEND_TIMEOUT,
     Channel.HEARTBEAT: 5 * SECOND,  # agent/session.go: dispatcherRPCTimeout
     Channel.CONTROL: 5 * SECOND,  # agent/session.go: dispatcherRPCTimeout
-    Channel.BULK: 20 * SECOND,  # raft.go DefaultNodeConfig: LargeSendTimeout
+    Channel.BULK: SEND_TIMEOUT,
     Channel.CALLS: 20 * SECOND,  # moby daemon/cluster/cluster.go: swarmRequestTimeout
     Channel.GOSSIP_STREAM: 10 * SECOND,  # memberlist config.go: TCPTimeout
 }
@@ -125,6 +126,8 @@ class Port:
         """A process runs; it may be paused, but its kernel still receives."""
         self.powered = False
         """The host has power, so its kernel answers even if no process runs."""
+        self.queue_for_peer: Callable[[Stream, bytes], bool] | None = None
+        """Takes the frames that must wait on a slow link (`raft_transport.py`)."""
         self.outgoing: list[dict[str, Stream | Datagrams]] = [{} for _ in Channel]
         """By channel and target."""
         self.incoming: dict[tuple[str, int], Stream] = {}
@@ -224,6 +227,12 @@ class Stream:
         else:
             self._transmit(frame)
 
+    def discard(self, frame: bytes, why: str) -> None:
+        """Record a frame that its sender gives up instead of sending it."""
+        if self._tap is not None:
+            self._tap("net.sent", self, frame, "")
+        self._drop(frame, why)
+
     def _transmit(self, frame: bytes) -> None:
         env, link = self._env, self.link
         now = env.now
@@ -233,6 +242,10 @@ class Stream:
             link.hold(self, frame)
             return
         elif link.selective and self._is_refused(frame):
+            return
+        elif self.channel in _GOSSIP and link.time_to_send(len(frame)) > self._timeout:
+            self._drop(frame, "too late")  # The receiver's deadline ends the exchange.
+            self.consumed()
             return
         else:
             delay = self._delay()

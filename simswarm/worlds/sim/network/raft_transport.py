@@ -1,0 +1,130 @@
+"""A manager's transport of Raft messages over slow links: one at a time, each with a timeout.
+
+    send ──> queue of the peer ──> call: bytes leave, response returns ──> next message
+                                     └── longer than 2 s ──> SendTimedOut ──> next message
+
+Swarm sends each message in a call of its own, and waits for the response before it sends the next
+one to that peer. So heartbeats wait behind a snapshot, and the queue grows while a round trip takes
+longer than a tick. A message whose bytes can't leave within `SEND_TIMEOUT` is lost. If only the
+response is late, the message arrives, but its sender counts it as failed. Before Engine 24.0.3 the
+timeout is for a whole snapshot; since then, for each piece of it.
+
+Invariants:
+    I1. Messages for a peer leave in the order sent.
+    I2. Messages that wait when their sender crashes are lost.
+
+Source: swarmkit manager/state/raft/transport/peer.go (send, run, sendProcessMessage).
+Simplified: on other links messages don't wait for each other. An abandoned message leaves nothing
+in the socket's buffer. Not here: cuts, losses and resets (`streams.py`).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass, field
+from typing import Protocol, get_args
+
+from simswarm.swarm.base.effects import STREAM_QUEUE_LIMIT, Channel, Input, SendTimedOut
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.model.defaults import SEND_TIMEOUT
+from simswarm.swarm.model.versions import rules_of
+from simswarm.swarm.raft import RaftMessage
+from simswarm.swarm.wire.codec import tag_of, tags
+from simswarm.swarm.wire.consensus import SnapshotChunk
+from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.network.network import Network
+from simswarm.worlds.sim.network.streams import Port, Stream
+
+_RAFT = tags(*get_args(RaftMessage), SnapshotChunk)
+
+
+class Sender(Protocol):
+    """The machine whose node sends."""
+
+    config: NodeConfig
+    port: Port
+
+    def give(self, given: Input) -> None:
+        """Give the node an input."""
+
+
+@dataclass(slots=True, eq=False)
+class _Message:
+    """One Raft message: a single frame, or all pieces of a snapshot."""
+
+    channel: Channel
+    sent_at: Instant
+    frames: list[bytes]
+
+
+@dataclass(slots=True, eq=False)
+class _Queue:
+    """The messages that one process has yet to send to a peer."""
+
+    peer: str
+    incarnation: int
+    waiting: deque[_Message] = field(default_factory=deque)
+    failure: SendTimedOut | None = None
+    """The result of the call under way; None if it will succeed."""
+
+
+class RaftTransport:
+    """The queues of one node, for the peers to which it has a slow link."""
+
+    def __init__(self, env: SimEnvironment, network: Network, sender: Sender) -> None:
+        self._env = env
+        self._network = network
+        self._sender = sender
+        self._queues: dict[str, _Queue] = {}
+        """By peer, while a call is under way."""
+
+    def take(self, stream: Stream, frame: bytes) -> bool:
+        """Queue a frame; False if it isn't Raft's, or can be sent at once."""
+        if tag_of(frame) not in _RAFT:
+            return False
+        peer, incarnation = stream.target.name, stream.source.incarnation
+        queue = self._queues.get(peer)
+        if queue is None or queue.incarnation != incarnation:
+            if not (stream.link.is_slow or stream.back.is_slow):
+                return False
+            queue = self._queues[peer] = _Queue(peer, incarnation)
+            self._env.call_in(0, self._continue, queue)
+        channel, now = stream.channel, self._env.now
+        last = queue.waiting[-1] if queue.waiting else None
+        if last is not None and channel is last.channel is Channel.BULK and last.sent_at == now:
+            last.frames.append(frame)
+        elif len(queue.waiting) < STREAM_QUEUE_LIMIT:
+            queue.waiting.append(_Message(channel, now, [frame]))
+        else:
+            stream.discard(frame, "queue full")
+        return True
+
+    def _continue(self, queue: _Queue) -> None:
+        """End the call under way, if any, and begin the next one."""
+        port, failure, queue.failure = self._sender.port, queue.failure, None
+        if failure is not None and port.incarnation == queue.incarnation:
+            self._sender.give(failure)
+        if queue.waiting and port.incarnation == queue.incarnation:
+            self._call(queue, queue.waiting.popleft())
+        elif self._queues.get(queue.peer) is queue:
+            del self._queues[queue.peer]
+
+    def _call(self, queue: _Queue, message: _Message) -> None:
+        stream = self._network.stream(self._sender.port, queue.peer, message.channel)
+        times = [stream.link.time_to_send(len(frame)) for frame in message.frames]
+        round_trip = stream.link.delay() + stream.back.delay()
+        rules = rules_of(self._sender.config.description.engine_version)
+        timed = times if rules.timeout_for_each_piece else [sum(times)]
+        is_lost = max(timed) > SEND_TIMEOUT
+        for frame in message.frames:
+            if is_lost:
+                stream.discard(frame, "too late")
+            else:
+                stream.send(frame)
+        needed = sum(times) + round_trip
+        allowed = SEND_TIMEOUT if is_lost else sum(timed[:-1]) + SEND_TIMEOUT
+        if needed > allowed:
+            is_snapshot = message.channel is Channel.BULK
+            queue.failure = SendTimedOut(queue.peer, is_snapshot, round_trip > SEND_TIMEOUT)
+        self._env.call_in(min(needed, allowed), self._continue, queue)
