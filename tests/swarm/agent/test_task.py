@@ -73,6 +73,12 @@ class Shop:
     def on_unbound(self, task) -> None:
         self.unbound = True
 
+    def create_networks(self, task) -> str:
+        return ""
+
+    def has_networks(self, task) -> bool:
+        return True
+
     def set_timer(self, manager, delay) -> None:
         assert self.pause is None
         self.pause = delay
