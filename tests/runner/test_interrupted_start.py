@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import simswarm
 
-CREATE = "service create --constraint node.role==worker --health-cmd false --health-start-period 10m"
+CREATE = (
+    "service create --constraint node.role==worker "
+    "--health-cmd false --health-interval 5s --health-start-period 10m"
+)
 
 
 def test_a_task_on_a_network_runs_without_being_healthy_and_others_go_on_waiting():
@@ -27,7 +30,7 @@ until: 91s
     assert [one.get("service") for one in done.trace.records("task.unbound")] == ["attached"]
 
 
-def test_such_a_task_never_gets_its_name_but_a_running_one_keeps_it():
+def test_such_a_task_gets_no_requests_when_it_is_healthy_but_a_running_one_does():
     done = simswarm.run(f"""
 simswarm: 1
 cluster: {{managers: 1, workers: 1, gossip: on}}
@@ -37,12 +40,14 @@ events:
   - {{at: 2s, docker: "{CREATE} --name web --network data web:1"}}
   - {{at: 2s, docker: "{CREATE} --name db --network data db:1"}}
   - {{at: 30s, crash: {{target: m1, graceful: true}}, for: 2s}}
+traffic: [{{to: web, via: vip, from: w1, rate: 1/s}}, {{to: db, via: vip, from: w1, rate: 1/s}}]
 expect:
-  - {{always: "nodes.w1.gossip_mismatch == ''", during: 20s..40s}}
-  - {{at_end: "nodes.w1.gossip_mismatch.startsWith('missing: on data')"}}
-  - {{name: up, availability: {{service: db, during: 60s..90s, failed_requests: 0}}}}
-traffic: [{{to: db, from: w1, rate: 1/s, start: 60s}}]
-until: 90s
+  - {{availability: {{service: web, during: 20s..90s, failed_requests: 0}}}}
+  - {{at_end: "services.db.running == 1"}}
+  - {{availability: {{service: db, during: 80s..90s, failed_requests: 0}}}}
+until: 91s
 """)
-    verdicts = [one["verdict"] for one in done.result["expectations"]]
-    assert verdicts == ["pass", "pass", "fail"]
+    assert [one["verdict"] for one in done.result["expectations"]] == ["pass", "pass", "fail"]
+    assert "w1" in [
+        one.node for one in done.trace.records("engine.health") if one.get("service") == "db"
+    ]

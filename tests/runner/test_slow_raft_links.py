@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
+from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.manager import replica
 from simswarm.swarm.raftmember.group import GroupSettings
 
@@ -53,9 +54,9 @@ def test_each_piece_of_a_snapshot_has_two_seconds_since_24_0_3(monkeypatch, engi
 
 def test_an_entry_that_needs_more_than_two_seconds_never_arrives():
     cluster = simswarm.Cluster(managers=2, workers=0)
-    cluster.inject({"link": {"from": "m1", "to": "m2", "bandwidth": "400kbit"}})
+    cluster.act(link={"from": "m1", "to": "m2", "bandwidth": "400kbit"})
     cluster.docker("-H m1 config create small -", stdin="x" * 50_000)
-    with pytest.raises(simswarm.SimswarmError, match="deadline exceeded"):
+    with pytest.raises(SimswarmError, match="deadline exceeded"):
         cluster.docker("-H m1 config create large -", stdin="x" * 200_000)
 
 
@@ -63,7 +64,7 @@ def test_an_entry_that_needs_more_than_two_seconds_never_arrives():
 def test_a_manager_is_unreachable_while_a_round_trip_takes_over_two_seconds(latency, status):
     cluster = simswarm.Cluster(managers=3, workers=0)
     show = "-H m1 node ls --filter name=m2 --format {{.ManagerStatus}}"
-    cluster.inject({"link": {"from": "m1", "to": "m2", "latency": latency}})
+    cluster.act(link={"from": "m1", "to": "m2", "latency": latency})
     cluster.advance("10s")
     for _ in range(10):
         cluster.advance("700ms")

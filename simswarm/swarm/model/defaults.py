@@ -8,7 +8,8 @@ from __future__ import annotations
 from simswarm.swarm.base.time import HOUR, MILLISECOND, MINUTE, SECOND, Duration
 from simswarm.swarm.model.versions import Rules
 
-# Raft: SK manager/state/raft/raft.go DefaultNodeConfig, DefaultRaftConfig
+# Raft: SK manager/state/raft/raft.go (NewNode, DefaultNodeConfig, DefaultRaftConfig,
+# lostQuorumTimeout); MAX_PROPOSAL_BYTES: manager/state/store/memory.go (MaxTransactionBytes)
 RAFT_TICK: Duration = 1 * SECOND
 HEARTBEAT_TICKS = 1
 ELECTION_TICKS = 10
@@ -44,7 +45,7 @@ ASSIGNMENT_BATCH_INTERVAL: Duration = 100 * MILLISECOND
 ASSIGNMENT_BATCH_CHANGES = 100
 ORPHAN_AFTER: Duration = 24 * HOUR
 
-# Agent: SK agent/agent.go, agent/session.go
+# Agent: SK agent/agent.go, agent/session.go, agent/task.go
 SESSION_BACKOFF_INITIAL: Duration = 100 * MILLISECOND
 SESSION_BACKOFF_MAX: Duration = 8 * SECOND
 DISPATCHER_RPC_TIMEOUT: Duration = 5 * SECOND
@@ -54,21 +55,22 @@ GOSSIP_CONVERGENCE: Duration = 2 * SECOND
 after the task was removed from its service's DNS records.
 """
 
-# Orchestration: SK manager/orchestrator/restart/restart.go, api/defaults/service.go
+# Orchestration: SK manager/orchestrator/restart/restart.go, taskreaper/task_reaper.go,
+# api/defaults/service.go; TASK_HISTORY_LIMIT: manager/manager.go
 RESTART_DELAY: Duration = 5 * SECOND
 OLD_TASK_TIMEOUT: Duration = 1 * MINUTE
 TASK_HISTORY_LIMIT = 5
 REAPER_BATCH_INTERVAL: Duration = 250 * MILLISECOND
 REAPER_MAX_DIRTY = 1000
 UPDATE_MONITOR: Duration = 5 * SECOND
-"""MB and SK api/defaults: monitoring period after a task of an update has started."""
+"""Monitoring period after a task of an update has started."""
 STOP_GRACE: Duration = 10 * SECOND
 
 # Scheduler: SK manager/scheduler/scheduler.go
 SCHEDULER_DEBOUNCE: Duration = 50 * MILLISECOND
 SCHEDULER_MAX_LATENCY: Duration = 1 * SECOND
 
-# Networks: libnetwork ipamutils; MB daemon/cluster/swarm.go
+# Networks: SK manager/controlapi/cluster.go; libnetwork ipamutils
 ADDRESS_POOL = "10.0.0.0/8"
 SUBNET_SIZE = 24
 
@@ -85,7 +87,7 @@ _ENGINE_PLUGINS: tuple[tuple[str, str], ...] = (
     ("Volume", "local"),
 )
 
-# Client calls: SK manager/state/raft/raft.go; recorded on 20.10.24
+# Client calls: MB daemon/cluster/cluster.go (swarmRequestTimeout); recorded on 20.10.24
 CALL_TIMEOUT: Duration = 20 * SECOND
 
 assert HEARTBEAT_TICKS < ELECTION_TICKS

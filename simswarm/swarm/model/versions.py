@@ -52,7 +52,7 @@ SINCE: Mapping[str, Version] = {
     "timeout_for_each_piece": (24, 0, 3),  # swarmkit's transport/peer.go at v24.0.2 and v24.0.3
     "logentries_is_removed": (25, 0),  # moby daemon/logger at v24.0.9 and v25.0.0
     "start_interval": (25, 0, 1),  # moby/moby#47162
-    "accept_larger_counts": (25, 0, 4),  # moby/swarmkit d67eec88a
+    "accept_larger_counts": (25, 0, 3),  # moby/swarmkit d67eec88a
     "volume_subpaths": (26, 1),  # moby/moby#47711
     "start_is_checked_every_5s": (27, 0),  # moby/moby#47799
     "invalid_pool_request": (27, 0),  # moby libnetwork/ipams/defaultipam/allocator.go

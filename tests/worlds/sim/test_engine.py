@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.swarm.base.engine import (
+    ContainerAwaitsHealth,
     ContainerConfig,
     ContainerDied,
     ContainerPrinted,
@@ -274,7 +275,7 @@ def test_what_never_is_healthy_fails_after_its_retries_and_runs_on(check, after)
     assert bench.when[start] == began + 500 * MILLISECOND + after * SECOND
     assert bench.engine.containers[container].running
     assert bench.acts[-1] == ("unhealthy", "t1", None)
-    assert bench.events == []
+    assert bench.events == [(began + 500 * MILLISECOND, ContainerAwaitsHealth(container, "t1", 1))]
 
 
 def test_without_a_start_waiting_an_unhealthy_container_is_an_event():
@@ -285,7 +286,10 @@ def test_without_a_start_waiting_an_unhealthy_container_is_an_event():
     bench.engine.cancel(start)
     bench.wait()
     assert start not in bench.results
-    assert [occurrence for _, occurrence in bench.events] == [ContainerUnhealthy(container, "t1")]
+    assert [occurrence for _, occurrence in bench.events] == [
+        ContainerAwaitsHealth(container, "t1", 1),
+        ContainerUnhealthy(container, "t1"),
+    ]
 
 
 def test_a_container_that_dies_while_starting_is_told_after_the_starts_outcome():
@@ -296,6 +300,7 @@ def test_a_container_that_dies_while_starting_is_told_after_the_starts_outcome()
     bench.run(StartContainer(container, "t1"))
     bench.wait()
     assert bench.order == [
+        ContainerAwaitsHealth(container, "t1", 1),
         Failed("task: non-zero exit (3)", exit_code=3),
         ContainerDied(container, "t1", 3),
     ]

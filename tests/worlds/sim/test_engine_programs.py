@@ -7,6 +7,7 @@ from itertools import product
 import pytest
 
 from simswarm.swarm.base.engine import (
+    ContainerAwaitsHealth,
     ContainerDied,
     ContainerUnhealthy,
     Done,
@@ -175,7 +176,8 @@ def test_a_program_that_misses_what_it_needs_exits_with_one(after, health):
     container = server.container
     assert container.ended - container.started == (after or 0) + LOOKUP_TIME
     assert (server.listening, server.health) == ([], (None, None))
-    assert [event for _, event in server.events] == [ContainerDied(container.id, "t1", 1)]
+    awaits = [ContainerAwaitsHealth(container.id, "t1", 1)] if health else []
+    assert [event for _, event in server.events] == [*awaits, ContainerDied(container.id, "t1", 1)]
 
 
 @pytest.mark.parametrize("depends", [False, True])
@@ -223,7 +225,10 @@ def test_a_healthy_container_turns_unhealthy_after_its_retries(others, unhealthy
     server.program.others = others
     server.wait()
     assert server.health == (2, unhealthy)
-    assert [event for _, event in server.events] == [ContainerUnhealthy(server.container.id, "t1")]
+    assert [event for _, event in server.events] == [
+        ContainerAwaitsHealth(server.container.id, "t1", 1),
+        ContainerUnhealthy(server.container.id, "t1"),
+    ]
     assert [line.text for line in server.container.log()][1:] == [
         "health check passed",
         "health check failed",

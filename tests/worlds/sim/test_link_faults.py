@@ -90,6 +90,15 @@ def test_bandwidth_lets_so_many_bytes_a_second_through():
     assert arrivals == [(number + 1) * 100 * MILLISECOND for number in range(50)]
 
 
+def test_gossips_tables_are_lost_if_they_need_more_than_ten_seconds():
+    wires = Wires("a", "b")
+    wires.network.faults.shape(["a"], ["b"], LinkFault(bandwidth=1000), oneway=True)
+    for size in (11_000, 9000):
+        wires.send("a", "b", bytes(size), Channel.GOSSIP_STREAM)
+    wires.run(30 * SECOND)
+    assert [at - LATENCY for at, _, _ in wires["b"].got] == [9 * SECOND]
+
+
 def test_one_way_leaves_the_other_way_alone():
     wires, _ = fed(LinkFault(loss=1_000_000), count=10)
     assert numbers(wires) == []

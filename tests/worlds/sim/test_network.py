@@ -82,14 +82,14 @@ def test_a_lost_frame_comes_after_the_retransmission_timeout_and_holds_up_the_ne
 def test_the_retransmission_timeout_doubles_with_every_loss():
     wires = Wires("a", "b", profile=links(latency=Fixed(LATENCY), loss=500_000))
     for frame in numbered(200):
-        wires.send("a", "b", frame, Channel.BULK)
+        wires.send("a", "b", frame, Channel.CALLS)
         wires.run(30 * SECOND)
     timeout = RTO + 2 * LATENCY
     expected = {LATENCY + (2**losses - 1) * timeout for losses in range(7)}
     delays = {at % (30 * SECOND) for at, _, _ in wires["b"].got}
     assert len(delays) >= 5
     assert delays <= expected
-    assert max(delays) <= STREAM_TIMEOUT[Channel.BULK]
+    assert max(delays) <= STREAM_TIMEOUT[Channel.CALLS]
 
 
 def test_loopback_is_quick_and_never_cut():

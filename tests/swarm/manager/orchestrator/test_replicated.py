@@ -190,6 +190,21 @@ def test_a_delayed_start_that_is_overdue_happens_at_once(bench):
     assert bench.task("t1").desired_state == RUNNING
 
 
+def test_a_new_leader_starts_an_overdue_task_before_it_chooses_among_those_of_a_slot(bench):
+    web = service()
+    bench.load(
+        node("n1"),
+        web,
+        task("t1", web, desired_state=READY, at=START.wall - 9 * SECOND),
+        task("t2", web),
+    )
+    start(bench)
+    assert (bench.task("t1").desired_state, bench.task("t2").desired_state) == (
+        RUNNING,
+        TaskState.SHUTDOWN,
+    )
+
+
 def test_rep14_only_tasks_on_nodes_that_are_down_or_drained_are_moved(bench):
     web = service(replicas=6)
     bench.load(
