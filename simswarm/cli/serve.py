@@ -80,7 +80,7 @@ def serve(
 
 
 def _load(file: str | None, given: dict[str, Any]) -> Scenario:
-    """Load the scenario. Containers run their commands unless it turns `cluster.commands` off."""
+    """Load the scenario, with `cluster.commands` and `digests` on unless it turns them off."""
     from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
@@ -88,9 +88,8 @@ def _load(file: str | None, given: dict[str, Any]) -> Scenario:
     source = DEFAULT_SCENARIO if file is None else find_scenario(file)
     scenario = load_scenario(source, given, runnable=True)
     require_swarm(scenario)
-    if "commands" in scenario.cluster.model_fields_set:
-        return scenario
-    cluster = scenario.cluster.model_copy(update={"commands": True})
+    unset = {"commands", "digests"} - scenario.cluster.model_fields_set
+    cluster = scenario.cluster.model_copy(update=dict.fromkeys(sorted(unset), True))
     return scenario.model_copy(update={"cluster": cluster})
 
 

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
+from simswarm.docker.units import plain_image
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
@@ -262,7 +263,8 @@ class ServiceTelling:
             many = "one task" if replicas is None else _tasks(int(replicas))
             if service.is_job:
                 many += " to complete"
-            tasks = f"{many} of {record.get('image')}{' per node' if replicas is None else ''}"
+            image = plain_image(str(record.get("image")))
+            tasks = f"{many} of {image}{' per node' if replicas is None else ''}"
             self._say(record.t, f"{service.name} is deployed: {tasks}")
             service.told_wanted = None if replicas is None else int(replicas)
         elif action == "remove":

@@ -98,7 +98,7 @@ def _draw_service(axes: Axes, service: str, steps: _Counts, end: float) -> None:
             hatch=HATCHES[number % len(HATCHES)],
             edgecolor="white",
             linewidth=0,
-            label=image.partition("@")[0] or service,
+            label=re.sub(r"@sha256:(.{12}).*", r"@\1", image) or service,
         )
         below = above
     axes.step(instants, below, where="post", color="black", linewidth=1)

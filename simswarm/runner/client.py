@@ -13,7 +13,7 @@ Not here: what a command asks for (`docker/client/`).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
@@ -24,10 +24,12 @@ from simswarm.docker.client.commands.stack import DeployCommand
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.client.repeats import is_undecided, took_effect
 from simswarm.docker.compose.model import Config
+from simswarm.docker.errors import Refusal
 from simswarm.docker.flags import UsageError
+from simswarm.runner.images import EngineImages, digest_lookup
 from simswarm.runner.state.events import Deployment, stack_deployment
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.model import actions
+from simswarm.scenario.model import Scenario, actions
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
 from simswarm.swarm.base.values import Value
@@ -41,6 +43,7 @@ RESPONSE_TIMEOUT: Duration = 60 * SECOND
 OUT_OF_SEQUENCE = "update out of sequence"
 MAX_CONFLICT_ATTEMPTS = 20
 FOREVER: Duration = 1_000_000 * HOUR
+_NO_DAEMON = "Cannot connect to the Docker daemon at {}. Is the docker daemon running?"
 NO_SUCH_FILE = "no such file or directory"
 
 
@@ -125,8 +128,7 @@ class Clients:
         if self._view.truth.is_up(attempt.target):
             error = f"error during connect: {attempt.target} does not answer"
         else:
-            where = f"the Docker daemon at {attempt.target}"
-            error = f"Cannot connect to {where}. Is the docker daemon running?"
+            error = _NO_DAEMON.format(attempt.target)
         self._end(attempt, Done("", error))
 
     def _continue(self, attempt: _Attempt, step: Value | None) -> None:
@@ -186,10 +188,11 @@ class ScenarioContext:
         world: World,
         view: ClusterView,
         action: actions.Docker,
-        variables: Mapping[str, str],
+        scenario: Scenario,
     ) -> None:
         self._world, self._view, self._action = world, view, action
-        self._variables = variables
+        self._variables = scenario.variables
+        self.registry = digest_lookup(world, scenario)
 
     @property
     def now(self) -> Instant:
@@ -204,8 +207,21 @@ class ScenarioContext:
     @property
     def local_networks(self) -> LocalNetworks:
         """The networks of the node that `--host` names, or else of the first node."""
-        host = parse(self._action.command).host or next(iter(self._view.nodes))
-        return self._view.local_networks.setdefault(host, {})
+        return self._view.local_networks.setdefault(self._host, {})
+
+    @property
+    def local_images(self) -> EngineImages:
+        """The images of the node that `--host` names, or else of the first node."""
+        host = self._host
+        if host not in self._view.nodes:
+            raise Refusal(f"error during connect: no such host: {host}")
+        if not self._view.truth.is_up(host):
+            raise Refusal(_NO_DAEMON.format(host))
+        return EngineImages(self._world.hosts[host].engine)
+
+    @property
+    def _host(self) -> str:
+        return parse(self._action.command).host or next(iter(self._view.nodes))
 
     def token(self, role: str) -> str:
         """Return the present join token of a role."""
@@ -239,9 +255,9 @@ class ScenarioContext:
 
 
 def docker_request(
-    world: World, view: ClusterView, action: actions.Docker, variables: Mapping[str, str]
+    world: World, view: ClusterView, action: actions.Docker, scenario: Scenario
 ) -> ClientRequest:
-    """Return the request of a docker command line. `variables`: the environment of the client.
+    """Return the request of a docker command line.
 
     Raises:
         UsageError: docker's client refuses the command line.
@@ -249,7 +265,7 @@ def docker_request(
     line = parse(action.command)
     return ClientRequest(
         action.command.removeprefix("docker ").strip(),
-        partial(line.command.start, ScenarioContext(world, view, action, variables)),
+        partial(line.command.start, ScenarioContext(world, view, action, scenario)),
         host=line.host,
         retry=action.retry,
         client="docker",

@@ -272,8 +272,7 @@ class Cluster:
             raise UsageError(f"--health-start-interval needs Docker Engine 25, this is {engine}")
         ended: list[Done] = []
         simulation = self._runner.simulation
-        variables = self._runner.scenario.variables
-        request = docker_request(self._runner.world, simulation.view, action, variables)
+        request = docker_request(self._runner.world, simulation.view, action, self._runner.scenario)
         request.on_done = ended.append
         simulation.clients.ask(request)
         limit = self._runner.end + COMMAND_LIMIT

@@ -17,20 +17,22 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from simswarm.docker.client import Done, operations
+from simswarm.docker.client.pinning import unpinned_images
 from simswarm.runner.boots import Boots
 from simswarm.runner.bootstrap import joining_config
 from simswarm.runner.client import ClientRequest, Clients, current_token, docker_request
+from simswarm.runner.images import ImageEvents, digest_lookup
 from simswarm.runner.node_faults import MachineFault, MachineFaults
 from simswarm.runner.operator import OperatorAction, operator_request, set_availability
 from simswarm.runner.patching import Patches
 from simswarm.runner.recorded_calls import RecordedCalls
-from simswarm.runner.sim_settings import link_fault, simulated_image
+from simswarm.runner.sim_settings import link_fault
 from simswarm.runner.state.targets import Resolver, absent, is_random
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.topology_faults import Links, links_between, links_out_of, named_switches
 from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent
 from simswarm.scenario.grammar.targets import Group, Target, write_target
-from simswarm.scenario.model import Event, ImageBehaviour, Scenario, actions
+from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.images import plain_name
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
@@ -72,9 +74,8 @@ class EventExecutor:
         self.patches = Patches(world, view, clients)
         self._entropy = entropy
         self._random_faults = scenario.drawn_events
-        self._images: dict[str, ImageBehaviour] = dict(scenario.images)
-        self._image_changes: dict[int, actions.ChangeImages] = {}
-        """Changes of images that have not been undone, in the order they were made."""
+        self._images = ImageEvents(world, scenario)
+        self._registry = digest_lookup(world, scenario)
         self._number = 0
         """The index of the current event in the file."""
         self._firings: dict[int, int] = {}
@@ -82,7 +83,7 @@ class EventExecutor:
         self._faults: dict[int, Event] = {}
         """Network faults that have not been undone, and the events that caused them."""
         self._cluster = scenario.cluster
-        self._variables = scenario.variables
+        self._scenario = scenario
         self._machine_faults = MachineFaults(world, scenario.cluster.machines)
         self.boots = Boots(world, scenario.cluster, self._start_node)
         self.resolved: dict[int, dict[str, tuple[str, ...]]] = {}
@@ -198,7 +199,7 @@ class EventExecutor:
         nodes, remarks = (
             ((), []) if targets is None else self._resolve_targets(event, targets, field)
         )
-        request = operator_request(action, nodes)
+        request = operator_request(action, nodes, self._registry)
         idle = targets is not None and not nodes
         self._record(event, nodes, request.method, remarks, idle=idle)
         if idle:
@@ -212,11 +213,15 @@ class EventExecutor:
         request.event = event.id
         if request.retry is None:
             self.commands_sent[self._number] += 1
-            request.on_done = partial(self._on_command_done, self._number)
+            request.on_done = partial(self._on_command_done, self._number, event)
         self._clients.ask(request)
 
-    def _on_command_done(self, number: int, done: Done) -> None:
+    def _on_command_done(self, number: int, event: Event, done: Done) -> None:
         self.commands_ended[number] += 1
+        for image in unpinned_images(done.warnings):
+            self._warn(
+                event, f"image {image} could not be accessed on a registry to record its digest"
+            )
         if done.error:
             self.failures.setdefault(number, without_secrets(done.error).strip())
 
@@ -258,7 +263,7 @@ class EventExecutor:
         return Undo(nodes)
 
     def _docker(self, event: Event, action: actions.Docker) -> Undo:
-        request = docker_request(self._world, self._view, action, self._variables)
+        request = docker_request(self._world, self._view, action, self._scenario)
         nodes = () if request.host is None else (request.host,)
         self._record(event, nodes, f"docker {without_secrets(request.method)}")
         self._send(event, request)
@@ -498,6 +503,7 @@ class EventExecutor:
         active = [f"{name} is still {state} at the end" for name, state in states.items()]
         active += [f"{name} is still off at the end" for name in self._world.switched_off]
         active += [f"{name} is still paused at the end" for name in truth.paused]
+        active += ["the registry is still down at the end"] * self._images.is_registry_down
         for event in self._faults.values():
             whose = f"event '{event.id}'" if event.id else f"the {event.verb} event"
             active.append(f"network faults of {whose} are still in force at the end")
@@ -507,19 +513,22 @@ class EventExecutor:
 
     def _change_images(self, event: Event, action: actions.ChangeImages) -> Undo:
         self._record(event, (), f"image {' '.join(action.images)}", self._spared_containers(action))
-        change = max(self._image_changes, default=0) + 1
-        self._image_changes[change] = action
-        self._set_images(action)
-        return Undo(end=lambda: self._set_images(self._image_changes.pop(change)))
+        return Undo(end=self._images.change(action))
 
-    def _set_images(self, change: actions.ChangeImages) -> None:
-        """Set the behaviour of a change's images: the scenario's, plus all active changes."""
-        for name in change.images:
-            behaviour = self._images.get(name, ImageBehaviour())
-            for action in self._image_changes.values():
-                if name in action.images:
-                    behaviour = behaviour.changed(action.images[name])
-            self._world.set_image(name, simulated_image(behaviour))
+    def _push(self, event: Event, action: actions.Push) -> Undo:
+        if self._images.is_registry_down:
+            text = f"push {', '.join(action.images)}"
+            self._record(event, (), text, ["the registry is down: nothing is pushed"], idle=True)
+        else:
+            self._record(event, (), self._images.push(action))
+        return Undo()
+
+    def _registry_fault(self, event: Event, action: actions.RegistryFault) -> Undo:
+        is_idle = not action.down and not self._images.is_registry_down
+        end = self._images.set_registry(action)
+        remarks = ["the registry is up already"] if is_idle else []
+        self._record(event, (), f"the registry is {'down' if action.down else 'up'}", remarks)
+        return Undo(end=end)
 
     def _spared_containers(self, action: actions.ChangeImages) -> list[str]:
         """Return a remark if `healthy: never` is set for an image that containers run already."""
@@ -572,6 +581,8 @@ HANDLERS: dict[type, Callable[[EventExecutor, Event, Any], Undo]] = {
     actions.Partition: EventExecutor._partition,
     actions.Patch: EventExecutor._patch,
     actions.Pause: EventExecutor._process_fault,
+    actions.Push: EventExecutor._push,
+    actions.RegistryFault: EventExecutor._registry_fault,
     actions.Restart: EventExecutor._process_fault,
     actions.Resume: EventExecutor._process_fault,
     actions.Slow: EventExecutor._machine_fault,

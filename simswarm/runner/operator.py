@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 from simswarm.docker.client import Conversation, ListChange, NodeChange, ServiceChange, operations
 from simswarm.docker.client.deploy import deploy
+from simswarm.docker.client.pinning import DigestLookup
 from simswarm.docker.client.spec_changes import without_none
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.state.events import stack_deployment
@@ -44,20 +45,21 @@ OperatorAction = (
 )
 
 
-def operator_request(action: OperatorAction, nodes: Sequence[str]) -> ClientRequest:
+def operator_request(
+    action: OperatorAction, nodes: Sequence[str], registry: DigestLookup | None
+) -> ClientRequest:
     """Return the command that an action stands for; `nodes`: its resolved targets."""
     names = " ".join(nodes)
     match action:
         case actions.Deploy(name=name, stack=stack):
-            make = partial(deploy, stack.config, name, prune=action.prune)
+            make = partial(deploy, stack.config, name, prune=action.prune, registry=registry)
             deploys = stack_deployment(name, stack.config)
             line = f"stack deploy {name or stack.name}".rstrip()
             return ClientRequest(line, make, retry_on_conflict=True, deploys=deploys)
         case actions.Update(service=service):
             change = service_change(action)
-            return _request(
-                f"service update {_flags(action)}{service}", operations.update, service, change
-            )
+            line = f"service update {_flags(action)}{service}"
+            return _request(line, operations.update, service, change, registry)
         case actions.Scale(services=services):
             counts = tuple(services.items())
             line = " ".join(f"{name}={count}" for name, count in counts)

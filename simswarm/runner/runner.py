@@ -33,6 +33,7 @@ from simswarm.runner.bootstrap import SwarmBootstrap, build_world, existing_subn
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
+from simswarm.runner.images import digest_lookup
 from simswarm.runner.results.guesses import Usage, relevant_guesses, run_guesses, usage_of
 from simswarm.runner.results.result import (
     ENGINE,
@@ -276,7 +277,7 @@ class ScenarioRunner:
             name = stack.name if len(stacks) > 1 else ""
             request = ClientRequest(
                 f"stack deploy {name}".rstrip(),
-                partial(deploy, stack.config),
+                partial(deploy, stack.config, registry=digest_lookup(self.world, self.scenario)),
                 retry=SECOND,
                 fatal=REFUSALS,
                 # beside other stacks, a refused one is a failed expectation, not a wrong scenario

@@ -42,7 +42,7 @@ def time_limit(world: World, services: Iterable[ServiceSpec]) -> Duration:
 def time_to_start(world: World, service: ServiceSpec) -> Duration:
     """Return the time that a service is known to need to stop, and to be ready again."""
     task, mode = service.task, service.mode
-    image = world.images.of(task.container.image)
+    image = world.registry.behaviour_of(task.container.image)
     steps = image.pull, image.create, image.start
     total = sum(map(longest, steps)) + max(longest(image.listen), longest(image.healthy))
     if task.container.health is not None:

@@ -24,9 +24,11 @@ from simswarm.docker.api.object_json import (
 )
 from simswarm.docker.api.service_json import spec_json
 from simswarm.docker.client import Command, Done, UsageError, parse
+from simswarm.docker.client.command import LocalImages
 from simswarm.docker.client.commands.secrets import STDIN
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.compose.model import Config as Stack
+from simswarm.docker.errors import Refusal
 from simswarm.swarm.base.entropy import Entropy, new_id
 from simswarm.swarm.base.errors import NotFound, SimswarmError, Unsupported
 from simswarm.swarm.base.time import Instant
@@ -84,6 +86,11 @@ class Context:
     ) -> None:
         self._files, self._variables, self.client = files, variables, client
         self.local_networks: LocalNetworks = {}
+        self.registry = None
+
+    @property
+    def local_images(self) -> LocalImages:
+        raise Refusal("this client talks to a manager without an engine")
 
     @property
     def now(self) -> Instant:

@@ -105,7 +105,7 @@ _TYPES = {
     "Dns:*[]string DnsOptions:*[]string DnsSearch:*[]string Devices:*[]Device "
     "BlkioWeightDevice:*[]WeightDevice BlkioDeviceReadBps:*[]ThrottleDevice "
     "BlkioDeviceWriteBps:*[]ThrottleDevice BlkioDeviceReadIOps:*[]ThrottleDevice "
-    "BlkioDeviceWriteIOps:*[]ThrottleDevice",
+    "BlkioDeviceWriteIOps:*[]ThrottleDevice Binds:*[]string Mounts:[]Mount",
     "ContainerRestart": "Name! MaximumRetryCount:int!",
     "Device": "PathOnHost! PathInContainer! CgroupPermissions!",
     "WeightDevice": "Path! Weight:uint32!",

@@ -18,11 +18,32 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 
 from simswarm.docker.client.local_networks import LocalNetworks
+from simswarm.docker.client.pinning import DigestLookup
 from simswarm.docker.client.script import Conversation, Script, conversation
 from simswarm.docker.compose.model import Config
 from simswarm.docker.flags import FlagSet, Parsed, UsageError
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.time import Instant
+
+
+class LocalImages(Protocol):
+    """The images of one node. Changes return the lines to print, or raise `SimswarmError`."""
+
+    def pull(self, name: str) -> list[str]:
+        """Pull an image."""
+        ...
+
+    def tag(self, source: str, target: str) -> None:
+        """Tag an image."""
+        ...
+
+    def remove(self, name: str, *, force: bool) -> list[str]:
+        """Remove a tag, a digest or an image."""
+        ...
+
+    def prune(self, *, with_tagged: bool) -> list[str]:
+        """Remove the images that no container uses."""
+        ...
 
 
 class CommandContext(Protocol):
@@ -41,6 +62,16 @@ class CommandContext(Protocol):
     @property
     def local_networks(self) -> LocalNetworks:
         """The local networks of the node that the client talks to. Commands change them."""
+        ...
+
+    @property
+    def local_images(self) -> LocalImages:
+        """The images of the node that the client talks to; raises `Refusal` if it is down."""
+        ...
+
+    @property
+    def registry(self) -> DigestLookup | None:
+        """The registry that the client asks for digests; None: it pins nothing."""
         ...
 
     def token(self, role: str) -> str:

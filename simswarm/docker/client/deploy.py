@@ -13,7 +13,7 @@ Not here: the conversion (`stacks.py`, `stack_services.py`).
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from simswarm.docker.client.local_networks import (
     LOCAL_DRIVERS,
@@ -31,6 +31,7 @@ from simswarm.docker.client.operations import (
     update_spec,
     with_secret_or_config_ids,
 )
+from simswarm.docker.client.pinning import DigestLookup, pinned
 from simswarm.docker.client.script import Script, Warn, ask, conversation, prefixed, run_all
 from simswarm.docker.compose import model as compose
 from simswarm.docker.compose.model import Config, ServiceConfig
@@ -48,7 +49,6 @@ from simswarm.docker.compose.stacks import (
 )
 from simswarm.docker.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.swarm.base.values import label, replace
-from simswarm.swarm.model.image_names import tagged
 from simswarm.swarm.model.networks import NetworkSpec
 from simswarm.swarm.model.objects import Network, Service
 from simswarm.swarm.model.secrets_configs import KINDS, SecretOrConfigKind, SecretOrConfigSpec
@@ -66,7 +66,15 @@ from simswarm.swarm.wire.control import (
 )
 
 ResolveImage = Literal["always", "changed", "never"]
-"""The flag for digests of images. Simulated registries have none."""
+"""The images for which `stack deploy` asks the registry."""
+
+
+class _Resolution(NamedTuple):
+    """The flag `--resolve-image`, and the registry to ask."""
+
+    mode: ResolveImage
+    registry: DigestLookup | None
+
 
 _EXTERNAL_MISSING = (
     'network "{}" is declared as external, but could not be found. '
@@ -86,6 +94,7 @@ def deploy(
     prune: bool = False,
     resolve_image: ResolveImage = "always",
     local: LocalNetworks | None = None,
+    registry: DigestLookup | None = None,
 ) -> Script[str]:
     """Deploy a stack.
 
@@ -93,8 +102,10 @@ def deploy(
         config: The content of its file.
         stack: Its name; None: deploy the services under their own names and without labels.
         prune: Remove services of the stack that the file lacks.
-        resolve_image: `always` replaces an image that was changed by hand, the others don't.
+        resolve_image: Unless it is `always`, a service keeps its image, also one that was changed
+            by hand, if the file names the same one as at the last deploy.
         local: The networks that only the node that is asked has.
+        registry: Gives the digests to pin; None: nothing is pinned.
     """
     local = {} if local is None else local
     for remark in config.remarks:
@@ -105,7 +116,7 @@ def deploy(
             *removal,
             _create_networks(config, stack, local),
             *(_deploy_secrets_and_configs(config, kind, stack) for kind in KINDS),
-            _deploy_services(config, stack, resolve_image, local),
+            _deploy_services(config, stack, _Resolution(resolve_image, registry), local),
         )
     )
 
@@ -218,7 +229,7 @@ def _deploy_secret_or_config(kind: SecretOrConfigKind, spec: SecretOrConfigSpec)
 
 
 def _deploy_services(
-    config: Config, stack: StackName, resolve: ResolveImage, local: LocalNetworks
+    config: Config, stack: StackName, resolve: _Resolution, local: LocalNetworks
 ) -> Script[str]:
     """Convert all services, then create or update them."""
     converted: dict[str, ServiceSpec | UnknownWord] = {}
@@ -258,7 +269,7 @@ def _deploy_service(
     name: str,
     spec: ServiceSpec | UnknownWord,
     stack: StackName,
-    resolve: ResolveImage,
+    resolve: _Resolution,
     local: LocalNetworks,
 ) -> Script[str]:
     """Create a service, or bring the one there up to date."""
@@ -276,7 +287,7 @@ def _deploy_service(
 def _send(
     spec: ServiceSpec | UnknownWord,
     there: Service | None,
-    resolve: ResolveImage,
+    resolve: _Resolution,
     known: Sequence[Network],
     local: LocalNetworks,
 ) -> Script[None]:
@@ -285,10 +296,10 @@ def _send(
         raise Refusal(FROM_DAEMON + spec.message)
     refuse_local_networks((network.target for network in spec.task.networks), local)
     container = spec.task.container
-    image = tagged(container.image)
-    if there is not None and resolve != "always":
-        is_same = label(there.spec.labels, IMAGE_LABEL) == container.image
-        image = there.spec.task.container.image if is_same else image
+    image, registry = container.image, None if resolve.mode == "never" else resolve.registry
+    is_same = there is not None and label(there.spec.labels, IMAGE_LABEL) == image
+    if there is not None and is_same and resolve.mode != "always":
+        image, registry = there.spec.task.container.image, None
     task = replace(spec.task, container=replace(container, image=image))
     try:
         attached = [
@@ -298,7 +309,8 @@ def _send(
         raise Refusal(FROM_DAEMON + error.message) from None
     task = replace(task, networks=tuple(attached))
     if there is None:
-        yield from ask(CreateService(replace(spec, task=task)), ServiceResult)
+        spec, _ = pinned(replace(spec, task=task), registry)  # docker drops this warning
+        yield from ask(CreateService(spec), ServiceResult)
         return
     task = replace(task, force_update=there.spec.task.force_update)
-    yield from update_spec(there, replace(spec, task=task))
+    yield from update_spec(there, replace(spec, task=task), registry=registry)

@@ -14,8 +14,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeAlias, TypeVar
 
+from simswarm.docker.client.pinning import DigestLookup, pinned
 from simswarm.docker.client.script import (
     Script,
+    Warn,
     ask,
     conversation,
     expect_result,
@@ -33,7 +35,6 @@ from simswarm.docker.client.spec_changes import (
 from simswarm.docker.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.swarm.base.engine import CredentialSpec
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.model.image_names import tagged
 from simswarm.swarm.model.networks import NetworkReference
 from simswarm.swarm.model.objects import Network, Node, SecretOrConfig, Service, Task, Volume
 from simswarm.swarm.model.secrets_configs import KINDS, Reference, SecretOrConfigKind
@@ -196,13 +197,6 @@ def _with_secret_or_config_ids(spec: ServiceSpec, *, of_new: bool = False) -> Sc
     return replace(spec, task=replace(spec.task, container=container))
 
 
-def _tagged(spec: ServiceSpec) -> ServiceSpec:
-    """Name the image as docker does in every request: `nginx:latest` for `nginx`."""
-    container = spec.task.container
-    container = replace(container, image=tagged(container.image))
-    return replace(spec, task=replace(spec.task, container=container))
-
-
 def _with_network_ids(spec: ServiceSpec) -> Script[ServiceSpec]:
     """Replace names of networks by ids, in order of the ids, as docker sends them."""
     attached = spec.task.networks
@@ -218,19 +212,29 @@ def _target(reference: NetworkReference) -> str:
 # ── services ─────────────────────────────────────────────────────────────────────────────────
 
 
-def update_spec(service: Service, spec: ServiceSpec, *, rollback: bool = False) -> Script[None]:
-    """Replace a service's spec."""
-    spec = _tagged(spec)
+def update_spec(
+    service: Service,
+    spec: ServiceSpec,
+    *,
+    rollback: bool = False,
+    registry: DigestLookup | None = None,
+) -> Script[None]:
+    """Replace a service's spec; with a registry, pin its image."""
+    spec, warning = pinned(spec, registry)
     request = UpdateService(service.id, service.meta.version, spec, rollback, check_networks=True)
     yield from ask(request, ServiceResult)
+    if warning:
+        yield Warn(warning)
 
 
 @conversation
-def create(spec: ServiceSpec) -> Script[str]:
-    """Create a service."""
+def create(spec: ServiceSpec, registry: DigestLookup | None = None) -> Script[str]:
+    """Create a service; with a registry, pin its image."""
     spec = yield from _with_network_ids(spec)
-    spec = _tagged((yield from _with_secret_or_config_ids(spec)))
+    spec, warning = pinned((yield from _with_secret_or_config_ids(spec)), registry)
     created = yield from ask(CreateService(spec, name_it=True), ServiceResult)
+    if warning:
+        yield Warn(warning)
     return created.service.id
 
 
@@ -260,13 +264,15 @@ def scale(services: Sequence[tuple[str, int | str]]) -> Script[str]:
 
 
 @conversation
-def update(name: str, change: ServiceChange) -> Script[str]:
-    """Change a service."""
+def update(name: str, change: ServiceChange, registry: DigestLookup | None = None) -> Script[str]:
+    """Change a service. With a registry, pin its image if the change names one."""
     service = yield from _find_service(name)
     attached = change.lists.get(NETWORKS, ListChange())
     ids = yield from _network_ids((*attached.rm, *(one.target for one in attached.add)))
     spec = changed_service(service.spec, change, ids)
-    yield from update_spec(service, (yield from _with_secret_or_config_ids(spec, of_new=True)))
+    spec = yield from _with_secret_or_config_ids(spec, of_new=True)
+    names_image = "task.container.image" in change.settings
+    yield from update_spec(service, spec, registry=registry if names_image else None)
     return name
 
 

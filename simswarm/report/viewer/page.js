@@ -348,7 +348,7 @@ function imageVersions(tasks) {
     const images = [...groupBy(group, ([, , image]) => image)];
     const tags = images.map(([image]) => image.split("@")[0].match(/:[^:/]+$/)?.[0] ?? ":latest");
     const distinct = new Set(tags).size === tags.length;
-    const names = images.map(([image], n) => [image, { name: distinct ? tags[n] : image, newer: n % 2 === 1 }]);
+    const names = images.map(([image], n) => [image, { name: distinct ? tags[n] : image.replace(/@sha256:(.{12}).*/, "@$1"), newer: n % 2 === 1 }]);
     if (images.length > 1) versions.set(service, new Map(names));
   }
   return versions;

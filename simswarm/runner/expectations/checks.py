@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import Any
 
+from simswarm.docker.units import plain_image
 from simswarm.runner.expectations.availability import Available
 from simswarm.runner.expectations.checker import (
     AlwaysChecker,
@@ -68,7 +69,10 @@ def measure(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
             known = view.committed.services_by_name.get(service)
             if known is None:
                 return 0
-            return known.running if image is None else known.images.get(image, 0)
+            if image is None:
+                return known.running
+            counts = known.images.items()
+            return sum(count for one, count in counts if image in (one, plain_image(one)))
         case model.Spread():
             return _imbalance(check, view)
         case model.Placement():

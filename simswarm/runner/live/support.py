@@ -17,6 +17,7 @@ import re
 from collections.abc import Callable, Iterator
 
 from simswarm.docker.client.command import Scripted
+from simswarm.docker.client.commands.image import ImageCommand
 from simswarm.docker.client.commands.service_logs import LogsCommand
 from simswarm.docker.client.commands.stack import ConfigCommand
 from simswarm.problems import Problem, sorted_problems
@@ -50,9 +51,12 @@ CAN_DO = (
 )
 UNSUPPORTED_ACTIONS = {
     "call": "a recorded request names the ids of its simulated swarm",
+    "push": "a live swarm has no registry: update the service to another tag",
+    "registry": "a live swarm has no registry: its hosts get all images before it forms",
 }
 """Action → reason."""
 UNSUPPORTED_SETTINGS = {
+    "digests": "a live swarm has no registry, so it can't pin digests",
     "volume_plugins": "volume plugins (CSI) can't be used live yet",
     "secret_drivers": "secret drivers can't be used live yet",
 }
@@ -110,6 +114,8 @@ def _actions(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:
                     f"'{event.verb}' can't be done live",
                     UNSUPPORTED_ACTIONS[event.verb],
                 )
+            case actions.Docker(command=line, parsed=(_, ImageCommand())):
+                yield "E401", path, f"'{line}' can't be done live", UNSUPPORTED_ACTIONS["registry"]
             case actions.Docker(command=line) if _prints_secrets(event.action):
                 message = (
                     f"the output of '{line}' will be in the run's bundle, and in a live run it can "

@@ -32,6 +32,7 @@ from simswarm.runner.serve.endpoints import (
     steering,
     swarm,
     system,
+    volumes,
 )
 from simswarm.runner.serve.endpoints.system import API_VERSION, ENGINE_VERSION, MIN_API_VERSION
 from simswarm.runner.serve.request import ApiRequest, Handler, Routes, json_response
@@ -58,6 +59,7 @@ _MODULES = (
     logs,
     events,
     images,
+    volumes,
     steering,
 )
 ROUTES: Routes = {route: handler for module in _MODULES for route, handler in module.ROUTES.items()}

@@ -8,11 +8,13 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from hashlib import sha256
 from ipaddress import IPv4Address
 from typing import NamedTuple
 
-from simswarm.docker.api.object_json import SWARM_PORT, Json
+from simswarm.docker.api.object_json import SWARM_PORT, Json, omit_empty
+from simswarm.runner.serve.local_volumes import LocalVolume, mounted_volumes, volume_for
 from simswarm.runner.serve.session import Session
 from simswarm.swarm.base.effects import Effect, Input
 from simswarm.swarm.base.time import SECOND, Instant
@@ -34,9 +36,9 @@ def long_id(*parts: object) -> str:
 
 def event_json(kind: str, action: str, id: str, attributes: Json, scope: str, at: Instant) -> Json:
     """Return an entry of `GET /events`."""
-    is_container = kind == "container"
+    old_fields = {"status": action, "id": id, "from": attributes.get("image", "")}
     return {
-        **({"status": action, "id": id, "from": attributes["image"]} if is_container else {}),
+        **(omit_empty(**old_fields) if kind in ("container", "image") else {}),
         "Type": kind,
         "Action": action,
         "Actor": {"ID": id, "Attributes": attributes},
@@ -86,8 +88,7 @@ class Daemon:
     containers: dict[str, LocalContainer] = field(default_factory=dict)
     """By id."""
     networks: dict[str, Json] = field(default_factory=dict)
-    volumes: dict[str, Json] = field(default_factory=dict)
-    images: dict[str, None] = field(default_factory=dict)
+    volumes: dict[str, LocalVolume] = field(default_factory=dict)
     execs: dict[str, Json] = field(default_factory=dict)
     events: deque[tuple[int, Json]] = field(default_factory=lambda: deque(maxlen=HISTORY_LIMIT))
     """Local events, each with a serial number."""
@@ -106,18 +107,50 @@ class Daemon:
         attributes = {**dict(config.labels), "image": config.image, "name": config.name, **more}
         if action == "die":
             attributes["exitCode"] = str(container.exit_code)
+        self._follow_volumes(action, container, at)
+        self.report_object("container", action, container.id, at, attributes)
+
+    def report_object(self, kind: str, action: str, id: str, at: Instant, attributes: Json) -> None:
+        """Add an event of any local object."""
         self.serial += 1
-        event = event_json("container", action, container.id, attributes, "local", at)
-        self.events.append((self.serial, event))
+        self.events.append((self.serial, event_json(kind, action, id, attributes, "local", at)))
+
+    def _follow_volumes(self, action: str, container: Container, at: Instant) -> None:
+        """Create, mount or unmount a container's volumes."""
+        for name, mount in mounted_volumes(container).items():
+            if action == "create":
+                self.add_volume(volume_for(name, mount, at))
+            elif action in ("start", "die") and name in self.volumes:
+                about = {"container": container.id, "driver": self.volumes[name].driver}
+                if action == "start":
+                    about |= {"destination": mount.target, "propagation": ""}
+                    about["read/write"] = str(not mount.read_only).lower()
+                verb = "mount" if action == "start" else "unmount"
+                self.report_object("volume", verb, name, at, about)
+
+    def add_volume(self, volume: LocalVolume) -> None:
+        """Create a volume, unless one of its name exists."""
+        if volume.name not in self.volumes:
+            self.volumes[volume.name] = volume
+            attributes = {"driver": volume.driver}
+            self.report_object("volume", "create", volume.name, volume.created, attributes)
+
+    def remove_volume(self, name: str, at: Instant) -> None:
+        """Remove a volume that exists."""
+        self.report_object("volume", "destroy", name, at, {"driver": self.volumes.pop(name).driver})
+
+    def remove_anonymous_volumes(self, container: Container, at: Instant) -> None:
+        """Remove the volumes without a name that a removed container had."""
+        for name, mount in mounted_volumes(container).items():
+            if not mount.source and name in self.volumes:
+                self.remove_volume(name, at)
 
     def report_network(
         self, action: str, network: NetworkSummary, at: Instant, **more: str
     ) -> None:
         """Add an event of a network on this node."""
         attributes = {**more, "name": network.name, "type": network.driver}
-        self.serial += 1
-        event = event_json("network", action, network.id, attributes, "local", at)
-        self.events.append((self.serial, event))
+        self.report_object("network", action, network.id, at, attributes)
 
     def connect(self, container: LocalContainer, network: NetworkSummary, at: Instant) -> None:
         """Report that a running container has joined a network."""
@@ -198,7 +231,11 @@ class Engines:
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Give a new node its daemon, and match a known one's containers with the engine's."""
         daemons = self.state.daemons
-        daemon = daemons.setdefault(host.name, Daemon(str(FIRST_ADDRESS + len(daemons))))
+        if host.name not in daemons:
+            daemons[host.name] = Daemon(str(FIRST_ADDRESS + len(daemons)))
+            self._adopt_containers(host)
+        daemon = daemons[host.name]
+        host.engine.images.on_event = partial(self._on_image_event, host)
         daemon.booted_at = self.session.world.now - self.session.world.origin
         self._follow(host)
         for id, container in list(daemon.containers.items()):
@@ -206,6 +243,18 @@ class Engines:
                 container.state = host.engine.containers[id]
             else:
                 del daemon.containers[id]
+
+    def _adopt_containers(self, host: Host) -> None:
+        """Take over the containers from before the session, which `begin: converged` leaves."""
+        daemon = self.state.daemons[host.name]
+        for id, state in host.engine.containers.items():
+            created = self.session.world.now if state.started is None else state.started
+            daemon.containers[id] = LocalContainer(state, created)
+            daemon.report("create", state, host.wall(created))
+
+    def _on_image_event(self, host: Host, action: str, id: str, name: str) -> None:
+        at = host.wall(self.session.world.now)
+        self.state.daemons[host.name].report_object("image", action, id, at, {"name": name})
 
     def on_record(self, record: TraceRecord) -> None:
         """Turn the engine's actions on containers into events."""
@@ -232,6 +281,7 @@ class Engines:
             daemon.disconnect(container, list(container.connected), host.wall(now))
         if action == "remove":
             del daemon.containers[state.id]
+            daemon.remove_anonymous_volumes(state, host.wall(now))
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
         """Follow the node as it joins and leaves."""

@@ -18,6 +18,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from simswarm.docker.units import plain_image
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 
@@ -25,13 +26,15 @@ from simswarm.swarm.base.trace import TraceRecord
 class Container:
     """One container that runs."""
 
-    __slots__ = ("healthy", "image", "listening", "node", "service", "slot", "task")
+    __slots__ = ("digest", "healthy", "image", "listening", "node", "service", "slot", "task")
 
     def __init__(self, record: TraceRecord) -> None:
         self.task: str = record.get("task", "")
         self.service: str = record.get("service", "")
         self.slot: int | None = record.get("slot")
         self.image: str = record.get("image", "")
+        self.digest: str = record.get("digest", "")
+        """Empty if it runs the first image of its tag."""
         self.node = record.node
         self.healthy = record.get("healthy") is not False
         self.listening = record.get("listening") is not False
@@ -113,9 +116,15 @@ class GroundTruth:
         if image is None:
             return self.healthy.get(service, 0)
         return sum(
-            container.healthy and (container.service, container.image) == (service, image)
+            container.healthy and image in (container.image, plain_image(container.image))
             for container in self.containers.values()
+            if container.service == service
         )
+
+    def count_versions(self, service: str) -> int:
+        """Count the different images that the containers of a service run."""
+        own = (one for one in self.containers.values() if one.service == service)
+        return len({one.digest or plain_image(one.image) for one in own})
 
     def healthy_on(self, service: str, node: str) -> int:
         """Healthy containers of a service on one node."""

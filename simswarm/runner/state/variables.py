@@ -18,6 +18,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any, TypeAlias
 
+from simswarm.docker.units import plain_image
 from simswarm.runner.state.committed import NodeFacts, ServiceFacts
 from simswarm.runner.state.gossip_tables import false_tombstones, first_difference
 from simswarm.runner.state.requests import WHOLE_RUN
@@ -138,6 +139,17 @@ def _min_per_node(view: ClusterView, service: ServiceFacts) -> int:
     return min((service.per_node.get(id, 0) for id in up), default=0)
 
 
+def _image(service: ServiceFacts) -> str:
+    return service.service.spec.task.container.image
+
+
+def _tasks_by_image(view: ClusterView, service: ServiceFacts) -> dict[str, int]:
+    counts: dict[str, int] = {}
+    for image, count in service.images.items():
+        counts[plain_image(image)] = counts.get(plain_image(image), 0) + count
+    return counts
+
+
 _SERVICE: dict[str, Compute] = {
     "running": lambda view, service: service.running,
     "healthy": lambda view, service: view.truth.healthy.get(service.name, 0),
@@ -150,8 +162,10 @@ _SERVICE: dict[str, Compute] = {
     "updating": lambda view, service: service.updating,
     "update_state": lambda view, service: update_word(service.update),
     "update_message": lambda view, service: service.update.message if service.update else "",
-    "image": lambda view, service: service.service.spec.task.container.image,
-    "images": lambda view, service: service.images,
+    "image": lambda view, service: plain_image(_image(service)),
+    "digest": lambda view, service: _image(service).partition("@")[2],
+    "versions": lambda view, service: view.truth.count_versions(service.name),
+    "images": _tasks_by_image,
     "max_per_zone": _max_per_zone,
     "min_per_zone": _min_per_zone,
     "max_per_node": lambda view, service: max(service.per_node.values(), default=0),

@@ -72,11 +72,11 @@ class ClusterView:
 
     def is_server(self, image: str) -> bool:
         """True if the containers of a simulated image ever accept connections."""
-        return self._world.images.of(image).listen is not None
+        return self._world.registry.behaviour_of(image).listen is not None
 
     def ends_by_itself(self, image: str) -> bool:
         """True if the containers of a simulated image exit with code 0 after some time."""
-        exit = self._world.images.of(image).exit
+        exit = self._world.registry.behaviour_of(image).exit
         return exit is not None and exit.code == 0
 
     def can_talk(self, a: str, b: str) -> bool:

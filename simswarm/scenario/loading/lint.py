@@ -209,8 +209,8 @@ def unused_image_notes(scenario: Scenario) -> dict[str, str]:
 
 
 def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
-    """Yield each entry of `images`, or of an `image` event, that no service runs, at the start or
-    later: its name, its place and a hint."""
+    """Yield each entry of `images`, or of an `image` or `push` event, that no service runs, at the
+    start or later: its name, its place and a hint."""
     actions_in_file = [event.action for event in scenario.events]
     has_requests = any(isinstance(action, actions.Call) for action in actions_in_file)
     if has_requests or scenario.x_services or not scenario.services:
@@ -229,8 +229,9 @@ def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
     known = {plain_name(image) for image in used}
     entries: list[tuple[str, Path]] = [(name, ("images", name)) for name in scenario.images]
     for index, action in enumerate(actions_in_file):
-        if isinstance(action, actions.ChangeImages):
-            entries += [(name, ("events", index, "image", name)) for name in action.images]
+        if isinstance(action, actions.ChangeImages | actions.Push):
+            verb = scenario.events[index].verb
+            entries += [(name, ("events", index, verb, name)) for name in action.images]
     for name, path in entries:
         # an entry with a digest applies only to services that name this digest
         if not (name in used if "@" in name else plain_name(name) in known):

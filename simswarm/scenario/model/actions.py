@@ -2,8 +2,8 @@
 
 Operator: Deploy Update Scale Rollback Remove Drain PauseNode Activate Label Promote Demote Join
 Leave Docker Call Patch. Processes: Crash Restart Pause Resume Slow.
-Network: Partition LinkFault Heal. Nodes: DiskFault ClockFault. Containers: ChangeImages
-ContainerFault. And Note. Only in Raft without the rest of Swarm: Reset Replay RaftRequest.
+Network: Partition LinkFault Heal. Nodes: DiskFault ClockFault. Containers: ChangeImages Push
+RegistryFault ContainerFault. And Note. Only in Raft without Swarm: Reset Replay RaftRequest.
 
 An action is written as a mapping, or as one value if that is enough (`crash: leader`).
 Targets are resolved when the event fires.
@@ -44,6 +44,8 @@ from simswarm.scenario.model.cluster import Link
 from simswarm.scenario.model.container_actions import ChangeImages as ChangeImages
 from simswarm.scenario.model.container_actions import Container as Container
 from simswarm.scenario.model.container_actions import ContainerFault as ContainerFault
+from simswarm.scenario.model.container_actions import Push as Push
+from simswarm.scenario.model.container_actions import RegistryFault as RegistryFault
 from simswarm.scenario.model.service_actions import Deploy as Deploy
 from simswarm.scenario.model.service_actions import Rollback as Rollback
 from simswarm.scenario.model.service_actions import Scale as Scale
@@ -507,6 +509,8 @@ Action: TypeAlias = (
     | DiskFault
     | ClockFault
     | ChangeImages
+    | Push
+    | RegistryFault
     | ContainerFault
     | Note
 )
@@ -522,5 +526,6 @@ UNDOABLE = (
     DiskFault,
     ClockFault,
     ChangeImages,
+    RegistryFault,
 )
 """Actions that are undone when the event's duration (`for`) is over."""

@@ -302,6 +302,9 @@ class Cluster(FrozenModel):
     """False: gossip detects failures as plain SWIM does. Docker always has Lifeguard."""
     commands: Switch = False
     """True if containers do what simple commands say, such as `sleep 5` or `sh -c 'exit 1'`."""
+    digests: Switch | None = None
+    """True if docker commands pin the digests of images. Default: only where that can matter, in a
+    scenario with a `push` or `registry` event."""
     engine: Text = DEFAULT_ENGINE
     """The Docker Engine whose Swarm's rules apply where versions differ."""
     client: ClientField | None = None

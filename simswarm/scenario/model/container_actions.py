@@ -1,4 +1,4 @@
-"""Defines the actions that change images and single containers."""
+"""Defines the actions that change images, the registry and single containers."""
 
 import re
 from collections.abc import Mapping
@@ -9,6 +9,7 @@ from pydantic_core import CoreSchema
 
 from simswarm.scenario.grammar.forms import (
     CustomSyntax,
+    FrozenModel,
     JsonSchema,
     ShorthandModel,
     describe,
@@ -17,6 +18,7 @@ from simswarm.scenario.grammar.forms import (
 from simswarm.scenario.grammar.quantities import Flag, Integer
 from simswarm.scenario.model.images import ImageChange
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.image_names import is_image_name
 
 
 class ChangeImages(RootModel[Mapping[str, ImageChange]]):
@@ -43,6 +45,40 @@ class ChangeImages(RootModel[Mapping[str, ImageChange]]):
     def images(self) -> Mapping[str, ImageChange]:
         """The changes by image."""
         return self.root
+
+
+class Push(RootModel[Mapping[str, ImageChange]]):
+    """Move tags to new images: `push: {shop/web:latest: {healthy: never}}`.
+
+    Keys that aren't given are as under `images`, except for its faults.
+    """
+
+    model_config = ConfigDict(frozen=True, defer_build=True)
+
+    @model_validator(mode="after")
+    def _names_tags(self) -> Self:
+        if not self.root:
+            raise invalid("E102", "a push needs an image", "write push: {shop/web:1: {}}")
+        for name, change in self.root.items():
+            if "@" in name or not is_image_name(name):
+                hint = "write a name and a tag, without a digest: shop/web:1"
+                raise invalid("E103", f"'{name}' is no tag of an image", hint, key=name)
+            if change.pull == "missing":
+                hint = f"to take it out of the registry, write image: {{{name}: {{pull: missing}}}}"
+                raise invalid("E104", "a pushed image can't be missing", hint, key=name)
+        return self
+
+    @property
+    def images(self) -> Mapping[str, ImageChange]:
+        """The behaviour of the new images, by tag."""
+        return self.root
+
+
+class RegistryFault(FrozenModel):
+    """Take the registry down, or bring it back."""
+
+    down: Flag
+    """While it is down, pulls fail and docker's client can't pin digests."""
 
 
 class Container(Value, frozen=True):

@@ -107,6 +107,8 @@ class Event(Located):
     disk: actions.DiskFault | None = None
     clock: actions.ClockFault | None = None
     image: actions.ChangeImages | None = None
+    push: actions.Push | None = None
+    registry: actions.RegistryFault | None = None
     container: actions.ContainerFault | None = None
     note: actions.Note | None = None
 
@@ -132,6 +134,11 @@ class Event(Located):
         if self.undo_after is not None and not isinstance(self.action, actions.UNDOABLE):
             hint = "for undoes faults, drain, pause_node and image"
             raise invalid("E124", f"'{self.verb}' can't be undone after a time", hint, key="for")
+        if self.undo_after is not None and self.registry is not None and not self.registry.down:
+            hint = "write registry: {down: true}, or leave out for"
+            raise invalid(
+                "E124", "only an outage of the registry ends after a time", hint, key="for"
+            )
         return self
 
     @property

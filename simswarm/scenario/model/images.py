@@ -40,7 +40,7 @@ class Exit(ShorthandModel):
 
 
 class ImageChange(FrozenModel):
-    """The changes by an `image` event; parts that are not given stay as they were."""
+    """The changes by an `image` or `push` event; parts that are not given stay as they were."""
 
     pull: Pull | None = None
     create: Create | None = None
@@ -79,6 +79,13 @@ class ImageBehaviour(FrozenModel):
     def guessed_times(self) -> list[str]:
         """Those of `pull` and `start` that aren't written."""
         return [field for field in ("pull", "start") if field not in self.model_fields_set]
+
+    def without_faults(self) -> Self:
+        """Return the behaviour without `missing`, `fail`, `healthy: never` and a failing `exit`."""
+        steps = ("pull", "create", "start", "healthy")
+        faults = [name for name in steps if isinstance(getattr(self, name), str)]
+        faults += ["exit"] if self.exit is not None and self.exit.code else []
+        return self.model_copy(update={name: getattr(ImageBehaviour(), name) for name in faults})
 
     def changed(self, change: ImageChange) -> Self:
         """Return the behaviour after an `image` event."""

@@ -188,6 +188,13 @@ class Scenario(Located):
         return [event for event in self.events if _DRAWN.fullmatch(event.id or "")]
 
     @property
+    def pins_digests(self) -> bool:
+        """True if docker commands ask the registry for the digests of images."""
+        if self.cluster.digests is not None:
+            return self.cluster.digests
+        return any(event.push or event.registry for event in self.events)
+
+    @property
     def file(self) -> str:
         """The path of the scenario file; empty if the scenario was given as text."""
         return self._origin.file

@@ -60,6 +60,11 @@ def tagged(text: str) -> str:
     return short + (f":{tag}" if tag else "") + (f"@{parsed.digest}" if parsed.digest else "")
 
 
+def repository(text: str) -> str:
+    """Return an image's name as `tagged` does, but without tag and digest."""
+    return tagged(text.partition("@")[0]).rpartition(":")[0]
+
+
 def _parsed(text: str) -> _ImageName | None:
     if _BARE_ID.fullmatch(text):
         return None  # it could be taken for an image's id

@@ -19,6 +19,7 @@ from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.containers import EngineSink
 from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
+from simswarm.worlds.sim.machine.registry import Registry
 
 AT_ONCE = ImageBehaviour(
     pull=Fixed(0), create=Fixed(0), start=Fixed(0), stop=Fixed(0), listen=Fixed(0)
@@ -35,7 +36,7 @@ class SimulatedEngine:
         self._alarm: asyncio.TimerHandle | None = None
 
     async def open(self, sink: EngineSink) -> None:
-        self._engine = Engine(self._env, self._images, SystemEntropy(), sink)
+        self._engine = Engine(self._env, Registry(self._images), SystemEntropy(), sink)
         self._advance()
 
     def allow_privileges(self, *, allowed: bool) -> None:

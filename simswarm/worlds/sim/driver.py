@@ -67,6 +67,7 @@ from simswarm.worlds.sim.machine.disk import Disk, Lose
 from simswarm.worlds.sim.machine.engine import Engine, Fate
 from simswarm.worlds.sim.machine.images import Images
 from simswarm.worlds.sim.machine.plugins import Plugins
+from simswarm.worlds.sim.machine.registry import Registry, first_image
 from simswarm.worlds.sim.machine.timers import Timer, Timers
 from simswarm.worlds.sim.machine.write_barrier import WriteBarrier
 from simswarm.worlds.sim.network.network import Network
@@ -123,6 +124,7 @@ class WorldServices:
         self.entropy = entropy
         self.boot = boot
         self.images = Images()
+        self.registry = Registry(self.images)
         self.plugins = Plugins()
         self.observers: list[Observer] = []
         self.network: Network
@@ -173,7 +175,9 @@ class Host:
         self.disk = Disk(shared.env, draws, sampler(profile.fsync), self)
         engine_entropy = entropy.fork(f"engine/{name}")
         rules = rules_of(config.description.engine_version)
-        self.engine = Engine(shared.env, shared.images, engine_entropy, self, shared.plugins, rules)
+        self.engine = Engine(
+            shared.env, shared.registry, engine_entropy, self, shared.plugins, rules
+        )
         self.node: SteppedNode | None = None
         self.boot_number = 0
         """Number of boots so far; also identifies the current one."""
@@ -480,11 +484,10 @@ class Host:
         fields: Fields = (*config.trace_fields, ("action", action), ("exit_code", exit_code))
         if action == "start":
             # A container with a health check isn't healthy before the first success.
-            fields = (
-                *fields,
-                ("healthy", self.engine.health_of(config.name)),
-                ("listening", False),
-            )
+            container = self.engine.container_named(config.name)
+            fields = (*fields, ("healthy", container.healthy), ("listening", False))
+            if container.image.digest != first_image(config.image.partition("@")[0]).digest:
+                fields = (*fields, ("digest", container.image.digest))
         self._shared.recorder.record(self.name, "engine.container", fields)
 
     def engine_health(self, config: ContainerConfig, *, healthy: bool) -> None:

@@ -92,6 +92,7 @@ class World(BaseWorld[Host]):
         self.observers: list[Observer] = shared.observers
         """Append to this list before the first boot."""
         self.images = shared.images
+        self.registry = shared.registry
         self.folders: Mapping[str, tuple[str, ...]] = {}
         """The folders of the machines that list theirs. Set it before adding machines."""
         self._new_program: Callable[[str, Container], Program] | None = None

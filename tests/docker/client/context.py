@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from simswarm.docker.client.command import LocalImages
 from simswarm.docker.client.local_networks import LocalNetworks
+from simswarm.docker.errors import Refusal
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import SECOND
 
@@ -23,6 +25,11 @@ class FixedContext:
         self.files = dict(files or {})
 
     has_swarm = False
+    registry = None
+
+    @property
+    def local_images(self) -> LocalImages:
+        raise Refusal("this client talks to a manager without an engine")
 
     def token(self, role: str) -> str:
         return ""

@@ -32,6 +32,7 @@ from simswarm.worlds.sim.machine.containers import EngineSink
 from simswarm.worlds.sim.machine.disk import DiskFault
 from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
+from simswarm.worlds.sim.machine.registry import Registry
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import perfect
 from simswarm.worlds.sim.world import World
@@ -158,7 +159,7 @@ class KeptEngine(SimulatedEngine):
         for name, pull in IMAGES.items():
             images.set(name, behaviour(pull))
         super().__init__(images)
-        self._engine = Engine(self._env, images, Entropy(1), self)
+        self._engine = Engine(self._env, Registry(images), Entropy(1), self)
 
     async def open(self, sink: EngineSink) -> None:
         self._advance()

@@ -37,6 +37,7 @@ from simswarm.worlds.sim.machine.images import (
     Missing,
     NeverHealthy,
 )
+from simswarm.worlds.sim.machine.registry import Registry
 
 GRACE = 10 * SECOND
 DAY = 86_400 * SECOND
@@ -51,7 +52,9 @@ class Bench:
         self.images = Images()
         for name, behaviour in images.items():
             self.images.set(name, behaviour)
-        self.engine = Engine(self.env, self.images, Entropy(seed), self, rules=rules_of(engine))
+        self.engine = Engine(
+            self.env, Registry(self.images), Entropy(seed), self, rules=rules_of(engine)
+        )
         self.results = {}
         self.when = {}
         self.events = []

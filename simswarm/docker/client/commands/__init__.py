@@ -20,7 +20,16 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from simswarm.docker.client.command import Command, Group, suggestion
-from simswarm.docker.client.commands import network, node, secrets, service, stack, swarm, volume
+from simswarm.docker.client.commands import (
+    image,
+    network,
+    node,
+    secrets,
+    service,
+    stack,
+    swarm,
+    volume,
+)
 from simswarm.docker.client.commands.events import EVENTS
 from simswarm.docker.flags import Flag, FlagSet, UsageError
 from simswarm.swarm.base.errors import Unsupported
@@ -36,6 +45,7 @@ GROUPS = {
         secrets.group("secret"),
         secrets.group("config"),
         volume.GROUP,
+        image.GROUP,
         Group(
             "container",
             {},
@@ -49,13 +59,13 @@ GROUPS = {
     )
 }
 """All groups of docker's commands that concern a swarm."""
-_ALONE = {"events": EVENTS}
+_ALONE = {"events": EVENTS, "pull": image.PULL, "rmi": image.REMOVE, "tag": image.TAG}
 """Commands of one word."""
 _NOT_YET_ALONE = (
     *("attach", "build", "builder", "commit", "context", "cp", "create", "diff", "exec", "export"),
-    *("history", "image", "images", "import", "info", "inspect", "kill", "load", "login", "logout"),
-    *("logs", "manifest", "pause", "plugin", "port", "ps", "pull", "push", "rename", "restart"),
-    *("rm", "rmi", "run", "save", "search", "start", "stats", "stop", "tag", "top", "trust"),
+    *("history", "images", "import", "info", "inspect", "kill", "load", "login", "logout"),
+    *("logs", "manifest", "pause", "plugin", "port", "ps", "push", "rename", "restart"),
+    *("rm", "run", "save", "search", "start", "stats", "stop", "top", "trust"),
     *("unpause", "update", "version", "wait"),
 )
 _GLOBAL = FlagSet(Flag("host", shorthand="H"), interspersed=False)

@@ -54,6 +54,7 @@ class CreateCommand(Value, frozen=True):
     service: NewService
     env_files: tuple[str, ...] = ()
     """Files of variables; those of the command line take precedence."""
+    resolves_image: bool = True
 
     @property
     def spec(self) -> ServiceSpec:
@@ -67,7 +68,10 @@ class CreateCommand(Value, frozen=True):
         settings = self.service.settings.in_environment(context.variable)
         variables = ListChange((*read, *settings.lists.get(ENV, ListChange()).add))
         settings = replace(settings, lists={**settings.lists, ENV: variables})
-        return (yield from operations.create(replace(self.service, settings=settings).spec))
+        spec = replace(self.service, settings=settings).spec
+        return (
+            yield from operations.create(spec, context.registry if self.resolves_image else None)
+        )
 
     def _read(self, context: CommandContext) -> tuple[str, ...]:
         try:
@@ -84,12 +88,16 @@ class UpdateCommand(Value, frozen=True):
     service: str
     change: ServiceChange = ServiceChange()
     rollback: bool = False
+    resolves_image: bool = True
 
     def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         if self.rollback:
             return operations.rollback([self.service])
-        return operations.update(self.service, self.change.in_environment(context.variable))
+        change = self.change.in_environment(context.variable)
+        return operations.update(
+            self.service, change, context.registry if self.resolves_image else None
+        )
 
 
 def has_start_interval(command: Command) -> bool:
@@ -215,14 +223,15 @@ def _create(parsed: Parsed) -> Command:
         service.spec  # noqa: B018 - docker refuses it before it asks anybody
     except Refusal as refusal:
         raise UsageError(refusal.error) from None
-    return CreateCommand(service, parsed.all("env-file"))
+    return CreateCommand(service, parsed.all("env-file"), not parsed.is_set("no-resolve-image"))
 
 
 def _update(parsed: Parsed) -> Command:
     rollback = parsed.is_set("rollback")
     if rollback and not set(parsed.given) <= {"rollback", DETACH.name, QUIET.name}:
         raise UsageError("other flags may not be combined with --rollback", "--rollback")
-    return UpdateCommand(parsed.args[0], service_change(parsed, is_update=True), rollback)
+    change = service_change(parsed, is_update=True)
+    return UpdateCommand(parsed.args[0], change, rollback, not parsed.is_set("no-resolve-image"))
 
 
 def _scale(parsed: Parsed) -> Command:

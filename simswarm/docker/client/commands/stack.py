@@ -59,6 +59,7 @@ class DeployCommand(Value, frozen=True):
                 prune=self.prune,
                 resolve_image=self.resolve_image,
                 local=context.local_networks,
+                registry=context.registry,
             )
         )
 

@@ -6,13 +6,14 @@ from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json, omit_empty
 from simswarm.docker.units import human_duration
 from simswarm.runner.serve.daemons import LocalContainer, long_id
-from simswarm.runner.serve.endpoints.images import IMAGE_CONFIG, image_id, volume_path
+from simswarm.runner.serve.endpoints.images import IMAGE_CONFIG
 from simswarm.runner.serve.endpoints.network_views import (
     endpoint_json,
     endpoints_of,
     host_ports,
     task_of,
 )
+from simswarm.runner.serve.local_volumes import volume_name, volume_path
 from simswarm.runner.serve.request import NEVER, ApiRequest
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.worlds.sim.machine.containers import Container
@@ -92,18 +93,21 @@ def _status_text(state: Container, now: Instant) -> str:
     return f"Exited ({state.exit_code}) {human_duration(now - state.ended)} ago"
 
 
-def _mounts(request: ApiRequest, container: LocalContainer) -> list[Json]:
-    task = task_of(request, container)
-    return [
-        {"Type": mount.kind, "Source": mount.source, "Destination": mount.target}
-        | {"Mode": "", "RW": not mount.read_only, "Propagation": ""}
-        | (
-            {"Name": mount.source, "Source": volume_path(mount.source), "Driver": "local"}
-            if mount.kind == "volume"
-            else {}
-        )
-        for mount in (() if task is None else task.spec.container.mounts)
-    ]
+def _mounts(state: Container) -> list[Json]:
+    found = []
+    for mount in state.config.mounts:
+        shown = {"Type": mount.kind, "Source": mount.source, "Destination": mount.target}
+        if mount.kind == "volume":
+            name = volume_name(state, mount)
+            shown |= {"Name": name, "Source": volume_path(name), "Driver": "local"}
+        found.append({**shown, "Mode": "", "RW": not mount.read_only, "Propagation": ""})
+    return found
+
+
+def _image_name(request: ApiRequest, state: Container) -> str:
+    """Return the name of a container's image, or its id if the name no longer stands for it."""
+    named = request.host.engine.images.find(state.config.image)
+    return state.config.image if named and named.id == state.image.id else state.image.id
 
 
 def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
@@ -113,8 +117,8 @@ def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
     return {
         "Id": state.id,
         "Names": [f"/{config.name}"],
-        "Image": config.image,
-        "ImageID": image_id(config.image),
+        "Image": _image_name(request, state),
+        "ImageID": state.image.id,
         "Command": " ".join(words),
         "Created": (request.host.wall(container.created) + request.shift) // SECOND,
         "Ports": [
@@ -128,7 +132,7 @@ def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
         "Status": _status_text(state, request.session.world.now),
         "HostConfig": {"NetworkMode": container.network_mode},
         "NetworkSettings": {"Networks": endpoints_of(request, container)},
-        "Mounts": _mounts(request, container),
+        "Mounts": _mounts(state),
     }
 
 
@@ -157,7 +161,7 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
             "FinishedAt": timestamp(state.ended),
             **omit_empty(Health=state.healthy is not None and health),
         },
-        "Image": image_id(config.image),
+        "Image": state.image.id,
         "ResolvConfPath": f"{folder}/resolv.conf",
         "HostnamePath": f"{folder}/hostname",
         "HostsPath": f"{folder}/hosts",
@@ -173,7 +177,7 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
             "Data": _each("LowerDir MergedDir UpperDir WorkDir", ""),
             "Name": "overlay2",
         },
-        "Mounts": _mounts(request, container),
+        "Mounts": _mounts(state),
         "Config": {
             **IMAGE_CONFIG,
             "Hostname": config.hostname or state.id[:12],

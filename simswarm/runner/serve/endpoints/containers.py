@@ -25,9 +25,10 @@ from simswarm.runner.serve.endpoints.container_views import (
     summary_json,
     usage_json,
 )
-from simswarm.runner.serve.endpoints.images import image_id, images_json, is_in_registry
+from simswarm.runner.serve.endpoints.images import image_to_run
 from simswarm.runner.serve.endpoints.network_views import connect, find_network, summary_of
 from simswarm.runner.serve.endpoints.networks import check_attachable
+from simswarm.runner.serve.endpoints.pruning import has_labels, until_of
 from simswarm.runner.serve.request import (
     RETURN_TIME,
     ApiRequest,
@@ -37,9 +38,8 @@ from simswarm.runner.serve.request import (
 )
 from simswarm.runner.serve.streams import POLL_SECONDS, Stream, json_line
 from simswarm.scenario.model import Event
-from simswarm.swarm.base.engine import ContainerConfig, ContainerOptions
+from simswarm.swarm.base.engine import ContainerConfig, ContainerMount, ContainerOptions
 from simswarm.swarm.base.values import labels
-from simswarm.swarm.model.image_names import is_image_name
 from simswarm.worlds.sim.machine.containers import CANNOT_START, KILLED, Container
 from simswarm.worlds.sim.machine.shell import Shell, UnknownCommand
 
@@ -68,6 +68,10 @@ def _filters(request: ApiRequest) -> Mapping[str, Test]:
     def created(ref: str) -> int:
         return find_container(request, ref).created
 
+    def image_id(name: str) -> str:
+        image = request.host.engine.images.find(name)
+        return name if image is None else image.id
+
     return {
         "id": lambda item, value: item["Id"].startswith(value),
         "name": lambda item, value: (
@@ -79,7 +83,7 @@ def _filters(request: ApiRequest) -> Mapping[str, Test]:
         "exited": lambda item, value: str(state(item).exit_code) == value,
         "health": lambda item, value: health_of(state(item)) == value,
         "is-task": lambda item, value: bool(state(item).config.task) == (value in ("true", "1")),
-        "ancestor": lambda item, value: item["ImageID"] in (value, image_id(value)),
+        "ancestor": lambda item, value: item["ImageID"] == image_id(value),
         "before": lambda item, value: created(item["Id"]) < created(value),
         "since": lambda item, value: created(item["Id"]) > created(value),
         "volume": lambda item, value: any(value in mount.values() for mount in item["Mounts"]),
@@ -146,6 +150,21 @@ async def _stats(request: ApiRequest) -> Response:
     return Stream(samples(), "application/json")
 
 
+def _mounts(host_config: Json) -> tuple[ContainerMount, ...]:
+    """Convert `Mounts`, and `Binds` such as `data:/var/data:ro`."""
+    mounts = [
+        ContainerMount(
+            one.get("Type", ""), one.get("Source", ""), one.get("Target", ""), "ReadOnly" in one
+        )
+        for one in host_config.get("Mounts") or ()
+    ]
+    for bind in host_config.get("Binds") or ():
+        source, target, mode = (*bind.split(":", 2), "")[:3] if ":" in bind else ("", bind, "")
+        kind = "bind" if source.startswith("/") else "volume"
+        mounts.append(ContainerMount(kind, source, target, "ro" in mode.split(",")))
+    return tuple(mounts)
+
+
 async def _create(request: ApiRequest) -> Response:
     body, daemon = request.body("ContainerConfig"), request.daemon
     id, image, host_config = daemon.new_id(), body["Image"], body["HostConfig"]
@@ -153,9 +172,7 @@ async def _create(request: ApiRequest) -> Response:
     if not re.fullmatch(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+", name):
         allowed = "only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed"
         raise ApiError(400, f"Invalid container name ({name}), {allowed}")
-    is_present = any(item["Id"] == image_id(image) for item in images_json(request))
-    if not is_image_name(image) or not (is_present or is_in_registry(request, image)):
-        raise ApiError(404, f"No such image: {image}")
+    version = image_to_run(request, image)
     mode = host_config.get("NetworkMode", "default")
     network = await find_network(request, "bridge" if mode == "default" else mode, to_attach=True)
     if any(other.state.config.name == name for other in daemon.containers.values()):
@@ -171,15 +188,16 @@ async def _create(request: ApiRequest) -> Response:
         env=tuple(body["Env"]),
         hostname=body["Hostname"],
         labels=labels(body["Labels"]),
+        mounts=_mounts(host_config),
         options=ContainerOptions(tty=body["Tty"]),
     )
     world = request.session.world
-    behaviour = world.images.of(image)
-    state = Container(id, behaviour.complete(config), behaviour)
+    behaviour = world.images.of(version.name)
+    state = Container(id, behaviour.complete(config), behaviour, version)
     container = LocalContainer(state, world.now, {}, mode, host_config["AutoRemove"])
     container.settings = host_config
     connect(request, container, network, body["NetworkingConfig"]["EndpointsConfig"].get(mode, {}))
-    daemon.containers[id], daemon.images[image] = container, None
+    daemon.containers[id] = container
     daemon.report("create", state, request.wall)
     return json_response({"Id": id, "Warnings": []}, 201)
 
@@ -193,7 +211,7 @@ async def _start(request: ApiRequest) -> Response:
         return Response(status_code=304)
     if old.config.task:
         raise not_simulated("starting the container of a task by hand")
-    container.state = Container(old.id, old.config, old.behaviour)
+    container.state = Container(old.id, old.config, old.behaviour, old.image)
     try:
         for network in networks:
             check_attachable(network)
@@ -250,6 +268,8 @@ async def _exit(request: ApiRequest, container: LocalContainer, code: int) -> No
 def _destroy(request: ApiRequest, container: LocalContainer) -> None:
     if request.daemon.containers.pop(container.state.id, None) is not None:
         request.daemon.report("destroy", container.state, request.wall)
+        if container.auto_remove:
+            request.daemon.remove_anonymous_volumes(container.state, request.wall)
 
 
 async def _kill(request: ApiRequest) -> Response:
@@ -286,7 +306,22 @@ async def _remove(request: ApiRequest) -> Response:
         raise ApiError(409, f"You cannot remove a running container {container.state.id}. {hint}")
     await _exit(request, container, KILLED)
     _destroy(request, container)
+    if request.flag("v"):
+        request.daemon.remove_anonymous_volumes(container.state, request.wall)
     return Response(status_code=204)
+
+
+async def _prune(request: ApiRequest) -> Json:
+    filters, deleted = request.filters(("label", "label!", "until")), []
+    until = until_of(request, filters)
+    for id, container in list(request.daemon.containers.items()):
+        state, created = container.state, request.host.wall(container.created) + request.shift
+        is_old = until is None or created <= until
+        if not state.running and is_old and has_labels(dict(state.config.labels), filters):
+            _destroy(request, container)
+            deleted.append(id)
+    request.daemon.report_object("container", "prune", "", request.wall, {"reclaimed": "0"})
+    return {"ContainersDeleted": deleted or None, "SpaceReclaimed": 0}
 
 
 async def _wait(request: ApiRequest) -> Response:
@@ -312,6 +347,7 @@ async def _wait(request: ApiRequest) -> Response:
 ROUTES: Routes = {
     "GET /containers/json": _list,
     "POST /containers/create": _create,
+    "POST /containers/prune": _prune,
     "GET /containers/{ref}/json": _inspect,
     "GET /containers/{ref}/top": _top,
     "GET /containers/{ref}/stats": _stats,

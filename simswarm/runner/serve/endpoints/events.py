@@ -27,12 +27,18 @@ def _is_about(event: Mapping[str, Any], value: str) -> bool:
     )
 
 
+def _is_of_image(event: Mapping[str, Any], value: str) -> bool:
+    actor = event["Actor"]
+    name = actor["Attributes"].get("name" if event["Type"] == "image" else "image", "")
+    return any(f"{one}:".startswith((f"{value}:", f"{value}@")) for one in (actor["ID"], name))
+
+
 _FILTERS: Mapping[str, Test] = {
     "type": lambda event, value: event["Type"] == value,
     "event": lambda event, value: event["Action"] == value,
     "scope": lambda event, value: event["scope"] == value,
     "label": lambda event, value: has_label(event["Actor"]["Attributes"], value),
-    "image": lambda event, value: f"{event.get('from')}:".startswith((f"{value}:", f"{value}@")),
+    "image": _is_of_image,
     **dict.fromkeys(("node", "service", "secret", "config", "network"), _is_about),
     **dict.fromkeys(("container", "volume", "plugin", "daemon"), _is_about),
 }

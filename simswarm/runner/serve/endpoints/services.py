@@ -16,8 +16,8 @@ from simswarm.docker.api.object_json import Json, omit_empty
 from simswarm.docker.api.service_json import port_json, service_json, task_json
 from simswarm.docker.api.service_specs import drop_newer_fields, service_spec, with_defaults
 from simswarm.docker.client.filters import SERVICES, TASKS, Test, select
+from simswarm.docker.client.pinning import NOT_PINNED
 from simswarm.docker.errors import Refusal, rpc_error
-from simswarm.runner.serve.endpoints.images import image_digest, is_in_registry
 from simswarm.runner.serve.endpoints.network_views import (
     PREDEFINED,
     attached_network_json,
@@ -45,11 +45,6 @@ _TASK_FILTERS = {key: TASKS[key] for key in ("id", "name", "label", "desired-sta
 _LOCAL_NETWORK = (
     "The network {} cannot be used with services. Only networks scoped to the swarm can be used, "
     "such as those created with the overlay driver."
-)
-_NOT_PINNED = (
-    "image {0} could not be accessed on a registry to record\nits digest. Each node will access "
-    "{0} independently,\npossibly leading to different nodes running different\n"
-    "versions of the image.\n"
 )
 
 
@@ -125,10 +120,11 @@ async def _prepare(request: SwarmRequest, body: Json) -> tuple[ServiceSpec, list
         reference["Target"] = await _network_id(request, reference["Target"])
     image = task.get("ContainerSpec", {}).get("Image", "")
     if request.api_version < (1, 30) and is_image_name(image) and "@" not in image:
-        if isinstance(request, ApiRequest) and is_in_registry(request, image):
-            task["ContainerSpec"]["Image"] = f"{tagged(image)}@{image_digest(image)}"
+        registry = request.session.world.registry if isinstance(request, ApiRequest) else None
+        if registry is not None and (digest := registry.digest_of(image)):
+            task["ContainerSpec"]["Image"] = f"{tagged(image)}@{digest}"
         else:
-            warnings.append(_NOT_PINNED.format(image))
+            warnings.append(NOT_PINNED.format(image))
     return service_spec(body), warnings
 
 

@@ -11,8 +11,9 @@ from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json, generic_json
 from simswarm.runner.serve.daemons import long_id
 from simswarm.runner.serve.endpoints.container_views import summary_json
-from simswarm.runner.serve.endpoints.images import images_json, volumes_json
+from simswarm.runner.serve.endpoints.images import image_usage_json
 from simswarm.runner.serve.endpoints.swarm import swarm_info
+from simswarm.runner.serve.endpoints.volumes import volume_usage_json
 from simswarm.runner.serve.request import ApiRequest, Routes
 
 API_VERSION, MIN_API_VERSION = "1.41", "1.24"
@@ -93,7 +94,7 @@ async def _info(request: ApiRequest) -> Json:
         "Containers": len(containers),
         "ContainersRunning": running,
         "ContainersStopped": len(containers) - running,
-        "Images": len(images_json(request)),
+        "Images": len(request.host.engine.images.by_id),
         "Plugins": {
             wanted: [name for kind, name in machine.plugins if kind == wanted] or None
             for wanted in ("Volume", "Network", "Authorization", "Log")
@@ -111,15 +112,14 @@ async def _info(request: ApiRequest) -> Json:
 
 
 async def _disk_usage(request: ApiRequest) -> Json:
-    usage = {"UsageData": {"RefCount": -1, "Size": -1}}
     return {
         "LayersSize": 0,
-        "Images": images_json(request),
+        "Images": image_usage_json(request),
         "Containers": [
             summary_json(request, item) | {"SizeRootFs": 0}
             for item in request.daemon.containers.values()
         ],
-        "Volumes": [volume | usage for volume in volumes_json(request)],
+        "Volumes": volume_usage_json(request),
         "BuildCache": None,
         "BuilderSize": 0,
     }

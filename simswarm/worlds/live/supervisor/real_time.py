@@ -49,6 +49,7 @@ from simswarm.worlds.sim.calls import Calls
 from simswarm.worlds.sim.digest import Digest
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
+from simswarm.worlds.sim.machine.registry import Registry
 from simswarm.worlds.sim.network.faults import NetworkFaults
 from simswarm.worlds.sim.network.profiles import Profile, perfect
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
@@ -112,6 +113,8 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         self.host_faults = RepeatedNotes()
         """All faults that this machine has caused since the swarm was up."""
         self.images = Images()
+        self.registry = Registry(self.images)
+        """Only tells the behaviour of images: nothing is pulled or pushed in a live run."""
         """The images as the scenario describes them."""
         self.resources = contextlib.ExitStack()
         """Closed with this world."""

@@ -28,6 +28,7 @@ from simswarm.swarm.base.engine import (
 )
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.worlds.sim.machine.images import ImageBehaviour
+from simswarm.worlds.sim.machine.registry import Image, first_image
 from simswarm.worlds.sim.machine.shell import Output, Process
 
 CANNOT_START = 127
@@ -105,8 +106,16 @@ class OutputLine(NamedTuple):
 class Container:
     """One container of one node."""
 
-    def __init__(self, id: str, config: ContainerConfig, behaviour: ImageBehaviour) -> None:
+    def __init__(
+        self,
+        id: str,
+        config: ContainerConfig,
+        behaviour: ImageBehaviour,
+        image: Image | None = None,
+    ) -> None:
         self.id = id
+        self.image = image or first_image(config.image)
+        """The image that its name stood for on the node when the container was created."""
         self.config = config
         self.behaviour = behaviour
         """The behaviour of its image when the container started."""

@@ -18,8 +18,8 @@ Invariants:
 Source: moby daemon/cluster/executor/container, daemon/daemon.go (restore: without live-restore,
 which Swarm refuses, running containers are shut down when the daemon returns); timings of Docker
 20.10.24 (see the model card).
-Not here: images (`images.py`), one container (`containers.py`), health checks (`health.py`),
-reading logs (`logreaders.py`), plugins (`plugins.py`).
+Not here: images (`images.py`, `node_images.py`), one container (`containers.py`), health checks
+(`health.py`), reading logs (`logreaders.py`), plugins (`plugins.py`).
 """
 
 from __future__ import annotations
@@ -64,19 +64,13 @@ from simswarm.worlds.sim.machine.containers import (
 )
 from simswarm.worlds.sim.machine.folders import NO_SOURCE, Folders
 from simswarm.worlds.sim.machine.health import HealthMonitor
-from simswarm.worlds.sim.machine.images import (
-    CannotCreate,
-    CannotStart,
-    Images,
-    Missing,
-    NeverHealthy,
-)
+from simswarm.worlds.sim.machine.images import CannotCreate, CannotStart, NeverHealthy
 from simswarm.worlds.sim.machine.logreaders import LogReaders
+from simswarm.worlds.sim.machine.node_images import LOOKUP_TIME, NodeImages
 from simswarm.worlds.sim.machine.plugins import Plugins, ask
+from simswarm.worlds.sim.machine.registry import Registry
 from simswarm.worlds.sim.machine.shell import Process, Shell, UnknownCommand, health_check_passes
 
-LOOKUP_TIME: Duration = 20 * MILLISECOND
-"""Time to look up an image or to list the containers."""
 REMOVE_TIME: Duration = 200 * MILLISECOND
 """Source: Docker 20.10.24, shortest times recorded between events."""
 DRAIN_POLL: Duration = 20 * MILLISECOND
@@ -124,14 +118,15 @@ class Engine:
     def __init__(
         self,
         env: SimEnvironment,
-        images: Images,
+        registry: Registry,
         entropy: Entropy,
         sink: EngineSink,
         plugins: Plugins | None = None,
         rules: Rules = DEFAULT_RULES,
     ) -> None:
         self._env = env
-        self._images = images
+        self._images = registry.images
+        self.images = NodeImages(registry)
         self._entropy = entropy
         self._sink = sink
         self._rules = rules
@@ -142,27 +137,18 @@ class Engine:
         self._readers = LogReaders(env, self.containers, sink)
         self._plugins = plugins or Plugins()
         self._by_name: dict[str, Container] = {}
-        self._present: dict[str, None] = {}
-        self._pulling: dict[str, Instant] = {}
         self._queues: dict[str, list[_Operation]] = {}
         """Queues by task; the first operation in each is running."""
         self._operations: dict[int, _Operation] = {}
         self._created_count = 0
-        self._pulls = 0
         self._fate: Fate = "run"
         """For containers that ran on after the last crash."""
         self._available_at: Instant | None = 0
         """The time from which the engine answers (again); None: it is down and reports nothing."""
 
-    @property
-    def pulled_images(self) -> tuple[str, ...]:
-        """The names of the images on this node."""
-        return tuple(self._present)
-
-    def health_of(self, name: str) -> bool | None:
-        """Return the health of the container with this name; None if it has no health check."""
-        container = self._by_name.get(name)
-        return None if container is None else container.healthy
+    def container_named(self, name: str) -> Container:
+        """Return the container with this name."""
+        return self._by_name[name]
 
     # ── commands ─────────────────────────────────────────────────────────────────────────────
 
@@ -252,25 +238,13 @@ class Engine:
 
     # ── commands, step by step ───────────────────────────────────────────────────────────────
 
-    def _pull(self, image: str) -> Script:
-        pull = self._images.of(image).pull
-        now = self._env.now
-        if image in self._present or isinstance(pull, Missing):
-            yield LOOKUP_TIME
-        else:
-            ready = self._pulling.get(image, 0)
-            if ready <= now:
-                self._pulls += 1
-                ready = now + self._draw(pull, f"pull/{self._pulls}")
-                self._pulling[image] = ready
-            yield ready - now
-        if image not in self._present and isinstance(self._images.of(image).pull, Missing):
-            return Failed(f"No such image: {image}", missing=True)
-        self._present[image] = None
-        return Done()
+    def _pull(self, name: str) -> Script:
+        is_there = yield from self.images.prepare(name, self._env.now, self._draw)
+        return Done() if is_there else Failed(f"No such image: {name}", missing=True)
 
     def _create(self, config: ContainerConfig) -> Script:
-        create = self._images.of(config.image).create
+        image = self.images.find(config.image)
+        create = self._images.of(config.image if image is None else image.name).create
         if isinstance(create, CannotCreate):
             yield LOOKUP_TIME
         else:
@@ -278,9 +252,9 @@ class Engine:
         existing = self._by_name.get(config.name)
         if existing is not None:  # Created before a crash, which lost the outcome.
             return Done(container=existing.id)
-        if config.image not in self._present:
+        if (image := self.images.find(config.image)) is None:
             return Failed(f"No such image: {config.image}", missing=True)
-        behaviour = self._images.of(config.image)
+        behaviour = self._images.of(image.name)
         if isinstance(behaviour.create, CannotCreate):
             return Failed(NO_SOURCE.format("/missing"))
         binds = (mount.source for mount in config.mounts if mount.kind == "bind")
@@ -289,7 +263,7 @@ class Engine:
         self._created_count += 1
         id = blake2b(f"{config.name}/{self._created_count}".encode(), digest_size=32).hexdigest()
         config = behaviour.complete(config)
-        self.containers[id] = self._by_name[config.name] = Container(id, config, behaviour)
+        self.containers[id] = self._by_name[config.name] = Container(id, config, behaviour, image)
         self._sink.engine_acted("create", config, None)
         return Done(container=id)
 
@@ -324,7 +298,7 @@ class Engine:
             yield LOOKUP_TIME
             return _no_such(id)
         if not container.ran:
-            container.behaviour = self._images.of(container.config.image)
+            container.behaviour = self._images.of(container.image.name)
         start = container.behaviour.start
         if container.ran or isinstance(start, CannotStart):
             yield LOOKUP_TIME
@@ -528,7 +502,7 @@ class Engine:
         self._queues.clear()
         self._operations.clear()
         self._readers.clear()
-        self._pulling.clear()
+        self.images.crash(wipe=wipe)
         self._available_at, self._fate = None, fate
         for container in self.containers.values():
             if container.running and fate == "die":
@@ -537,7 +511,6 @@ class Engine:
         if wipe:
             self.containers.clear()
             self._by_name.clear()
-            self._present.clear()
 
     def boot(self) -> None:
         """Start the engine again. If it has to stop containers first, it answers after that."""

@@ -5,12 +5,12 @@ description behaves like `ImageBehaviour()`.
 
 Source of the defaults: the scenario format (pull 2 s, start 500 ms, listen 2 s, no exit); an
 image that stops on SIGTERM took 0.12 s in the median on Docker 20.10.24.
-Not here: the engine (`engine.py`).
+Not here: the engine (`engine.py`), tags and digests (`registry.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Collection, Container
 from typing import Literal, TypeAlias
 
 from simswarm.swarm.base.engine import ContainerConfig
@@ -97,6 +97,11 @@ class Images:
         self.runs_commands = False
         """True if a container's command takes precedence, as far as `shell.py` understands it."""
         self._behaviours: dict[str, ImageBehaviour] = {}
+
+    @property
+    def names(self) -> Collection[str]:
+        """The names that have a behaviour of their own."""
+        return self._behaviours.keys()
 
     def set(self, name: str, behaviour: ImageBehaviour) -> None:
         """Change an image's behaviour for the next pull, start, …, not for running containers."""
