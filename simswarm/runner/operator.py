@@ -59,7 +59,7 @@ def operator_request(
         case actions.Update(service=service):
             change = service_change(action)
             line = f"service update {_flags(action)}{service}"
-            return _request(line, operations.update, service, change, registry)
+            return _request(line, partial(operations.update, registry=registry), service, change)
         case actions.Scale(services=services):
             counts = tuple(services.items())
             line = " ".join(f"{name}={count}" for name, count in counts)

@@ -24,6 +24,7 @@ from simswarm.docker.compose.model import Config
 from simswarm.docker.flags import FlagSet, Parsed, UsageError
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.model.objects import Network
 
 
 class LocalImages(Protocol):
@@ -72,6 +73,10 @@ class CommandContext(Protocol):
     @property
     def registry(self) -> DigestLookup | None:
         """The registry that the client asks for digests; None: it pins nothing."""
+        ...
+
+    def network_copies(self) -> Sequence[Network]:
+        """Return that node's copies of the swarm's networks, which outlive a `network rm`."""
         ...
 
     def token(self, role: str) -> str:

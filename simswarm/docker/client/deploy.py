@@ -24,6 +24,7 @@ from simswarm.docker.client.local_networks import (
 )
 from simswarm.docker.client.new_networks import create_network
 from simswarm.docker.client.operations import (
+    Copies,
     networks,
     pick,
     secrets_and_configs,
@@ -94,6 +95,7 @@ def deploy(
     prune: bool = False,
     resolve_image: ResolveImage = "always",
     local: LocalNetworks | None = None,
+    copies: Copies = tuple,
     registry: DigestLookup | None = None,
 ) -> Script[str]:
     """Deploy a stack.
@@ -105,6 +107,8 @@ def deploy(
         resolve_image: Unless it is `always`, a service keeps its image, also one that was changed
             by hand, if the file names the same one as at the last deploy.
         local: The networks that only the node that is asked has.
+        copies: Its copies of the swarm's networks. One that outlives `stack rm` is not created
+            again, so the services can't be created.
         registry: Gives the digests to pin; None: nothing is pinned.
     """
     local = {} if local is None else local
@@ -114,7 +118,7 @@ def deploy(
     return (
         yield from run_all(
             *removal,
-            _create_networks(config, stack, local),
+            _create_networks(config, stack, local, copies),
             *(_deploy_secrets_and_configs(config, kind, stack) for kind in KINDS),
             _deploy_services(config, stack, _Resolution(resolve_image, registry), local),
         )
@@ -148,12 +152,14 @@ def _prune(stack: StackName, config: Config) -> Script[str]:
 # ── networks, secrets and configs ────────────────────────────────────────────────────────────
 
 
-def _create_networks(config: Config, stack: StackName, local: LocalNetworks) -> Script[str]:
+def _create_networks(
+    config: Config, stack: StackName, local: LocalNetworks, copies: Copies
+) -> Script[str]:
     """Create the networks that services use and that aren't there yet."""
     used = used_networks(config, stack)
     if not used:
         return ""
-    known = yield from networks()
+    known = yield from networks(copies)
     for one in used.values():
         if one.external and one.name in local:
             raise Refusal(_EXTERNAL_LOCAL.format(one.name))

@@ -31,6 +31,9 @@ class FixedContext:
     def local_images(self) -> LocalImages:
         raise Refusal("this client talks to a manager without an engine")
 
+    def network_copies(self) -> tuple[()]:
+        return ()
+
     def token(self, role: str) -> str:
         return ""
 

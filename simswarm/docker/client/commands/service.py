@@ -69,9 +69,8 @@ class CreateCommand(Value, frozen=True):
         variables = ListChange((*read, *settings.lists.get(ENV, ListChange()).add))
         settings = replace(settings, lists={**settings.lists, ENV: variables})
         spec = replace(self.service, settings=settings).spec
-        return (
-            yield from operations.create(spec, context.registry if self.resolves_image else None)
-        )
+        registry = context.registry if self.resolves_image else None
+        return (yield from operations.create(spec, context.network_copies, registry))
 
     def _read(self, context: CommandContext) -> tuple[str, ...]:
         try:
@@ -95,9 +94,8 @@ class UpdateCommand(Value, frozen=True):
         if self.rollback:
             return operations.rollback([self.service])
         change = self.change.in_environment(context.variable)
-        return operations.update(
-            self.service, change, context.registry if self.resolves_image else None
-        )
+        registry = context.registry if self.resolves_image else None
+        return operations.update(self.service, change, context.network_copies, registry)
 
 
 def has_start_interval(command: Command) -> bool:

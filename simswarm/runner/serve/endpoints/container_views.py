@@ -120,7 +120,7 @@ def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
         "Image": _image_name(request, state),
         "ImageID": state.image.id,
         "Command": " ".join(words),
-        "Created": (request.host.wall(container.created) + request.shift) // SECOND,
+        "Created": request.shown(request.host.wall(container.created)) // SECOND,
         "Ports": [
             {"IP": address, "PrivatePort": port.target, "PublicPort": port.published}
             | {"Type": port.protocol}

@@ -315,7 +315,7 @@ async def _prune(request: ApiRequest) -> Json:
     filters, deleted = request.filters(("label", "label!", "until")), []
     until = until_of(request, filters)
     for id, container in list(request.daemon.containers.items()):
-        state, created = container.state, request.host.wall(container.created) + request.shift
+        state, created = container.state, request.shown(request.host.wall(container.created))
         is_old = until is None or created <= until
         if not state.running and is_old and has_labels(dict(state.config.labels), filters):
             _destroy(request, container)

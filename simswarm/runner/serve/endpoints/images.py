@@ -83,7 +83,7 @@ def _check_name(name: str) -> None:
 
 
 def _created(request: ApiRequest, image: Image) -> Instant:
-    return request.host.wall(image.pushed_at) + request.shift
+    return request.shown(request.host.wall(image.pushed_at))
 
 
 # ── lists ────────────────────────────────────────────────────────────────────────────────────

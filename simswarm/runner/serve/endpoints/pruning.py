@@ -35,7 +35,7 @@ def until_of(request: ApiRequest, filters: Filters) -> Instant | None:
     if len(values) > 1:
         raise ApiError(400, "more than one until filter specified")
     try:
-        return parse_timestamp(values[0], request.wall + request.shift) if values else None
+        return parse_timestamp(values[0], request.shown(request.wall)) if values else None
     except BadValue as error:
         raise ApiError(400, str(error)) from None
 

@@ -239,7 +239,7 @@ class Engine:
     # ── commands, step by step ───────────────────────────────────────────────────────────────
 
     def _pull(self, name: str) -> Script:
-        is_there = yield from self.images.prepare(name, self._env.now, self._draw)
+        is_there = yield from self.images.pull_for_task(name, self._env.now, self._draw)
         return Done() if is_there else Failed(f"No such image: {name}", missing=True)
 
     def _create(self, config: ContainerConfig) -> Script:

@@ -102,7 +102,7 @@ class NodeImages:
 
     # ── adding ───────────────────────────────────────────────────────────────────────────────
 
-    def prepare(
+    def pull_for_task(
         self, name: str, now: Instant, draw: Callable[[Distribution, str], Duration]
     ) -> Generator[Duration, None, bool]:
         """Pull for a task: yield the time that it takes, and return True if the image is there.
