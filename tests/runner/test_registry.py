@@ -7,7 +7,7 @@ import pytest
 import simswarm
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.support import check_live
-from simswarm.scenario.loading.load import load_scenario, read_scenario
+from simswarm.scenario.loading.load import load_scenario, read
 from simswarm.scenario.loading.write import lock
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 
@@ -103,7 +103,7 @@ def test_during_an_outage_only_nodes_that_have_the_image_start_it():
         "w1",
         "w2 No such image: web:1",
     }
-    assert "1/3" in swarm.docker("service ls")
+    assert swarm.services["web"]["running"] == 1
 
 
 def test_a_redeploy_during_an_outage_drops_the_digest_by_which_alone_the_node_knows_the_image():
@@ -115,8 +115,8 @@ def test_a_redeploy_during_an_outage_drops_the_digest_by_which_alone_the_node_kn
             more="""until: 70s
 expect:
   - {always: "services.web.digest != '' && services.web.images['web:1'] == 1", during: 15s..19s}
-  - {running: {service: web, image: 'web:1', exactly: 1}, during: 15s..19s}
-  - {running: {service: web, image: 'web:1', exactly: 1, seen_by: engines}, during: 15s..19s}
+  - {running: {service: web, image: 'web:1', exactly: 1, during: 15s..19s}}
+  - {running: {service: web, image: 'web:1', exactly: 1, seen_by: engines, during: 15s..19s}}
   - {always: "services.web.image == 'web:1'", during: 1s..end}
   - {always: "services.web.last_error == 'No such image: web:1'", during: 30s..40s}
   - {at_end: "services.web.running == 1 && services.web.digest == ''"}
@@ -128,7 +128,7 @@ expect:
 
 
 def test_a_push_keeps_the_settings_of_its_tag_but_not_its_faults():
-    images = {"web:1": {"pull": "missing", "exit": "1s", "start": "20s"}}
+    images = {"web:1": {"pull": "missing", "exit": {"after": "1s", "code": 1}, "start": "20s"}}
     swarm = started("service create --name web web:1", images=images)
     assert "No such image" in tasks(swarm)
     swarm.act(push={"web:1": {}})
@@ -195,5 +195,6 @@ def test_invalid_events_are_refused(action, message):
     "action", ["push: {'web:1': {}}", "registry: {down: true}", "docker: rmi web:1"]
 )
 def test_a_live_run_refuses_what_needs_a_registry(action):
-    problems = check_live(read_scenario(scenario(f"{{at: 1s, {action}}}")), LiveOptions())
+    reading, _ = read(scenario(f"{{at: 1s, {action}}}"), {})
+    problems = check_live(reading, LiveOptions())
     assert [one.code for one in problems if "has no registry" in one.hint] == ["E401"]

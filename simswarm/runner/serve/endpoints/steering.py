@@ -165,11 +165,12 @@ def _unused_images(session: Session, event: Event) -> list[str]:
     def plain(image: str) -> str:
         return image.partition("@")[0].removesuffix(":latest")
 
-    if event.image is None:
+    action = event.image or event.push
+    if action is None:
         return []
     services = session.runner.simulation.view.committed.services.values()
     used = {plain(facts.service.spec.task.container.image) for facts in services}
-    return [name for name in event.image.images if plain(name) not in used]
+    return [name for name in action.images if plain(name) not in used]
 
 
 async def _wait_for_commands(session: Session, numbers: range) -> None:
