@@ -114,9 +114,11 @@ class Story:
             "node.state": self._on_node_state,
             "node.availability": self._on_availability,
             "node.locked": self._on_away,
+            "node.failed": self._on_away,
             "node.certificate": self._on_away,
             "raft.member": self._on_member,
             "raft.alone": self._on_alone,
+            "raft.timeout": self._on_timeout,
             "store.wedged": self._on_wedged,
             "call": self._on_call,
             "invariant": self._on_invariant,
@@ -303,6 +305,11 @@ class Story:
 
     # ── Raft ─────────────────────────────────────────────────────────────────────────────────
 
+    def _on_timeout(self, record: TraceRecord) -> None:
+        kind = "snapshot" if record.get("snapshot") else "Raft message"
+        text = f"a {kind} from {record.node} to {record.get('subject')} times out: slow link"
+        self._say_rarely(record.t, text, text)
+
     def _on_role(self, record: TraceRecord) -> None:
         role, node = record.get("role"), record.node
         self._managers[node] = None
@@ -375,7 +382,7 @@ class Story:
 
     def _on_away(self, record: TraceRecord) -> None:
         why = "it is locked and needs its unlock key"
-        if record.kind == "node.certificate":
+        if record.kind != "node.locked":
             why = one_line(str(record.get("message")))
         self._say_rarely(record.t, f"away {record.node}", f"{record.node} stays away: {why}")
 
@@ -576,6 +583,10 @@ SENTENCES: dict[str, Callable[[TraceRecord], str]] = {
     "node.role": _role_words,
     "node.removed": lambda record: f"{record.get('subject')} is removed from the swarm",
     "node.left": lambda record: f"{record.node} has left the swarm, which isn't told",
+    "task.unbound": lambda record: (
+        f"the start of a task of {record.get('service')} on {record.node} was interrupted: "
+        "it counts as running, healthy or not, but gets no DNS name and no requests"
+    ),
     "disk.fault": lambda record: f"disk of {record.node} {describe_disk(record)}",
     "clock.fault": lambda record: f"clock of {record.node} {clock_words(record)}",
 }

@@ -24,6 +24,7 @@ from simswarm.scenario.model import ImageBehaviour, Scenario
 from simswarm.scenario.model.copy import UNKNOWN_SECRET, Copy, hidden_fingerprint
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration
 from simswarm.swarm.base.values import Value, label, replace
+from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.objects import is_terminal
 from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.swarm.model.specs import Availability, ContainerSpec, ServiceSpec
@@ -65,6 +66,9 @@ class CopiedSwarm:
                 self._world.images.services[spec.name] = KnownService(
                     container.image, program, behaviour
                 )
+        if self._scenario.copy_of is not None:
+            images = (spec.task.container.image for spec in self._scenario.services)
+            self._world.registry.adopt(images)
         self._set_availability(Availability.DRAIN)
         if self._scenario.begin is None:
             self.pause_nodes()
@@ -182,7 +186,11 @@ class CopiedSwarm:
         facts = self._view.committed.services.get(id)
         if facts is None:
             return spec
-        container = spec.task.container
+        container, running = spec.task.container, facts.service.spec.task
+        if repository(container.image) == repository(running.container.image):
+            # the simulated registry doesn't know the platforms of an image
+            placement = replace(spec.task.placement, platforms=running.placement.platforms)
+            spec = replace(spec, task=replace(spec.task, placement=placement))
         for stored in filter(None, (facts.service.spec, facts.service.previous_spec)):
             container = self._with_env(spec.name, stored.task.container, container)
         current = facts.service.spec.task.container

@@ -43,7 +43,8 @@ def time_to_start(world: World, service: ServiceSpec) -> Duration:
     """Return the time that a service is known to need to stop, and to be ready again."""
     task, mode = service.task, service.mode
     program = task.container.command + task.container.args
-    image = world.images.of_service(service.name, task.container.image, program)
+    name = world.registry.image_of(task.container.image).name
+    image = world.images.of_service(service.name, name, program)
     steps = image.pull, image.create, image.start
     total = sum(map(longest, steps)) + max(longest(image.listen), longest(image.healthy))
     if task.container.health is not None:

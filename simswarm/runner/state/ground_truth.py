@@ -18,6 +18,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from simswarm.docker.units import plain_image
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 
@@ -25,17 +26,31 @@ from simswarm.swarm.base.trace import TraceRecord
 class Container:
     """One container that runs."""
 
-    __slots__ = ("healthy", "image", "listening", "node", "service", "slot", "task")
+    __slots__ = (
+        "digest",
+        "healthy",
+        "image",
+        "is_bound",
+        "listening",
+        "node",
+        "service",
+        "slot",
+        "task",
+    )
 
     def __init__(self, record: TraceRecord) -> None:
         self.task: str = record.get("task", "")
         self.service: str = record.get("service", "")
         self.slot: int | None = record.get("slot")
         self.image: str = record.get("image", "")
+        self.digest: str = record.get("digest", "")
+        """Empty if it runs the first image of its tag."""
         self.node = record.node
         self.healthy = record.get("healthy") is not False
         self.listening = record.get("listening") is not False
         """True while it accepts connections."""
+        self.is_bound = True
+        """False if its start was interrupted, so that it never gets its service's requests."""
 
 
 class LeaderChange(NamedTuple):
@@ -57,7 +72,7 @@ class GroundTruth:
     healthy: dict[str, int] = field(default_factory=dict)
     """Service → containers that run and are healthy."""
     answering: Counter[str] = field(default_factory=Counter)
-    """Service → containers that run, are healthy and listen."""
+    """Service → containers that run, are healthy, listen and can get the service's requests."""
     _healthy_on: dict[tuple[str, str], int] = field(default_factory=dict)
     down: dict[str, None] = field(default_factory=dict)
     """Nodes whose process has crashed."""
@@ -65,6 +80,8 @@ class GroundTruth:
     """Nodes among them whose machine boots, and since when."""
     halted: dict[str, str] = field(default_factory=dict)
     """Nodes among them that stopped by themselves, and why."""
+    failed: dict[str, None] = field(default_factory=dict)
+    """Nodes whose engine runs, but has refused the swarm's damaged files."""
     left: dict[str, None] = field(default_factory=dict)
     """Nodes that have left the swarm and haven't joined again."""
     group: dict[int, str] = field(default_factory=dict)
@@ -110,14 +127,24 @@ class GroundTruth:
         """True if a node's process runs and is not paused."""
         return node not in self.down and node not in self.paused
 
+    def is_away(self, node: str) -> bool:
+        """True if a node can't run tasks, because it is down or has failed."""
+        return node in self.down or node in self.failed
+
     def count(self, service: str, image: str | None) -> int:
         """Count the healthy containers of a service; with `image`, only those that run it."""
         if image is None:
             return self.healthy.get(service, 0)
         return sum(
-            container.healthy and (container.service, container.image) == (service, image)
+            container.healthy and image in (container.image, plain_image(container.image))
             for container in self.containers.values()
+            if container.service == service
         )
+
+    def count_versions(self, service: str) -> int:
+        """Count the different images that the containers of a service run."""
+        own = (one for one in self.containers.values() if one.service == service)
+        return len({one.digest or plain_image(one.image) for one in own})
 
     def healthy_on(self, service: str, node: str) -> int:
         """Healthy containers of a service on one node."""
@@ -125,7 +152,7 @@ class GroundTruth:
 
     def serves(self, manager: str) -> bool:
         """True if a member of the Raft group is up and hasn't lost its Raft state."""
-        return self.is_up(manager) and manager not in self.lost_disks
+        return self.is_up(manager) and manager not in self.lost_disks and manager not in self.failed
 
     @property
     def leader(self) -> str:
@@ -159,6 +186,8 @@ class GroundTruth:
                 self._on_health(record)
             case "engine.listen":
                 self._on_listen(record)
+            case "task.unbound":
+                self._on_unbound(record)
             case "engine.network":
                 self._on_network(record)
             case "raft.role":
@@ -167,7 +196,11 @@ class GroundTruth:
                 self.roles.pop(record.node, None)
             case "node.manager" if record.get("members") == ():
                 self.lost_disks.pop(record.node, None)  # it has created a swarm
+                self.damaged_disks.pop(record.node, None)
+            case "node.failed":
+                self.failed[record.node] = None
             case "node.left":
+                self.failed.pop(record.node, None)
                 self.left[record.node] = None
                 self._forget_gossip(record.node)
                 # a manager that left still counts for the Raft group
@@ -274,12 +307,19 @@ class GroundTruth:
             container.listening = bool(record.get("listening"))
             self._adjust_healthy(container, 1)
 
+    def _on_unbound(self, record: TraceRecord) -> None:
+        container = self.containers.get((record.node, record.get("task", "")))
+        if container is not None:
+            self._adjust_healthy(container, -1)
+            container.is_bound = False
+            self._adjust_healthy(container, 1)
+
     def _adjust_healthy(self, container: Container, sign: int) -> None:
         if container.healthy:
             service, place = container.service, (container.service, container.node)
             self.healthy[service] = self.healthy.get(service, 0) + sign
             self._healthy_on[place] = self._healthy_on.get(place, 0) + sign
-            self.answering[service] += sign * container.listening
+            self.answering[service] += sign * (container.listening and container.is_bound)
 
     def _on_role(self, record: TraceRecord) -> None:
         role, term = str(record.get("role", "")), int(record.get("term", 0))
@@ -309,6 +349,7 @@ class GroundTruth:
 
     def _on_crash(self, record: TraceRecord) -> None:
         self.down[record.node] = None
+        self.failed.pop(record.node, None)
         self.network_copies.pop(record.node, None)
         if record.get("reason"):
             self.halted[record.node] = str(record.get("reason"))

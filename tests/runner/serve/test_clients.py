@@ -131,7 +131,7 @@ def test_a_node_that_has_left_forgets_its_unlock_key():
 def test_a_copy_of_a_swarm_runs_the_same_services(client, tmp_path, monkeypatch, capsys):
     with served("--set", "cluster.zones=[a, b]", "--set", "cluster.nodes.w2.cpus=1.5") as server:
         server.inject(drain="w3")
-        server.inject(promote="w1")  # so w2 is w1 in the copy
+        server.inject(promote="w1")  # so it is m4 in the copy
         lines = [f"docker stack deploy -c {stack} {stack.stem}" for stack in STACKS]
         lines += ["docker service create -d --name idle --replicas 0 app"]
         lines += [f"docker context create mine --docker host={server.host()}"]
@@ -161,8 +161,8 @@ def test_a_copy_of_a_swarm_runs_the_same_services(client, tmp_path, monkeypatch,
     assert {name: service["running"] for name, service in copy.result["services"].items()} == {
         service["Spec"]["Name"]: service["ServiceStatus"]["RunningTasks"] for service in services
     }
-    assert copy.result["services"]["blog_db"]["tasks"][0]["node"] == "w1"
-    node = copy.scenario.cluster.nodes["w1"]
+    assert copy.result["services"]["blog_db"]["tasks"][0]["node"] == "w2"
+    node = copy.scenario.cluster.nodes["w2"]
     assert (node.cpus, node.labels["zone"]) == (1_500_000_000, "b")
 
 

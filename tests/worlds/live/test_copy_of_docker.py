@@ -60,7 +60,11 @@ def settled_tasks(host, wait):
                 if task["Status"]["State"] == task["DesiredState"] == "running"
             ]
             states = {one.get("UpdateStatus", {}).get("State") for one in services.values()}
-            if len(current) == 4 and tasks_of(tasks) == tasks_of(current) and "updating" not in states:
+            if (
+                len(current) == 4
+                and tasks_of(tasks) == tasks_of(current)
+                and "updating" not in states
+            ):
                 return {
                     (services[task["ServiceID"]]["Spec"]["Name"], task["Slot"]): task["ID"]
                     for task in tasks

@@ -5,17 +5,18 @@ description behaves like `ImageBehaviour()`.
 
 Source of the defaults: the scenario format (pull 2 s, start 500 ms, listen 2 s, no exit); an
 image that stops on SIGTERM took 0.12 s in the median on Docker 20.10.24.
-Not here: the engine (`engine.py`).
+Not here: the engine (`engine.py`), tags and digests (`registry.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Collection, Container
 from typing import Literal, TypeAlias
 
 from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.model.image_names import tagged
 from simswarm.worlds.sim.distributions import Distribution, Fixed
 
 CREATE_TIME: Duration = 50 * MILLISECOND
@@ -98,7 +99,7 @@ class KnownService(Value, frozen=True):
 
     def runs(self, image: str, program: tuple[str, ...]) -> bool:
         """True if this is the image and the command that were seen."""
-        return entry_name(image, (self.image,)) == self.image and program == self.program
+        return tagged(image) == tagged(self.image) and program == self.program
 
     def without_failures(self) -> ImageBehaviour:
         """Return the behaviour to expect of the service's next release."""
@@ -123,6 +124,11 @@ class Images:
         """By name: the services of a real swarm's copy."""
         self._behaviours: dict[str, ImageBehaviour] = {}
 
+    @property
+    def names(self) -> Collection[str]:
+        """The names that have a behaviour of their own."""
+        return self._behaviours.keys()
+
     def set(self, name: str, behaviour: ImageBehaviour) -> None:
         """Change an image's behaviour for the next pull, start, …, not for running containers."""
         self._behaviours[name] = behaviour
@@ -144,9 +150,9 @@ class Images:
         )
         return replace(behaviour, **{field: getattr(own, field) for field in unset})
 
-    def of_container(self, config: ContainerConfig) -> ImageBehaviour:
-        """Return the behaviour of a container."""
-        return self.of_service(config.service, config.image, config.command + config.args)
+    def of_container(self, config: ContainerConfig, image: str) -> ImageBehaviour:
+        """Return the behaviour of a container; `image` is the name of its image's version."""
+        return self.of_service(config.service, image, config.command + config.args)
 
     def follows_command(self, config: ContainerConfig) -> bool:
         """True if a container does what its command says, and not what its service was seen to."""
