@@ -121,7 +121,8 @@ class CopiedSwarm:
                 raise FormationFailed(f"copy: the availability of {name} can't be set")
             spec, count = replace(facts.node.spec, availability=availability), len(answers)
             request = control.UpdateNode(facts.node.id, facts.node.meta.version, spec)
-            self._world.call(self._view.truth.leader, request, answers.append, 20 * SECOND)
+            manager = next(filter(self._view.truth.is_up, self._scenario.cluster.manager_names))
+            self._world.call(manager, request, answers.append, 20 * SECOND)
             while len(answers) == count:
                 self._world.run(self._world.now + POLL_INTERVAL)
 
