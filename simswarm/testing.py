@@ -2,20 +2,34 @@
 
     from simswarm.testing import scenarios, simulate, faults, SwarmMachine
 
-Names are loaded when they are first used, because most of them need hypothesis.
+Names are loaded when they are first used, because they need hypothesis or the extra `serve`.
 """
 
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from simswarm.experiments.testing.docker_swarm import DockerSwarm, SteeringFailed
     from simswarm.experiments.testing.drawn_faults import faults
     from simswarm.experiments.testing.machine import SwarmMachine
     from simswarm.experiments.testing.recorded import RecordedCluster
     from simswarm.experiments.testing.strategies import scenarios, simulate
+    from simswarm.runner.serve.api_faults import ToolRequest
 
-__all__ = ["RecordedCluster", "SwarmMachine", "faults", "scenarios", "simulate"]
+__all__ = [
+    "DockerSwarm",
+    "RecordedCluster",
+    "SteeringFailed",
+    "SwarmMachine",
+    "ToolRequest",
+    "faults",
+    "scenarios",
+    "simulate",
+]
 
 _HOMES = {
+    "DockerSwarm": "simswarm.experiments.testing.docker_swarm",
+    "SteeringFailed": "simswarm.experiments.testing.docker_swarm",
+    "ToolRequest": "simswarm.runner.serve.api_faults",
     "RecordedCluster": "simswarm.experiments.testing.recorded",
     "SwarmMachine": "simswarm.experiments.testing.machine",
     "faults": "simswarm.experiments.testing.drawn_faults",

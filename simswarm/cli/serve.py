@@ -7,7 +7,7 @@ import shlex
 import sys
 from contextlib import closing
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -21,10 +21,8 @@ from simswarm.userfiles import check_writable, write_file
 
 if TYPE_CHECKING:
     from simswarm.runner.serve.server import Addresses
-    from simswarm.scenario.model import Scenario
 
 DEFAULT_FOLDER = Path(".simswarm/serve")
-DEFAULT_SCENARIO = "simswarm: 1\nname: session\n"
 
 
 @guarded
@@ -35,6 +33,9 @@ def serve(
     socket: Annotated[Path | None, typer.Option(help="The main Unix socket.")] = None,
     socket_dir: Annotated[Path | None, typer.Option(help="Folder for a socket per node.")] = None,
     tcp: Annotated[str | None, typer.Option(help="Also listen at HOST:PORT.")] = None,
+    allow_host: Annotated[
+        list[str] | None, typer.Option(help="A further name in Host and Origin over TCP.")
+    ] = None,
     speed: Annotated[str, typer.Option(help="A factor, 0 for a manual clock, or 'max'.")] = "1",
     record: Annotated[Path | None, typer.Option(help="Save the session as a scenario.")] = None,
     no_swarm: Annotated[bool, typer.Option("--no-swarm", help="Start outside a swarm.")] = False,
@@ -49,8 +50,8 @@ def serve(
     """Serve the Docker Engine API of a simulated swarm, for docker and other clients."""
     if sys.platform == "win32":
         raise InvalidUsage("simswarm serve needs Unix sockets: use WSL")
-    from simswarm.runner.serve.server import Addresses, Server, Tls
-    from simswarm.runner.serve.session import Session
+    from simswarm.runner.serve.server import Addresses, Server, Tls, raise_open_files_limit
+    from simswarm.runner.serve.session import Session, load_served
 
     tls = Tls(tls_cert, tls_key, tls_ca) if tcp and tls_cert and tls_key and tls_ca else None
     if tls is None and (tls_cert or tls_key or tls_ca):
@@ -58,15 +59,19 @@ def serve(
     if socket is None:
         socket_dir = socket_dir or DEFAULT_FOLDER
         socket = socket_dir / "docker.sock"
-    addresses = Addresses(socket, socket_dir, None if tcp is None else _tcp_address(tcp), tls)
+    names = _allowed_names(allow_host or [], tcp)
+    addresses = Addresses(
+        socket, socket_dir, None if tcp is None else _tcp_address(tcp), tls, names
+    )
     factor = _speed(speed)
     given = settings(set or []) | variable_settings(env, env_file)
     given |= {"cluster.formed": False} if no_swarm else {}
-    scenario = _load(file, given | ({} if seed is None else {"seed": seed}))
+    scenario = load_served(file, given | ({} if seed is None else {"seed": seed}))
     warn_of_files(scenario.origin.file_warnings)  # also without --record: clients can save it
     if record is not None:
         _check_writable(record, scenario.file if file else "")
     say(f"starting {plural(scenario.cluster.managers + scenario.cluster.workers, 'node')}")
+    raise_open_files_limit()
     with closing(Session(scenario, factor)) as session:
         server = Server(session, addresses)
         try:
@@ -77,21 +82,6 @@ def serve(
         say(f"stopped at {session.now / 1e9:.1f} s, digest {session.world.digest}")
 
 
-def _load(file: str | None, given: dict[str, Any]) -> Scenario:
-    """Load the scenario. Containers run their commands unless it turns `cluster.commands` off."""
-    from simswarm.runner.runner import require_swarm
-    from simswarm.scenario.loading.load import load_scenario
-    from simswarm.scenario.shipped import find_scenario
-
-    source = DEFAULT_SCENARIO if file is None else find_scenario(file)
-    scenario = load_scenario(source, given, runnable=True)
-    require_swarm(scenario)
-    if "commands" in scenario.cluster.model_fields_set:
-        return scenario
-    cluster = scenario.cluster.model_copy(update={"commands": True})
-    return scenario.model_copy(update={"cluster": cluster})
-
-
 def _speed(text: str) -> float:
     from simswarm.runner.serve.session import parse_speed
 
@@ -99,6 +89,16 @@ def _speed(text: str) -> float:
         return parse_speed(text)
     except ValueError as error:
         raise InvalidUsage(f"--speed: {error}") from None
+
+
+def _allowed_names(names: list[str], tcp: str | None) -> tuple[str, ...]:
+    if names and tcp is None:
+        raise InvalidUsage("--allow-host needs --tcp: Unix sockets accept every name")
+    for name in names:
+        if not re.fullmatch(r"[\w.-]+|\[[0-9a-fA-F:]+\]", name):
+            example = "a name without a port, such as host.docker.internal"
+            raise InvalidUsage(f"--allow-host: expected {example}, found '{name}'")
+    return tuple(name.strip("[]").lower() for name in names)
 
 
 def _tcp_address(text: str) -> tuple[str, int]:

@@ -1,7 +1,8 @@
-"""Measure `simswarm serve`: many connections for a long time, and lists of a large swarm.
+"""Measure `simswarm serve`: many connections, lists of a large swarm, and a swarm for a test.
 
     python -m tools.benchmarks.serve load [--connections 200] [--seconds 300]
     python -m tools.benchmarks.serve large [--nodes 1000] [--speed 1]
+    python -m tools.benchmarks.serve fresh
 
 The exit code is 1 if a goal is missed.
 """
@@ -23,7 +24,8 @@ from contextlib import closing
 
 import psutil
 
-from tests.runner.serve.served import Served, served
+from simswarm.testing import DockerSwarm
+from tests.runner.serve.served import Served, client_of, served
 
 READS = ("/_ping", "/info", "/nodes", "/services?status=1", "/tasks", "/networks", "/swarm")
 LISTS = (
@@ -36,6 +38,7 @@ LISTS = (
 WRITE_EVERY = 20
 GROWTH_LIMIT = 0.05
 ANSWER_LIMIT_SECONDS = 0.5
+FRESH_LIMIT_SECONDS = 0.3
 IDLE_SECONDS = 5
 """One period of the nodes' heartbeats."""
 
@@ -150,15 +153,31 @@ def large(nodes: int, replicas: int, speed: str) -> bool:
     return max(medians) < ANSWER_LIMIT_SECONDS
 
 
+def fresh(count: int = 20) -> bool:
+    times = []
+    for _ in range(count):
+        before = time.process_time()
+        with DockerSwarm() as swarm:
+            client_of(swarm).get("/nodes")
+        times.append(time.process_time() - before)
+    print(
+        f"CPU time of a swarm with one request: mean {statistics.mean(times):.3f} s, "
+        f"at most {max(times):.3f} s in {count} runs"
+    )
+    return statistics.mean(times) < FRESH_LIMIT_SECONDS
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("kind", choices=("load", "large"))
+    parser.add_argument("kind", choices=("load", "large", "fresh"))
     parser.add_argument("--connections", type=int, default=200)
     parser.add_argument("--seconds", type=int, default=300)
     parser.add_argument("--nodes", type=int, default=1000)
     parser.add_argument("--replicas", type=int, default=1000)
     parser.add_argument("--speed", default="1", help="of `large`; 0.02 leaves only the requests")
     options = parser.parse_args()
+    if options.kind == "fresh":
+        return not fresh()
     if options.kind == "load":
         return not load(options.connections, options.seconds)
     return not large(options.nodes, options.replicas, options.speed)

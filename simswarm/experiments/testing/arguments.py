@@ -12,7 +12,7 @@ from simswarm.scenario.model.cluster import Cluster
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.printable import printable
 
-_BESIDE_CLUSTER = ("seed", "seeds", "stack", "env", "images", "begin")
+_BESIDE_CLUSTER = ("seed", "seeds", "stack", "env", "images", "begin", "scenario", "speed")
 
 
 def stack_setting(stack: str | Path | Mapping[str, Any] | None) -> str | Mapping[str, Any] | None:

@@ -2,6 +2,7 @@
 
     fixture `swarm`            a swarm for this test, configured by the marker
     fixture `new_swarm`        creates swarms: for tests that need several, and for `@given`
+    fixture `docker_swarm`     a swarm behind the Docker Engine API, for tests of a tool
     fixture `simswarm_seed`    the seed of this test
     marker `simswarm`          managers=5, workers=2, …; seed=7 or seeds=range(20)
     --simswarm-seed N          this seed for every swarm
@@ -20,13 +21,15 @@ from __future__ import annotations
 
 import shlex
 import sys
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 if TYPE_CHECKING:
+    from simswarm.experiments.testing.docker_swarm import DockerSwarm
     from simswarm.experiments.testing.items import ScenarioFile
     from simswarm.experiments.testing.recorded import RecordedCluster
 
@@ -34,11 +37,16 @@ SUFFIX = ".swarm.yaml"
 SECTION = "simswarm"
 FAILURES = "simswarm.experiments.testing.failures"
 MARKER = (
-    "simswarm(managers=3, workers=3, seed=1, seeds=None, **cluster): the fixtures `swarm` and "
-    "`new_swarm`: whatever simswarm.Cluster takes; seeds: one test for each"
+    "simswarm(managers=3, workers=3, seed=1, seeds=None, **cluster): the fixtures `swarm`, "
+    "`new_swarm` and `docker_swarm`: whatever simswarm.Cluster takes; seeds: one test for each; "
+    "scenario and speed: only for `docker_swarm`"
 )
 _POSITIONAL = ("managers", "workers", "seed")
 """The arguments of `new_swarm` that need no name."""
+_OTHER_DAEMONS = ("DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH")
+"""Variables that would lead a client elsewhere than `DOCKER_HOST`, or make it use TLS."""
+_UNREPORTED = pytest.StashKey[Callable[[], str]]()
+"""Returns the problems of a test's `docker_swarm` that no report has yet."""
 _TEST = pytest.StashKey[pytest.Item]()
 """The present test. `new_swarm` can't ask for it: Hypothesis needs it to last for the session."""
 
@@ -191,6 +199,51 @@ def swarm(
         raise pytest.fail.Exception(error.message, pytrace=False) from None
 
 
+@pytest.fixture
+def docker_swarm(
+    request: pytest.FixtureRequest, simswarm_seed: int, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[DockerSwarm]:
+    """A fresh swarm behind the Docker Engine API, with a manual clock. `DOCKER_HOST` names it.
+
+    The marker `simswarm` configures it.
+    """
+    reported: list[str] = []
+
+    def unreported() -> str:
+        new = [problem for problem in served.problems() if problem not in reported]
+        reported.extend(new)
+        return "\n".join(new)
+
+    with closing(_new_docker_swarm(request.node, simswarm_seed)) as served:
+        monkeypatch.setenv("DOCKER_HOST", served.docker_host)
+        for name in _OTHER_DAEMONS:
+            monkeypatch.delenv(name, raising=False)
+        request.node.stash[_UNREPORTED] = unreported
+        yield served
+    del request.node.stash[_UNREPORTED]
+    if problems := unreported():
+        pytest.fail(problems, pytrace=False)
+
+
+def _new_docker_swarm(test: pytest.Item, seed: int) -> DockerSwarm:
+    from simswarm.experiments.testing.arguments import errors_at
+    from simswarm.swarm.base.errors import SimswarmError
+    from simswarm.swarm.base.extras import needed_by
+
+    if sys.platform == "win32":
+        pytest.fail("the fixture docker_swarm needs Unix sockets: use WSL", pytrace=False)
+    settings = _marked(test)
+    if settings.pop("seeds", None) or test.config.getoption("simswarm_seed") is not None:
+        settings["seed"] = seed  # otherwise a scenario keeps its own
+    try:
+        with needed_by("the fixture docker_swarm"):
+            from simswarm.experiments.testing.docker_swarm import DockerSwarm
+        with errors_at(_place(test)):
+            return DockerSwarm(**settings)
+    except SimswarmError as error:
+        raise pytest.fail.Exception(error.message, pytrace=False) from None
+
+
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Refuse a marker with an unknown argument, whichever fixtures the test uses."""
     if not (marked := _marked(item)):
@@ -220,8 +273,15 @@ def pytest_runtest_protocol(
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
-    """Fail the test if its swarm has violated an invariant."""
-    yield
+    """Fail the test if its swarm has violated an invariant, or its `docker_swarm` has a problem."""
+    unreported = item.stash.get(_UNREPORTED, str)
+    try:
+        yield
+    except BaseException:
+        item.add_report_section("call", "docker_swarm", unreported())
+        raise
+    if problems := unreported():
+        pytest.fail(problems, pytrace=False)
     source = _remembered()
     broken = getattr(source, "violations", ())
     if broken:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from email.utils import formatdate
+from functools import partial
 from ipaddress import ip_address
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
@@ -18,6 +19,7 @@ from starlette.types import Receive, Scope, Send
 from simswarm.docker.api.errors import ApiError, api_error, not_simulated
 from simswarm.docker.errors import Refusal, rpc_error
 from simswarm.problems import ScenarioErrors
+from simswarm.runner.serve.api_faults import ToolRequest
 from simswarm.runner.serve.daemons import Engines
 from simswarm.runner.serve.endpoints import (
     containers,
@@ -34,11 +36,12 @@ from simswarm.runner.serve.endpoints import (
     system,
 )
 from simswarm.runner.serve.endpoints.system import API_VERSION, ENGINE_VERSION, MIN_API_VERSION
+from simswarm.runner.serve.exchange import Exchange, logged_body
 from simswarm.runner.serve.request import ApiRequest, Handler, Routes, json_response
 from simswarm.runner.serve.session import MAX
-from simswarm.runner.serve.streams import Stream
+from simswarm.runner.serve.streams import Stream, while_connected
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.time import MILLISECOND, Duration
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 
 Headers = list[tuple[bytes, bytes]]
 BODY_LIMIT = 8 * 2**20
@@ -80,28 +83,72 @@ class Target(NamedTuple):
     node: str = ""
     """Empty: the default node."""
     host_names: tuple[str, ...] = ()
-    """Further names that clients may use for it."""
+    """The names in its certificate."""
+    allowed_names: tuple[str, ...] = ()
+    """Further names for it, and the hosts of web pages that may use it."""
+    is_for_steering: bool = False
+
+    @property
+    def is_refusing(self) -> bool:
+        """True if clients can't connect. The main socket stays open while all managers are down."""
+        if self.node and self.engines.hosts[self.node].node is None:
+            return True
+        node = self.node or self.engines.default_node()
+        return not self.is_for_steering and self.engines.faults.is_refusing(node)
 
 
 class EngineApp:
     """Serves any number of sockets."""
 
-    def __init__(self, targets: Mapping[str, Target], more: Routes) -> None:
-        """`targets`: by the path of a Unix socket; `tcp` for TCP. `more`: additional routes."""
-        self._targets = targets
+    def __init__(
+        self, targets: Mapping[str, Target], more: Routes, on_steered: Callable[[], Awaitable[None]]
+    ) -> None:
+        """`targets`: by the path of a Unix socket; `tcp` for TCP. `more`: additional routes.
+
+        `on_steered` is awaited before a steering request is answered.
+        """
+        self._targets, self._on_steered = targets, on_steered
         self._routes = [
             (route.split()[0], compile_path(route.split()[1])[0], handler)
             for route, handler in {**ROUTES, **more}.items()
         ]
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        await respond(Request(scope, receive), send, self._handle)
+        serving = asyncio.ensure_future(self._serve(Request(scope, receive), send))
+        with suppress(asyncio.CancelledError):  # the server stops
+            await asyncio.wait([serving])
+        if not serving.done() or serving.cancelled():
+            scope["state"]["cut"]()
+        elif (error := serving.exception()) is not None:
+            scope["state"]["cut"]()
+            if not isinstance(error, ClientDisconnect):
+                _report_bug(Request(scope), error)
 
-    async def _handle(self, http: Request, headers: Headers) -> object:
-        """Answer a request. `headers` grows as in dockerd, with each check that is passed."""
+    async def _serve(self, http: Request, send: Send) -> None:
         address, port = http.scope["server"]
-        target = self._targets[address if port is None else "tcp"]
-        _check_sender(http, target)
+        target, path = self._targets[address if port is None else "tcp"], split_version(http)[1]
+        try:
+            if port is not None:
+                _check_sender(http, target)
+            content = await read_body(http)
+        except ApiError as error:
+            await _error_response(error)(http.scope, http.receive, send)
+            return
+        engines = target.engines
+        engines.session.has_new_request = True
+        node = target.node or engines.default_node()
+        handle = partial(self._handle, engines, node, content)
+        if is_steering(path):
+            await respond(http, send, handle)
+            return
+        query, body, now = dict(http.query_params), logged_body(content), engines.session.now
+        request = ToolRequest(http.method, path, query, body, node, now / SECOND)
+        await Exchange(http, send, engines, request).run(partial(_answer, http, handle))
+
+    async def _handle(
+        self, engines: Engines, node: str, content: bytes, http: Request, headers: Headers
+    ) -> object:
+        """Answer a request. `headers` grows as in dockerd, with each check that is passed."""
         version, path = split_version(http)
         handler, ref = self._route(http.method, path)
         headers += _HEADERS
@@ -113,14 +160,14 @@ class EngineApp:
             hint = "please upgrade your client to a newer version"
             return PlainTextResponse(f"client version {version} is too old. {limit}, {hint}\n", 400)
         headers.append((b"Docker-Experimental", b"false"))
-        content, engines = await read_body(http), target.engines
-        engines.session.has_new_request = True
-        node = target.node or engines.default_node()
         request = ApiRequest(
             http, engines.state, node, path, version_numbers(version), content, ref, engines
         )
-        if path.startswith("/simswarm/"):
-            result = await _while_connected(http, handler(request))
+        if is_steering(path):
+            try:
+                result = await while_connected(http, handler(request))
+            finally:
+                await self._on_steered()
         else:
             if engines.session.speed == MAX and _is_poll(request):
                 await engines.session.advance(POLL_TIME)
@@ -148,11 +195,18 @@ async def respond(
     `handle` may add headers to the list that it gets.
     """
     with suppress(ClientDisconnect):
-        headers: Headers = []
-        response = await _response(http, handle(http, headers))
-        response.raw_headers += headers
+        response = await _answer(http, handle)
         sending = response(http.scope, http.receive, send)
-        await (_while_connected(http, sending) if isinstance(response, Stream) else sending)
+        await (while_connected(http, sending) if isinstance(response, Stream) else sending)
+
+
+async def _answer(
+    http: Request, handle: Callable[[Request, Headers], Awaitable[object]]
+) -> Response:
+    headers: Headers = []
+    response = await _response(http, handle(http, headers))
+    response.raw_headers += [*headers, (b"Date", formatdate(usegmt=True).encode())]
+    return response
 
 
 async def _response(http: Request, handling: Awaitable[object]) -> Response:
@@ -173,10 +227,25 @@ async def _response(http: Request, handling: Awaitable[object]) -> Response:
     except ClientDisconnect:
         raise
     except Exception as bug:
-        logging.getLogger(__name__).exception("%s %r", http.method, http.scope["path"])
+        _report_bug(http, bug)
         error = ApiError(500, f"{BUG}: {bug!r}")
+    return _error_response(error)
+
+
+def _error_response(error: ApiError) -> Response:
     message = error.message.encode(errors="replace").decode()
     return json_response({"message": message}, error.status)
+
+
+def _report_bug(http: Request, bug: BaseException) -> None:
+    """Pass an exception to the event loop's handler, which logs it unless it was replaced."""
+    message = f"{BUG}: {http.method} {http.scope['path']!r}"
+    asyncio.get_running_loop().call_exception_handler({"message": message, "exception": bug})
+
+
+def is_steering(path: str) -> bool:
+    """True for the paths that Docker doesn't have."""
+    return path.startswith("/simswarm/")
 
 
 def split_version(http: Request) -> tuple[str, str]:
@@ -212,19 +281,6 @@ async def read_body(http: Request) -> bytes:
     return bytes(content)
 
 
-async def _while_connected(http: Request, work: Awaitable[Any]) -> Any:
-    """Await something; cancel it and raise `ClientDisconnect` if the client leaves first."""
-    task, departure = asyncio.ensure_future(work), asyncio.ensure_future(http.receive())
-    try:
-        await asyncio.wait((task, departure), return_when=asyncio.FIRST_COMPLETED)
-        if not task.done():
-            raise ClientDisconnect
-        return task.result()
-    finally:
-        task.cancel()
-        departure.cancel()
-
-
 def is_loopback(host: str) -> bool:
     """Return True if a name or address can only mean this machine."""
     try:
@@ -233,13 +289,22 @@ def is_loopback(host: str) -> bool:
         return host == "localhost" or host.endswith(".localhost")
 
 
+def _host_name(authority: str) -> str:
+    return re.sub(r":[0-9]+$", "", authority).strip("[]").lower()
+
+
 def _check_sender(http: Request, target: Target) -> None:
-    """Refuse requests that a web page may have caused, directly or by DNS rebinding."""
-    host, (address, port) = http.headers.get("host", "localhost"), http.scope["server"]
-    name = re.sub(r":[0-9]+$", "", host).strip("[]").lower()
-    # For a Unix socket, clients make a name up or send the socket's path.
-    is_made_up = port is None and ("." not in name or name.startswith(("/", "%2f")))
-    if not (is_made_up or is_loopback(name) or name in (address, *target.host_names)):
-        raise ApiError(403, f"the Host header '{host}' does not name this server")
-    if "origin" in http.headers or http.headers.get("sec-fetch-site", "none") != "none":
-        raise ApiError(403, "requests from web pages (with an Origin header) are refused")
+    """Refuse requests over TCP that a web page may have caused, directly or by DNS rebinding."""
+    host, hint = http.headers.get("host", "localhost"), "--allow-host NAME allows a name"
+    name, own = _host_name(host), (http.scope["server"][0], *target.host_names)
+    if not (is_loopback(name) or name in (*own, *target.allowed_names)):
+        raise ApiError(403, f"the Host header '{host}' does not name this server; {hint}")
+    site = http.headers.get("sec-fetch-site", "none")
+    if "origin" in http.headers:
+        page = _host_name(http.headers["origin"].partition("://")[2])
+    elif site == "none":
+        return
+    else:
+        page = name if site == "same-origin" else ""
+    if page not in target.allowed_names:
+        raise ApiError(403, f"requests from web pages (with an Origin header) are refused; {hint}")

@@ -6,13 +6,14 @@ None of it influences the simulation, so none of it is in a recording.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, MutableSequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 from ipaddress import IPv4Address
 from typing import NamedTuple
 
 from simswarm.docker.api.object_json import SWARM_PORT, Json
+from simswarm.runner.serve.api_faults import ApiFaults, ToolRequest
 from simswarm.runner.serve.session import Session
 from simswarm.swarm.base.effects import Effect, Input
 from simswarm.swarm.base.time import SECOND, Instant
@@ -25,6 +26,7 @@ from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.machine.containers import Container
 
 FIRST_ADDRESS = IPv4Address("10.20.0.11")
+REQUESTS_KEPT = 1000
 
 
 def long_id(*parts: object) -> str:
@@ -167,6 +169,8 @@ class Engines:
     def __init__(self, session: Session, state: ApiState | None = None) -> None:
         self.session, self.state = session, state or ApiState()
         self.hosts = session.world.hosts
+        self.faults = ApiFaults()
+        self.requests: MutableSequence[ToolRequest] = deque(maxlen=REQUESTS_KEPT)
         for host in self.hosts.values():
             self.on_boot(host, {}, [])
         session.world.observers.append(self)
@@ -245,6 +249,7 @@ class Engines:
 
     def on_crash(self, host: Host) -> None:
         """Forget a node's events, as dockerd does."""
+        self.faults.cut_requests(host.name)
         daemon = self.state.daemons[host.name]
         daemon.events.clear()
         daemon.is_ready = False

@@ -10,22 +10,20 @@ import resource
 import signal
 import socket
 import ssl
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
 from copy import deepcopy
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from urllib.parse import quote
 
-import uvicorn
 from starlette.responses import Response
-from starlette.types import ASGIApp
-from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from simswarm.docker.api.errors import ApiError
-from simswarm.runner.serve.app import EngineApp, Target, is_loopback
+from simswarm.runner.serve.app import EngineApp, Target, is_loopback, is_steering
 from simswarm.runner.serve.daemons import Engines
+from simswarm.runner.serve.listener import BACKLOG, IDLE_SECONDS, Listener, http_config
 from simswarm.runner.serve.request import ApiRequest, json_response
 from simswarm.runner.serve.session import Session
 from simswarm.swarm.base.errors import FailedPrecondition
@@ -36,11 +34,10 @@ from simswarm.worlds.live.admission import open_files_limit
 from simswarm.worlds.live.listeners import ConnectionLimit
 
 FORK_LIMIT = 16
-BACKLOG = 2048
 MAX_CONNECTIONS = 1024
 """On all Unix sockets together, and as many on TCP; fewer if file descriptors are scarce."""
-IDLE_SECONDS = 24 * 3600
-"""Clients expect dockerd to keep idle connections open."""
+CHECK_SECONDS = 0.1
+"""The time after which the sockets follow a change that no steering request has caused."""
 
 
 class Tls(NamedTuple):
@@ -60,6 +57,8 @@ class Addresses:
     """For one socket per node."""
     tcp: tuple[str, int] | None = None
     tls: Tls | None = None
+    allowed_names: tuple[str, ...] = ()
+    """Further names in `Host` and `Origin` over TCP, in lower case."""
 
     def __post_init__(self) -> None:
         if self.tcp is not None and self.tls is None and not is_loopback(self.tcp[0]):
@@ -67,59 +66,19 @@ class Addresses:
             raise FailedPrecondition(f"without TLS, --tcp takes only a loopback address: {hint}")
 
 
-class _Connection(H11Protocol):
-    """An HTTP connection that a handler can take over, as `docker exec` requires."""
-
-    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        super().connection_made(transport)
-        self.app_state = {"hijack": self._hijack}
-
-    def _hijack(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        self.cycle.disconnected = True  # uvicorn then expects no response
-        self.connections.discard(self)
-        reader = asyncio.StreamReader()
-        protocol = asyncio.StreamReaderProtocol(reader)
-        self.transport.set_protocol(protocol)
-        protocol.connection_made(self.transport)
-        reader.feed_data(self.conn.trailing_data[0])
-        self.flow.resume_reading()
-        return reader, asyncio.StreamWriter(self.transport, protocol, reader, self.loop)
+def steering_socket(main: Path) -> Path:
+    """Return the socket beside a main one that no fault closes."""
+    return main.with_suffix(".steering" if main.suffix == ".ctl" else ".ctl")
 
 
-class Listener(uvicorn.Server):
-    """One of several uvicorn servers in a process; signals are left to its owner."""
-
-    def __init__(self, app: ASGIApp, **tls: Any) -> None:
-        config = uvicorn.Config(
-            app,
-            http=_Connection,
-            ws="none",
-            lifespan="off",
-            log_config=None,
-            log_level="error",
-            access_log=False,
-            server_header=False,
-            proxy_headers=False,
-            timeout_keep_alive=IDLE_SECONDS,
-            backlog=BACKLOG,
-            **tls,
-        )
-        config.load()
-        super().__init__(config)
-
-    @contextmanager
-    def capture_signals(self) -> Iterator[None]:
-        yield
-
-    def stop(self) -> None:
-        """End all connections at once: streams would never end by themselves."""
-        self.should_exit = self.force_exit = True
-        for connection in list(self.server_state.connections):
-            connection.transport.abort()
+def node_socket(folder: Path, node: str) -> Path:
+    """Return the socket of a node."""
+    return folder / f"{quote(node, safe='')}.sock"
 
 
-def _raise_open_files_limit() -> None:
-    with suppress(ValueError, OSError):  # a large swarm has more sockets than the usual limit
+def raise_open_files_limit() -> None:
+    """Allow this process as many sockets as a large swarm has."""
+    with suppress(ValueError, OSError):
         hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
@@ -128,21 +87,23 @@ class Server:
     """The sockets of a session and of its forks."""
 
     def __init__(self, session: Session, addresses: Addresses) -> None:
-        self._engines, self._addresses = Engines(session), addresses
+        self.engines, self._addresses = Engines(session), addresses
         self._targets: dict[str, Target] = {}
-        self._app = EngineApp(self._targets, {"POST /simswarm/fork": self._fork})
-        self._listeners: dict[Listener, asyncio.Task[None]] = {}
+        """By the path of a Unix socket; `tcp` for TCP."""
+        self._app = EngineApp(self._targets, {"POST /simswarm/fork": self._fork}, self._update)
+        self._config = http_config(self._app)
+        self._listeners: dict[str, Listener] = {}
+        self._updating = asyncio.Lock()
         self._clocks: list[asyncio.Task[None]] = []
         self._cleanup = ExitStack()
-        _raise_open_files_limit()
         limit = min(MAX_CONNECTIONS, open_files_limit() // 4)
         # Separate, so that other users on TCP can't take the place of the owner's connections.
         self._tcp_connections = ConnectionLimit(limit, IDLE_SECONDS)
         self._unix_connections = ConnectionLimit(limit, IDLE_SECONDS)
-        self._forks = 0
-        self._stopping = False
+        self._forks = self._nodes = 0
+        self._stopping = asyncio.Event()
         self.tcp_port = 0
-        self.has_served = False
+        self.has_served = self.has_ended = False
 
     def run(self, on_ready: Callable[[], None]) -> None:
         """Serve until SIGINT, SIGTERM or SIGHUP.
@@ -150,72 +111,106 @@ class Server:
         Raises:
             OSError: a socket can't be opened.
         """
-        with self._cleanup, asyncio.Runner() as runner:
+        with asyncio.Runner() as runner:
             for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
                 if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup
-                    runner.get_loop().add_signal_handler(number, self._stop)
-            runner.run(self._serve(on_ready))
+                    runner.get_loop().add_signal_handler(number, self.stop)
+            runner.run(self.serve(on_ready))
 
-    def _stop(self) -> None:
-        self._stopping = True
+    def stop(self) -> None:
+        """End `serve`. Call this in its event loop."""
+        self._stopping.set()
 
-    async def _serve(self, on_ready: Callable[[], None]) -> None:
-        self._clocks.append(asyncio.create_task(self._engines.session.run()))
+    async def serve(self, on_ready: Callable[[], None]) -> None:
+        """Serve until `stop`; raise the error of a simulation, or `OSError` as `run` does."""
+        self._clocks.append(asyncio.create_task(self.engines.session.run()))
+        stopping = asyncio.create_task(self._stopping.wait())
+        with self._cleanup:
+            self._cleanup.callback(stopping.cancel)
+            try:
+                await self._start()
+                on_ready()
+                while not stopping.done():
+                    await self._update()
+                    ended, _ = await asyncio.wait(
+                        [*self._clocks, stopping],
+                        timeout=CHECK_SECONDS,
+                        return_when=asyncio.FIRST_COMPLETED,
+                    )
+                    for task in ended:
+                        task.result()
+            finally:
+                self.has_ended = True
+                for listener in self._listeners.values():
+                    listener.close()
+                for clock in self._clocks:
+                    clock.cancel()
+                await asyncio.sleep(0)  # the connections close in the next round
+
+    async def _start(self) -> None:
+        addresses = self._addresses
+        if addresses.tcp is not None:
+            self._targets["tcp"] = Target(self.engines, allowed_names=addresses.allowed_names)
+        self._add_nodes()
+        self._add_main(addresses.socket, self.engines)
+        await self._update()
+        self.has_served = True
+
+    def _add_main(self, path: Path, engines: Engines) -> None:
+        self._targets[str(path)] = Target(engines)
+        self._targets[str(steering_socket(path))] = Target(engines, is_for_steering=True)
+
+    def _add_nodes(self) -> None:
+        hosts, folder = self.engines.hosts, self._addresses.folder
+        if folder is not None:
+            for name in list(hosts)[self._nodes :]:
+                self._targets[str(node_socket(folder, name))] = Target(self.engines, name)
+        self._nodes = len(hosts)
+
+    async def _update(self) -> None:
+        """Close the sockets that refuse connections, and open all others."""
+        async with self._updating:
+            self._add_nodes()
+            for address, target in list(self._targets.items()):
+                if not (self.has_ended or target.is_refusing or address in self._listeners):
+                    await self._open(address)
+                elif address in self._listeners and target.is_refusing:
+                    self._listeners.pop(address).close(spares=is_steering)
+
+    async def _open(self, address: str) -> None:
         try:
-            self._open_tcp()
-            self._open_nodes(0)
-            nodes = len(self._engines.hosts)
-            self._listen([self._bind(self._addresses.socket, Target(self._engines))])
-            self.has_served = True
-            on_ready()
-            while not self._stopping:
-                ended, _ = await asyncio.wait(
-                    [*self._clocks, *self._listeners.values()], timeout=0.1
-                )
-                for task in ended:
-                    task.result()  # raises the error of a simulation or listener
-                try:
-                    self._open_nodes(nodes)
-                except OSError as error:
-                    logging.getLogger(__name__).warning("a new node has no socket: %s", error)
-                nodes = len(self._engines.hosts)
-        finally:
-            for listener in self._listeners:
-                listener.stop()
-            await asyncio.gather(*self._listeners.values(), return_exceptions=True)
+            if address == "tcp":
+                await self._open_tcp()
+            else:
+                listening = self._bind(Path(address))
+                self._listeners[address] = await Listener.start(listening, self._config)
+        except OSError as error:
+            if not self.has_served:
+                raise
+            del self._targets[address]
+            logging.getLogger(__name__).warning("a socket can't be opened: %s", error)
 
-    def _open_nodes(self, opened: int) -> None:
-        """Open the sockets of all nodes but the first `opened`."""
-        names, folder = list(self._engines.hosts), self._addresses.folder
-        if folder is not None and names[opened:]:
-            paths = {name: folder / f"{quote(name, safe='')}.sock" for name in names[opened:]}
-            self._listen([self._bind(paths[name], Target(self._engines, name)) for name in paths])
-
-    def _open_tcp(self) -> None:
-        tcp, tls = self._addresses.tcp, self._addresses.tls
-        if tcp is None:
-            return
+    async def _open_tcp(self) -> None:
+        tcp, tls, config = self._addresses.tcp, self._addresses.tls, self._config
+        assert tcp is not None
         family = socket.AF_INET6 if ":" in tcp[0] else socket.AF_INET
-        listening = self._tcp_connections.apply_to(socket.create_server(tcp, family=family))
-        self._cleanup.enter_context(listening)
+        bound = socket.create_server((tcp[0], self.tcp_port or tcp[1]), family=family)
+        listening = self._cleanup.enter_context(self._tcp_connections.apply_to(bound))
         listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.tcp_port = listening.getsockname()[1]
-        if tls is None:
-            self._targets["tcp"] = Target(self._engines)
-            self._listen([listening])
-            return
-        self._listen(
-            [listening],
-            ssl_certfile=tls.certificate,
-            ssl_keyfile=tls.key,
-            ssl_ca_certs=str(tls.ca),
-            ssl_cert_reqs=ssl.CERT_REQUIRED,
-        )
-        self._targets["tcp"] = Target(
-            self._engines, "", host_names_of(tls.certificate.read_bytes())
-        )
+        if tls is not None:
+            config = http_config(
+                self._app,
+                ssl_certfile=tls.certificate,
+                ssl_keyfile=tls.key,
+                ssl_ca_certs=str(tls.ca),
+                ssl_cert_reqs=ssl.CERT_REQUIRED,
+            )
+            names = host_names_of(tls.certificate.read_bytes())
+            self._targets["tcp"] = self._targets["tcp"]._replace(host_names=names)
+        self._listeners["tcp"] = await Listener.start(listening, config)
 
-    def _bind(self, path: Path, target: Target) -> socket.socket:
+    def _bind(self, path: Path) -> socket.socket:
         """Open a Unix socket for its owner alone. Only a socket without a server is replaced."""
         make_folder(path.parent, private=True)
         listening = self._unix_connections.apply_to(socket.socket(socket.AF_UNIX))
@@ -233,12 +228,7 @@ class Server:
             raise OSError(error.errno, error.strerror or str(error), str(path)) from None
         self._cleanup.callback(remove_file, path)
         listening.listen(BACKLOG)
-        self._targets[str(path)] = target
         return listening
-
-    def _listen(self, sockets: Sequence[socket.socket], **tls: Any) -> None:
-        listener = Listener(self._app, **tls)
-        self._listeners[listener] = asyncio.create_task(listener.serve(list(sockets)))
 
     async def _fork(self, request: ApiRequest) -> Response:
         """Repeat the session so far in a second simulation, and serve that on its own socket."""
@@ -257,7 +247,10 @@ class Server:
         while session.now < end:
             session.runner.advance(min(end, session.now + SECOND))
             await asyncio.sleep(0)
-        self._listen([self._bind(path, Target(Engines(session, state)))])
+        self._add_main(path, Engines(session, state))
+        await self._update()
+        if str(path) not in self._listeners:
+            raise ApiError(500, f"the socket {path} can't be opened")
         self._clocks.append(asyncio.create_task(session.run()))
         fork = {
             "socket": str(path.absolute()),

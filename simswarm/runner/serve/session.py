@@ -15,21 +15,22 @@ import asyncio
 import math
 import tempfile
 import time
-from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext, suppress
 from heapq import heappop, heappush
 from itertools import count
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from simswarm.runner.results.recorded_digest import digest_lines
-from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.runner import ScenarioRunner, require_swarm
 from simswarm.runner.serve.streams import POLL_SECONDS
 from simswarm.runner.serve.timestamps import Timestamps
 from simswarm.runner.state.variables import snapshot
-from simswarm.scenario.loading.load import load_locked
+from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.variables import used_variables, without_variables
 from simswarm.scenario.loading.write import in_words, written
 from simswarm.scenario.model import Event, Scenario, actions
+from simswarm.scenario.shipped import find_scenario
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.values import Value
@@ -38,6 +39,7 @@ from simswarm.worlds.sim.trace_store import TraceStore
 
 PartT = TypeVar("PartT")
 
+DEFAULT_SCENARIO = "simswarm: 1\nname: session\n"
 MANUAL = 0.0
 """The speed at which only `advance` and the latency of writes move the clock."""
 MAX = math.inf
@@ -52,6 +54,21 @@ WATCH_PERIOD: Duration = 250 * MILLISECOND
 """Streams collect their parts at least this often, however fast time passes."""
 BACKLOG_LIMIT = 10_000
 """Parts of a stream that wait for a slow client. Later ones may be lost, as in dockerd."""
+
+
+def load_served(file: str | None, settings: Mapping[str, Any]) -> Scenario:
+    """Load a scenario to serve. Containers run their commands unless `cluster.commands` is off.
+
+    Raises:
+        ScenarioError: it is invalid, or describes no whole swarm.
+    """
+    source = DEFAULT_SCENARIO if file is None else find_scenario(file)
+    scenario = load_scenario(source, settings, runnable=True)
+    require_swarm(scenario)
+    if "commands" in scenario.cluster.model_fields_set:
+        return scenario
+    cluster = scenario.cluster.model_copy(update={"commands": True})
+    return scenario.model_copy(update={"cluster": cluster})
 
 
 def parse_speed(text: str) -> float:

@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 import select
 import struct
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, suppress
+from typing import Any
 
 import msgspec
 from starlette.datastructures import Headers
+from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response, StreamingResponse
 from starlette.types import Receive, Scope, Send
 
@@ -26,6 +28,19 @@ def json_line(value: object) -> bytes:
 def frame(stream: int, data: bytes, *, tty: bool) -> bytes:
     """Encode output of a container: with Docker's header, or as a terminal shows it."""
     return data.replace(b"\n", b"\r\n") if tty else struct.pack(">BxxxI", stream, len(data)) + data
+
+
+async def while_connected(http: Request, work: Awaitable[Any]) -> Any:
+    """Await something; cancel it and raise `ClientDisconnect` if the client leaves first."""
+    task, departure = asyncio.ensure_future(work), asyncio.ensure_future(http.receive())
+    try:
+        await asyncio.wait((task, departure), return_when=asyncio.FIRST_COMPLETED)
+        if not task.done():
+            raise ClientDisconnect
+        return task.result()
+    finally:
+        task.cancel()
+        departure.cancel()
 
 
 class Stream(StreamingResponse):

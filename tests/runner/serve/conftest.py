@@ -1,16 +1,19 @@
 import os
 import shutil
 import subprocess
+from contextlib import closing
 
 import pytest
 
-from tests.runner.serve.served import served
+from simswarm.testing import DockerSwarm
+from tests.runner.serve.served import client_of
 
 
 @pytest.fixture(scope="module")
 def server():
-    with served() as running:
-        yield running
+    with closing(DockerSwarm(speed="max")) as swarm:
+        yield client_of(swarm)
+    assert [text for text in swarm.problems() if not text.startswith("a planned event")] == []
 
 
 @pytest.fixture(scope="session")

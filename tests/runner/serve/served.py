@@ -1,4 +1,4 @@
-"""Start `simswarm serve` as a process, and talk to it."""
+"""Talk to a server, and start `simswarm serve` as a process."""
 
 import http.client
 import json
@@ -33,7 +33,11 @@ class Served(NamedTuple):
         connection = http.client.HTTPConnection("localhost")
         connection.sock = socket.socket(socket.AF_UNIX)
         connection.sock.settimeout(TIMEOUT)
-        connection.sock.connect(f"{self.folder}/{node}.sock")
+        try:
+            connection.sock.connect(f"{self.folder}/{node}.sock")
+        except OSError:
+            connection.close()
+            raise
         return connection
 
     def send(self, method, path, body=None, node="docker", headers=(), stdin=b""):
@@ -84,6 +88,11 @@ class Served(NamedTuple):
         return subprocess.run(
             line, shell=True, env=env, input=stdin, capture_output=True, text=True, timeout=TIMEOUT
         )
+
+
+def client_of(swarm):
+    """Talk to a `DockerSwarm`."""
+    return Served(Path(swarm.docker_host.removeprefix("unix://")).parent, os.getpid(), None)
 
 
 @contextmanager

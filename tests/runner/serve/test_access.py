@@ -18,7 +18,7 @@ from tests.runner.serve.served import served
 
 @pytest.fixture(scope="module")
 def server():
-    with served("--tcp", ":0") as running:
+    with served("--tcp", ":0", "--allow-host", "Friend.example") as running:
         yield running
 
 
@@ -30,17 +30,34 @@ def status(connection, path="/_ping", **headers):
 
 
 def test_sockets_are_for_their_owner_alone(server):
-    assert [path.stat().st_mode & 0o777 for path in server.folder.iterdir()] == [0o600] * 7
+    assert [path.stat().st_mode & 0o777 for path in server.folder.iterdir()] == [0o600] * 8
 
 
 @pytest.mark.parametrize("path", ["/_ping", "/v1.41/nodes", "/simswarm/save", "/nosuch"])
-def test_host_and_origin_are_checked_on_every_path(server, path):
-    for connect in (server.connect, lambda: http.client.HTTPConnection("127.0.0.1", server.port)):
-        assert status(connect(), path) == (404 if path == "/nosuch" else 200)
-        for host in ("evil.example", "localhost.evil.example:80", "127.0.0.1.evil.example"):
-            assert status(connect(), path, Host=host) == 403
-        for origin in ("http://evil.example", "null", "http://localhost:3000"):
-            assert status(connect(), path, Origin=origin) == 403
+def test_host_and_origin_are_checked_on_every_path_over_tcp_alone(server, path):
+    def over_tcp(**headers):
+        return status(http.client.HTTPConnection("127.0.0.1", server.port), path, **headers)
+
+    accepted = 404 if path == "/nosuch" else 200
+    hosts = ("evil.example", "localhost.evil.example:80", "127.0.0.1.evil.example", "unix.sock")
+    origins = ("http://evil.example", "null", "http://localhost:3000")
+    for headers in (
+        *({"Host": host} for host in hosts),
+        *({"Origin": origin} for origin in origins),
+        {"Host": "friend.example", "Origin": "http://evil.example"},
+        {"Host": "friend.example", "Sec-Fetch-Site": "cross-site"},
+    ):
+        assert (over_tcp(**headers), status(server.connect(), path, **headers)) == (403, accepted)
+    assert over_tcp() == over_tcp(Host="friend.example:2375") == accepted
+    assert over_tcp(Origin="https://friend.example:9000") == accepted
+
+
+def test_the_tcp_port_refuses_connections_for_a_time(server):
+    server.post("/simswarm/faults", {"kind": "refuse", "node": "m1"})
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection(("127.0.0.1", server.port))
+    server.ok("DELETE", "/simswarm/faults", node="w1")
+    assert status(http.client.HTTPConnection("127.0.0.1", server.port)) == 200
 
 
 @pytest.mark.parametrize(
@@ -49,6 +66,8 @@ def test_host_and_origin_are_checked_on_every_path(server, path):
         (["--tcp", "0.0.0.0:2375"], "only a loopback address"),
         (["--tcp", "0.0.0.0:2375", "--tls-cert", "a", "--tls-key", "b"], "--tls-ca"),
         (["--tcp", "nowhere"], "HOST:PORT"),
+        (["--allow-host", "a.example"], "needs --tcp"),
+        (["--tcp", ":0", "--allow-host", "a.example:80"], "without a port"),
         (["--speed", "nan"], "from 0 to"),
     ],
 )

@@ -39,7 +39,8 @@ def test_each_socket_answers_as_its_node_and_the_main_one_survives_m1(server):
     assert server.get("/info", "w2")["Name"] == "w2"
     assert server.send("GET", "/nodes", node="w2").status == 503
     server.inject(crash="m1", id="outage", **{"for": "1m"})
-    assert server.send("GET", "/_ping", node="m1").status == 503
+    with pytest.raises(ConnectionRefusedError):
+        server.connect("m1")
     assert server.advance("55s")["leader"] in ("m2", "m3")
     assert server.get("/nodes/m1")["ManagerStatus"]["Reachability"] == "unreachable"
     assert "down already" in server.inject(crash="m1")["warnings"][0]

@@ -29,7 +29,7 @@ from simswarm.runner.live.containers import prepare_services
 from simswarm.runner.serve.app import Headers, read_body, respond, split_version, version_numbers
 from simswarm.runner.serve.daemons import ApiState
 from simswarm.runner.serve.endpoints.networks import network_spec
-from simswarm.runner.serve.server import Listener
+from simswarm.runner.serve.listener import Listener, http_config
 from simswarm.swarm.agent.container import container_mounts
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.model.networks import MTU_OPTION, OVERLAY
@@ -63,18 +63,16 @@ class LiveApi:
 
     async def serve(self) -> None:
         """Serve until the swarm's folder is deleted, or a host is lost."""
-        sockets = []
+        config = http_config(self)
         for path in self._nodes:
             remove_file(Path(path))
-            sockets.append(socket.create_server(path, family=socket.AF_UNIX))
-        serving = asyncio.create_task(Listener(self).serve(sockets))
+        for listening in [socket.create_server(at, family=socket.AF_UNIX) for at in self._nodes]:
+            await Listener.start(listening, config)
         hosts = self._fleet.hosts.values()
         while Path("swarm.json").exists() and not any(host.lost for host in hosts):
             for host in hosts:
                 host.news.clear()
-            await asyncio.wait([serving], timeout=1)
-            if serving.done():
-                serving.result()  # It ends only with an error, which this raises.
+            await asyncio.sleep(1)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await respond(Request(scope, receive), send, self._handle)

@@ -1,10 +1,11 @@
-"""`/simswarm/`: time, scenario events, the trace and the recording. `server.py` adds forks."""
+"""`/simswarm/`: time, events, faults of the API, and records. `server.py` adds forks."""
 
 from __future__ import annotations
 
 import asyncio
 from fnmatch import fnmatchcase
 
+import msgspec
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError
@@ -12,6 +13,7 @@ from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.command import Scripted
 from simswarm.docker.client.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand
+from simswarm.runner.serve.api_faults import parse_fault
 from simswarm.runner.serve.request import RETURN_TIME, ApiRequest, Routes
 from simswarm.runner.serve.session import MAX, Session, parse_speed
 from simswarm.runner.serve.streams import POLL_SECONDS, Chunks, Stream
@@ -208,6 +210,25 @@ async def _inject(request: ApiRequest) -> Json:
     return await _status(request) | {"warnings": remarks}
 
 
+async def _faults(request: ApiRequest) -> list[Json]:
+    active = request.engines.faults.active
+    return [msgspec.to_builtins(one.fault) | {"hits": one.hits} for one in active]
+
+
+async def _add_fault(request: ApiRequest) -> list[Json]:
+    given = _mapping(request, "{kind: error, path: /nodes, status: 500}")
+    request.engines.faults.add(parse_fault(given, request.engines.hosts))
+    return await _faults(request)
+
+
+async def _clear_faults(request: ApiRequest) -> None:
+    request.engines.faults.active.clear()
+
+
+async def _requests(request: ApiRequest) -> object:
+    return list(request.engines.requests)
+
+
 async def _trace(request: ApiRequest) -> Response:
     kind, node = request.query("kind") or "*", request.query("node")
     last = request.http.headers.get("last-event-id", "")
@@ -239,6 +260,10 @@ ROUTES: Routes = {
     "POST /simswarm/speed": _speed,
     "POST /simswarm/backdate": _backdate,
     "POST /simswarm/inject": _inject,
+    "GET /simswarm/faults": _faults,
+    "POST /simswarm/faults": _add_fault,
+    "DELETE /simswarm/faults": _clear_faults,
+    "GET /simswarm/requests": _requests,
     "GET /simswarm/trace": _trace,
     "GET /simswarm/save": _save,
     "POST /simswarm/save": _save,
