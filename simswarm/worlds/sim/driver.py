@@ -287,7 +287,7 @@ class Host:
 
     def wall(self, t: Instant) -> Instant:
         """Return the time of the node's wall clock at a simulated instant."""
-        return self.clock.now(t).wall
+        return self.clock.wall(t)
 
     def engine_result(self, id: int, outcome: Outcome) -> None:
         self.give(EngineResult(id, outcome, self._commands.get(id, "")))

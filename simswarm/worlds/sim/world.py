@@ -353,7 +353,7 @@ class World(BaseWorld[Host]):
         of the monotonic clock, in parts per billion (0: correct).
         """
         host = self.host(name)
-        host.clock.jump(skew + jump)
+        host.clock.jump(skew + jump, self.env.now)
         if drift is not None:
             host.set_drift(drift)
         self._fault(name, "clock.fault", skew=skew, drift=drift, jump=jump)

@@ -81,6 +81,7 @@ def test_timestamps_stay_and_work_as_cursors(docker_swarm, api, speed):
         return api.get("/tasks"), api.get("/secrets"), api.get(LOGS), events(api, start, end)
 
     seen = everything()
+    docker_swarm.inject({"clock": {"target": "all", "jump": "5s"}})
     docker_swarm.advance("1m")
     assert everything() == seen
     secret, network = seen[-1]

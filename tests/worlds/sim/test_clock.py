@@ -43,7 +43,7 @@ def test_the_monotonic_clock_never_goes_back_and_has_no_step(changes):
 
 def test_skew_and_jumps_act_on_the_wall_clock_alone():
     clock = Clock(ClockModel(skew=-3 * SECOND))
-    clock.jump(10 * SECOND)
+    clock.jump(10 * SECOND, 0)
     now = clock.now(SECOND)
     assert (now.mono, now.wall) == (SECOND, WALL_EPOCH + 8 * SECOND)
 

@@ -72,7 +72,7 @@ async def _version(request: ApiRequest) -> Json:
         "Os": "linux",
         "Arch": "amd64",
         "KernelVersion": _KERNEL,
-        "BuildTime": request.timestamp(request.host.wall(0)),
+        "BuildTime": "2026-01-01T00:00:00.000000000+00:00",
     }
     engine = {"Name": "Engine", "Version": ENGINE_VERSION}
     return {

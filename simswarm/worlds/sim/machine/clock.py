@@ -41,11 +41,16 @@ class Clock:
         self._mono_ahead: Duration = 0
         self._drift = 0
         self._wall_ahead = WALL_EPOCH + model.skew
+        self._jumps: list[tuple[Instant, Duration]] = []
         self.set_drift(model.drift, 0)
 
     def now(self, t: Instant) -> Now:
         """Return the time of both clocks at a simulated instant."""
         return Now(self.mono(t) if self._drift else t + self._mono_ahead, t + self._wall_ahead)
+
+    def wall(self, t: Instant) -> Instant:
+        """Return the time that the wall clock showed at a simulated instant, before later jumps."""
+        return t + self._wall_ahead - sum(by for at, by in self._jumps if at > t)
 
     def mono(self, t: Instant) -> Instant:
         """Return the time of the monotonic clock at a simulated instant."""
@@ -67,6 +72,7 @@ class Clock:
         self._mono_ahead = self._anchor_mono - t
         self._drift = drift
 
-    def jump(self, by: Duration) -> None:
+    def jump(self, by: Duration, t: Instant) -> None:
         """Set the wall clock forward, or back if negative."""
         self._wall_ahead += by
+        self._jumps.append((t, by))
