@@ -110,7 +110,7 @@ def _copied(task: Task) -> list[Attachment]:
 
 def _overlap(first: Attachment, second: Attachment) -> bool:
     return any(
-        own.overlaps(other)
-        for own in filter(None, map(parse_subnet, first.addresses))
-        for other in filter(None, map(parse_subnet, second.addresses))
+        own is not None and other is not None and own.overlaps(other)
+        for own in map(parse_subnet, first.addresses)
+        for other in map(parse_subnet, second.addresses)
     )
