@@ -57,7 +57,7 @@ BACKLOG_LIMIT = 10_000
 
 
 def load_served(file: str | None, settings: Mapping[str, Any]) -> Scenario:
-    """Load a scenario to serve. Containers run their commands unless `cluster.commands` is off.
+    """Load a scenario to serve, with `cluster.commands` and `digests` on unless it sets them.
 
     Raises:
         ScenarioError: it is invalid, or describes no whole swarm.
@@ -65,9 +65,8 @@ def load_served(file: str | None, settings: Mapping[str, Any]) -> Scenario:
     source = DEFAULT_SCENARIO if file is None else find_scenario(file)
     scenario = load_scenario(source, settings, runnable=True)
     require_swarm(scenario)
-    if "commands" in scenario.cluster.model_fields_set:
-        return scenario
-    cluster = scenario.cluster.model_copy(update={"commands": True})
+    unset = {"commands", "digests"} - scenario.cluster.model_fields_set
+    cluster = scenario.cluster.model_copy(update=dict.fromkeys(sorted(unset), True))
     return scenario.model_copy(update={"cluster": cluster})
 
 
