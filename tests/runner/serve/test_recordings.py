@@ -85,6 +85,10 @@ def test_the_recorded_operations_cause_the_recorded_events(server, client):
         query = re.sub("&?(since|until)=[^&]*", "", exchange["path"].partition("?")[2])
         own = server.get(f"/events?until={time.time() + 1:.0f}&{query}")
         events = [json.loads(line) for line in own.splitlines()]
+        # the recorded engine reached no registry, so none of its pulls succeeded
+        events = [
+            event for event in events if (event["Type"], event["Action"]) != ("image", "pull")
+        ]
         first = next(n for n, event in enumerate(events) if event["Type"] == "service")
         return exchange["response_body"]["$json_stream"], events[first:]
 
