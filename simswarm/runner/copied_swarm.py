@@ -106,7 +106,7 @@ class CopiedSwarm:
 
     def _is_down(self, name: str) -> bool:
         facts = self._view.committed.node_named(name)
-        return facts is not None and facts.is_down and self._view.has_working_leader()
+        return facts is not None and facts.is_down
 
     def _set_availability(self, availability: Availability) -> None:
         for name, node in self._copy.nodes.items():
