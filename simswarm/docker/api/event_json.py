@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from simswarm.docker.api.object_json import Json, enum_name
+from simswarm.docker.api.object_json import Json, enum_name, omit_empty
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.wire.watch import SwarmEvent
 
@@ -26,9 +26,9 @@ _WITH_DETAIL = frozenset(("health_status", "exec_create", "exec_start"))
 
 def event_json(kind: str, action: str, id: str, attributes: Json, scope: str, at: Instant) -> Json:
     """Return an entry of `GET /events`."""
-    is_container = kind == "container"
+    old_fields = {"status": action, "id": id, "from": attributes.get("image", "")}
     return {
-        **({"status": action, "id": id, "from": attributes["image"]} if is_container else {}),
+        **(omit_empty(**old_fields) if kind in ("container", "image") else {}),
         "Type": kind,
         "Action": action,
         "Actor": {"ID": id, "Attributes": attributes},

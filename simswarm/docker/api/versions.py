@@ -147,22 +147,12 @@ _CONTAINER_DETAILS = (
         asked=_before(52),
     ),
 )
-_IMAGE = (
-    Fields("", "VirtualSize", asked=_before(44)),
-    Fields("", "Container ContainerConfig", asked=_before(45)),
-    Fields(
-        "Config",
-        "Hostname Domainname AttachStdin AttachStdout AttachStderr Tty OpenStdin StdinOnce Image",
-        asked=_before(50),
-    ),
-)
 _ANSWERS: Mapping[str, Sequence[Fields]] = {
     r"/info": _INFO,
     r"/containers/json": (*_ENDPOINTS, Fields("", "Health", asked=_since(52))),
     r"/containers/.+/json": _CONTAINER_DETAILS,
     r"/networks(/.*)?": (Fields("", "EnableIPv4", engines=_since(48)),),
     r"/tasks(/[^/]+)?": (Fields("", "Volumes", engines=_since(42)),),
-    r"/images(/.+)?/json": _IMAGE,
     r"/system/df": (
         Fields("", "BuilderSize", asked=_before(42)),
         Fields("Images", "VirtualSize", asked=_before(44)),

@@ -6,8 +6,9 @@ None of it influences the simulation, so none of it is in a recording.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, MutableSequence, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from hashlib import sha256
 from ipaddress import IPv4Address
 from typing import NamedTuple
@@ -15,6 +16,8 @@ from typing import NamedTuple
 from simswarm.docker.api.event_json import event_json
 from simswarm.docker.api.object_json import SWARM_PORT, Json
 from simswarm.docker.api.versions import Api, api_of
+from simswarm.runner.serve.api_faults import ApiFaults, ToolRequest
+from simswarm.runner.serve.local_volumes import LocalVolume, mounted_volumes, volume_for
 from simswarm.runner.serve.probes import Probes
 from simswarm.runner.serve.session import Session
 from simswarm.swarm.base.effects import Effect, Input
@@ -29,6 +32,7 @@ from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.machine.containers import Container
 
 FIRST_ADDRESS = IPv4Address("10.20.0.11")
+REQUESTS_KEPT = 1000
 
 
 def long_id(*parts: object) -> str:
@@ -80,13 +84,10 @@ class Daemon:
     """The last id that the node had. Its peers still know it while the node is down."""
     booted_at: Instant = 0
     """By the session's clock."""
-    is_ready: bool = False
-    """True once the node's agent has had a session since it started."""
     containers: dict[str, LocalContainer] = field(default_factory=dict)
     """By id."""
     networks: dict[str, Json] = field(default_factory=dict)
-    volumes: dict[str, Json] = field(default_factory=dict)
-    images: dict[str, None] = field(default_factory=dict)
+    volumes: dict[str, LocalVolume] = field(default_factory=dict)
     execs: dict[str, Json] = field(default_factory=dict)
     events: deque[tuple[int, Json]] = field(default_factory=lambda: deque(maxlen=HISTORY_LIMIT))
     """Local events, each with a serial number."""
@@ -105,6 +106,7 @@ class Daemon:
 
     def report(self, action: str, container: Container, at: Instant, **more: str) -> None:
         """Add an event of a container; `at` is the node's wall clock."""
+        self._follow_volumes(action, container, at)
         self.events.append(self._event(action, container, at, more))
 
     def _event(
@@ -149,14 +151,47 @@ class Daemon:
             ):
                 self.probe_events.append(self._event(action, state, host.wall(probe.at), more))
 
+    def report_object(self, kind: str, action: str, id: str, at: Instant, attributes: Json) -> None:
+        """Add an event of any local object."""
+        self.serial += 1
+        self.events.append((self.serial, event_json(kind, action, id, attributes, "local", at)))
+
+    def _follow_volumes(self, action: str, container: Container, at: Instant) -> None:
+        """Create, mount or unmount a container's volumes."""
+        for name, mount in mounted_volumes(container).items():
+            if action == "create":
+                self.add_volume(volume_for(name, mount, at))
+            elif action in ("start", "die") and name in self.volumes:
+                about = {"container": container.id, "driver": self.volumes[name].driver}
+                if action == "start":
+                    about |= {"destination": mount.target, "propagation": ""}
+                    about["read/write"] = str(not mount.read_only).lower()
+                verb = "mount" if action == "start" else "unmount"
+                self.report_object("volume", verb, name, at, about)
+
+    def add_volume(self, volume: LocalVolume) -> None:
+        """Create a volume, unless one of its name exists."""
+        if volume.name not in self.volumes:
+            self.volumes[volume.name] = volume
+            attributes = {"driver": volume.driver}
+            self.report_object("volume", "create", volume.name, volume.created, attributes)
+
+    def remove_volume(self, name: str, at: Instant) -> None:
+        """Remove a volume that exists."""
+        self.report_object("volume", "destroy", name, at, {"driver": self.volumes.pop(name).driver})
+
+    def remove_anonymous_volumes(self, container: Container, at: Instant) -> None:
+        """Remove the volumes without a name that a removed container had."""
+        for name, mount in mounted_volumes(container).items():
+            if not mount.source and name in self.volumes:
+                self.remove_volume(name, at)
+
     def report_network(
         self, action: str, network: NetworkSummary, at: Instant, **more: str
     ) -> None:
         """Add an event of a network on this node."""
         attributes = {**more, "name": network.name, "type": network.driver}
-        self.serial += 1
-        event = event_json("network", action, network.id, attributes, "local", at)
-        self.events.append((self.serial, event))
+        self.report_object("network", action, network.id, at, attributes)
 
     def connect(self, container: LocalContainer, network: NetworkSummary, at: Instant) -> None:
         """Report that a running container has joined a network."""
@@ -206,6 +241,8 @@ class Engines:
     def __init__(self, session: Session, state: ApiState | None = None) -> None:
         self.session, self.state = session, state or ApiState()
         self.hosts = session.world.hosts
+        self.faults = ApiFaults()
+        self.requests: MutableSequence[ToolRequest] = deque(maxlen=REQUESTS_KEPT)
         for host in self.hosts.values():
             self.on_boot(host, {}, [])
         session.world.observers.append(self)
@@ -237,7 +274,11 @@ class Engines:
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """Give a new node its daemon, and match a known one's containers with the engine's."""
         daemons = self.state.daemons
-        daemon = daemons.setdefault(host.name, Daemon(str(FIRST_ADDRESS + len(daemons))))
+        if host.name not in daemons:
+            daemons[host.name] = Daemon(str(FIRST_ADDRESS + len(daemons)))
+            self._adopt_containers(host)
+        daemon = daemons[host.name]
+        host.engine.images.on_event = partial(self._on_image_event, host)
         daemon.booted_at = self.session.world.now - self.session.world.origin
         self._follow(host)
         for id, container in list(daemon.containers.items()):
@@ -245,6 +286,18 @@ class Engines:
                 container.state = host.engine.containers[id]
             else:
                 del daemon.containers[id]
+
+    def _adopt_containers(self, host: Host) -> None:
+        """Take over the containers from before the session, which `begin: converged` leaves."""
+        daemon = self.state.daemons[host.name]
+        for id, state in host.engine.containers.items():
+            created = self.session.world.now if state.started is None else state.started
+            daemon.containers[id] = LocalContainer(state, created)
+            daemon.report("create", state, host.wall(created))
+
+    def _on_image_event(self, host: Host, action: str, id: str, name: str) -> None:
+        at = host.wall(self.session.world.now)
+        self.state.daemons[host.name].report_object("image", action, id, at, {"name": name})
 
     def on_record(self, record: TraceRecord) -> None:
         """Turn the engine's actions on containers into events."""
@@ -283,6 +336,7 @@ class Engines:
             case "remove":
                 daemon.report("destroy", state, at)
                 del daemon.containers[state.id]
+                daemon.remove_anonymous_volumes(state, at)
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
         """Follow the node as it joins and leaves."""
@@ -290,16 +344,15 @@ class Engines:
 
     def _follow(self, host: Host) -> None:
         if isinstance(node := host.node, Node):
-            daemon, agent = self.state.daemons[host.name], node.agent
+            daemon = self.state.daemons[host.name]
             daemon.node_id = node.node_id or daemon.node_id
-            daemon.is_ready = agent is not None and (daemon.is_ready or agent.is_registered)
 
     def on_crash(self, host: Host) -> None:
         """Forget a node's events, as dockerd does."""
+        self.faults.cut_requests(host.name)
         daemon = self.state.daemons[host.name]
         daemon.events.clear()
         daemon.probe_events.clear()
-        daemon.is_ready = False
 
 
 def _networks_of(host: Host, container: Container) -> list[NetworkSummary]:

@@ -194,8 +194,6 @@ def play(server, node, wait):
         if isinstance(found, bytes):
             is_events = path.startswith("/events")
             found = [*map(json.loads, found.splitlines())] if is_events else found.decode()
-        elif path.startswith("/events") and status == 200:
-            found = [found] if found else []
         if path == "/swarm":
             found["JoinTokens"] = dict.fromkeys(found["JoinTokens"], "")
         answers.append([status, found, {name: headers.get(name) for name in HEADERS}])
@@ -220,6 +218,7 @@ def facts(path, answer):
     if path.startswith("/volumes/") and body:
         found.add(json.dumps(body["ClusterVolume"]["Spec"], sort_keys=True))
     if path.startswith("/events"):
+        body = [body] if isinstance(body, dict) else body or []
         found.add(str([(one["Action"], sorted(one["Actor"]["Attributes"])) for one in body]))
     return found | keys(body)
 

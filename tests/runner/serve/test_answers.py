@@ -90,7 +90,7 @@ def test_an_invalid_update_is_refused(server, body, query, status, text):
         ("GET", "/secrets/KEY", None, 200),
         ("GET", "/services/Web/logs?stdout=1&tail=x", None, 500),
         ("GET", "/containers/json" + filters(status="up"), None, 400),
-        ("GET", "/containers/json" + filters(name="(.*)*x"), None, 501),  # our own limit
+        ("GET", "/containers/json" + filters(name="(.*)*x"), None, 200),
         ("POST", "/secrets/create", {"Name": "s", "Data": "eA==", "Driver": {}}, 400),
         ("POST", "/configs/create", {"Name": "bytes", "Data": [1, 2]}, 201),
         ("POST", "/networks/create", {"Name": "default", "Driver": "overlay"}, 403),

@@ -12,6 +12,7 @@ from simswarm.docker.api.service_json import spec_json
 from simswarm.docker.api.service_specs import service_spec
 from tests.runner.serve import gaps
 from tests.runner.serve.recordings import Player, play, records
+from tests.runner.serve.served import served
 
 
 def unexplained(player):
@@ -71,8 +72,15 @@ def test_the_simulation_gets_every_setting_that_answers_show():
         assert without_empty(stored) == without_empty(body)
 
 
+@pytest.fixture
+def engine_20_10():
+    with served("--set", "cluster.engine='20.10'") as running:
+        yield running
+
+
 @pytest.mark.slow
-def test_the_recorded_operations_cause_the_recorded_events(server, client):
+def test_the_recorded_operations_cause_the_recorded_events(engine_20_10, client):
+    server = engine_20_10
     streams = {record["id"]: record for record in records() if record["id"] in gaps.STREAMS}
     for line in streams["events-001"]["note"].partition(": ")[2].split(" ; "):
         if line.startswith("sleep"):
@@ -85,6 +93,10 @@ def test_the_recorded_operations_cause_the_recorded_events(server, client):
         query = re.sub("&?(since|until)=[^&]*", "", exchange["path"].partition("?")[2])
         own = server.get(f"/events?until={time.time() + 1:.0f}&{query}")
         events = [json.loads(line) for line in own.splitlines()]
+        # the recorded engine reached no registry, so none of its pulls succeeded
+        events = [
+            event for event in events if (event["Type"], event["Action"]) != ("image", "pull")
+        ]
         first = next(n for n, event in enumerate(events) if event["Type"] == "service")
         return exchange["response_body"]["$json_stream"], events[first:]
 

@@ -60,6 +60,7 @@ class DeployCommand(Value, frozen=True):
                 resolve_image=self.resolve_image,
                 local=context.local_networks,
                 copies=context.network_copies,
+                registry=context.registry,
             )
         )
 

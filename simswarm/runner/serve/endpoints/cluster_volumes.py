@@ -15,8 +15,7 @@ from simswarm.docker.api.errors import ApiError, api_error
 from simswarm.docker.api.object_json import SHARING, Json, enum_name, volume_json
 from simswarm.docker.errors import Refusal
 from simswarm.docker.units import pretty_time
-from simswarm.runner.serve.endpoints.images import ROUTES as LOCAL
-from simswarm.runner.serve.endpoints.images import volumes_json
+from simswarm.runner.serve.endpoints.volumes import ROUTES as LOCAL
 from simswarm.runner.serve.request import ApiRequest, Routes, json_response, resolve
 from simswarm.swarm.base.values import labels, replace
 from simswarm.swarm.model.networks import Driver
@@ -35,8 +34,7 @@ def _has_cluster_volumes(request: ApiRequest) -> bool:
 
 def _is_local(request: ApiRequest) -> bool:
     """Return True if only a volume of the node can be meant."""
-    names = (volume["Name"] for volume in volumes_json(request))
-    return not _has_cluster_volumes(request) or request.ref in names
+    return not _has_cluster_volumes(request) or request.ref in request.daemon.volumes
 
 
 async def _all(request: ApiRequest) -> tuple[Volume, ...]:

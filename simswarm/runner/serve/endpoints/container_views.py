@@ -7,7 +7,7 @@ from simswarm.docker.api.object_json import Json, omit_empty
 from simswarm.docker.api.service_json import health_json, mount_json
 from simswarm.docker.units import human_duration
 from simswarm.runner.serve.daemons import LocalContainer, long_id
-from simswarm.runner.serve.endpoints.images import IMAGE_CONFIG, image_id, volume_path
+from simswarm.runner.serve.endpoints.images import IMAGE_CONFIG
 from simswarm.runner.serve.endpoints.network_views import (
     PREDEFINED,
     endpoint_json,
@@ -15,6 +15,7 @@ from simswarm.runner.serve.endpoints.network_views import (
     host_ports,
     task_of,
 )
+from simswarm.runner.serve.local_volumes import volume_name, volume_path
 from simswarm.runner.serve.probes import Probes
 from simswarm.runner.serve.request import NEVER, ApiRequest
 from simswarm.swarm.base.time import SECOND, Instant
@@ -94,18 +95,21 @@ def _status_text(state: Container, now: Instant) -> str:
     return f"Exited ({state.exit_code}) {human_duration(now - state.ended)} ago"
 
 
-def _mounts(request: ApiRequest, container: LocalContainer) -> list[Json]:
-    task = task_of(request, container)
-    return [
-        {"Type": mount.kind, "Source": mount.source, "Destination": mount.target}
-        | {"Mode": "", "RW": not mount.read_only, "Propagation": ""}
-        | (
-            {"Name": mount.source, "Source": volume_path(mount.source), "Driver": "local"}
-            if mount.kind == "volume"
-            else {}
-        )
-        for mount in (() if task is None else task.spec.container.mounts)
-    ]
+def _mounts(state: Container) -> list[Json]:
+    found = []
+    for mount in state.config.mounts:
+        shown = {"Type": mount.kind, "Source": mount.source, "Destination": mount.target}
+        if mount.kind == "volume":
+            name = volume_name(state, mount)
+            shown |= {"Name": name, "Source": volume_path(name), "Driver": "local"}
+        found.append({**shown, "Mode": "", "RW": not mount.read_only, "Propagation": ""})
+    return found
+
+
+def _image_name(request: ApiRequest, state: Container) -> str:
+    """Return the name of a container's image, or its id if the name no longer stands for it."""
+    named = request.host.engine.images.find(state.config.image)
+    return state.config.image if named and named.id == state.image.id else state.image.id
 
 
 def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
@@ -116,8 +120,8 @@ def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
     return {
         "Id": state.id,
         "Names": [f"/{config.name}"],
-        "Image": config.image,
-        "ImageID": image_id(config.image),
+        "Image": _image_name(request, state),
+        "ImageID": state.image.id,
         "Command": " ".join(words),
         "Created": request.shown(request.host.wall(container.created)) // SECOND,
         "Ports": [
@@ -132,7 +136,7 @@ def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
         "HostConfig": {"NetworkMode": _network_mode(request, container)},
         "Health": {"Status": health_of(state), "FailingStreak": probes.failing_streak},
         "NetworkSettings": {"Networks": endpoints_of(request, container)},
-        "Mounts": _mounts(request, container),
+        "Mounts": _mounts(state),
     }
 
 
@@ -183,7 +187,7 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
             "FinishedAt": timestamp(state.ended),
             **omit_empty(Health=_health(request, container)),
         },
-        "Image": image_id(config.image),
+        "Image": state.image.id,
         "ResolvConfPath": f"{folder}/resolv.conf",
         "HostnamePath": f"{folder}/hostname",
         "HostsPath": f"{folder}/hosts",
@@ -199,7 +203,7 @@ def details_json(request: ApiRequest, container: LocalContainer) -> Json:
             "Data": _each("LowerDir MergedDir UpperDir WorkDir", "") | {"ID": state.id},
             "Name": "overlay2",
         },
-        "Mounts": _mounts(request, container),
+        "Mounts": _mounts(state),
         "Config": {
             **IMAGE_CONFIG,
             "Hostname": config.hostname or state.id[:12],

@@ -12,8 +12,9 @@ from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json, generic_json
 from simswarm.runner.serve.daemons import long_id
 from simswarm.runner.serve.endpoints.container_views import summary_json
-from simswarm.runner.serve.endpoints.images import images_json, volumes_json
-from simswarm.runner.serve.endpoints.swarm import node_state, swarm_info
+from simswarm.runner.serve.endpoints.images import image_usage_json
+from simswarm.runner.serve.endpoints.swarm import swarm_info
+from simswarm.runner.serve.endpoints.volumes import volume_usage_json
 from simswarm.runner.serve.request import ApiRequest, Routes
 
 _KERNEL = "simulated"
@@ -62,7 +63,10 @@ _CONSTANT_INFO: Json = {
 async def _ping(request: ApiRequest) -> Response:
     headers = {"Cache-Control": "no-cache, no-store, must-revalidate", "Pragma": "no-cache"}
     if request.api.newest >= 42:
-        state, role = node_state(request), "manager" if request.node.manager else "worker"
+        state, role = (
+            request.node.lifecycle.info.state,
+            "manager" if request.node.manager else "worker",
+        )
         headers["Builder-Version"] = "2"
         headers["Swarm"] = f"{state}/{role}" if state == "active" else state
     return PlainTextResponse("OK" if request.http.method == "GET" else "", headers=headers)
@@ -77,7 +81,7 @@ async def _version(request: ApiRequest) -> Json:
         "Os": "linux",
         "Arch": "amd64",
         "KernelVersion": _KERNEL,
-        "BuildTime": request.timestamp(request.host.wall(0)),
+        "BuildTime": "2026-01-01T00:00:00.000000000+00:00",
     }
     engine = {"Name": "Engine", "Version": request.api.release}
     return {
@@ -112,7 +116,7 @@ async def _info(request: ApiRequest) -> Json:
         "Containers": len(containers),
         "ContainersRunning": running,
         "ContainersStopped": len(containers) - running,
-        "Images": len(images_json(request)),
+        "Images": len(request.host.engine.images.by_id),
         "Plugins": {
             wanted: [name for kind, name in machine.plugins if kind == wanted] or None
             for wanted in ("Volume", "Network", "Authorization", "Log")
@@ -130,15 +134,14 @@ async def _info(request: ApiRequest) -> Json:
 
 
 async def _disk_usage(request: ApiRequest) -> Json:
-    usage = {"UsageData": {"RefCount": -1, "Size": -1}}
     return {
         "LayersSize": 0,
-        "Images": images_json(request),
+        "Images": image_usage_json(request),
         "Containers": [
             summary_json(request, item) | {"SizeRootFs": 0}
             for item in request.daemon.containers.values()
         ],
-        "Volumes": [volume | usage for volume in volumes_json(request)],
+        "Volumes": volume_usage_json(request),
         "BuildCache": None,
         "BuilderSize": 0,
     }
