@@ -25,6 +25,7 @@ def interpret(script):
         "echo a   'b  $A' \"c $A\"${A}d; echo oops >&2; exit 259",
         "false && echo no || echo yes; true || echo no && echo too",
         "false; exit",
+        "B='a   b'; echo $B \"$B\" $UNSET '{a,b}'; T='1 = 1'; test $T",
         "sh -c 'exit 3' ||\n echo inner",
         "exec false; echo never",
         "i=0; while [ $i -lt 3 ]; do echo $i; i=$((i+1)); done",
@@ -41,6 +42,9 @@ def test_a_script_gives_the_output_and_code_of_a_real_shell(script):
     [
         *("nginx", "echo a | wc", "echo a > f", "echo $(date)", 'echo "$(date)"', "echo 'open"),
         *("cat /etc/hosts", "while true; do :; done", "while :; do A=$A$A; done", "while " * 99),
+        *("cat /run/secrets/{a,b}", "cat /run/secrets/[ab]", "echo {1..3}", "test ~ = /root"),
+        *("F='/run/secrets/*'; cat $F", "test $HOME = /root", "A=/bin/false app", "/app/false"),
+        "trap 'exit 0' EXIT; false",
     ],
 )
 def test_anything_else_is_unknown_rather_than_guessed(script):

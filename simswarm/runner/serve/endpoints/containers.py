@@ -233,6 +233,8 @@ async def _start(request: ApiRequest) -> Response:
             _destroy(request, container)
         raise
     container.state.start(request.session.world.now)
+    if _copies_input(old.config):
+        container.state.output = []
     for network in networks:
         request.daemon.connect(container, summary_of(network), request.wall)
     request.daemon.report("start", container.state, request.wall)
@@ -259,10 +261,14 @@ async def _run(request: ApiRequest, container: LocalContainer) -> None:
         pass  # it runs until it is stopped
 
 
+def _copies_input(config: ContainerConfig) -> bool:
+    return not config.task and config.options.open_stdin and config.command + config.args == ("cat",)
+
+
 async def feed(request: ApiRequest, container: LocalContainer, stdin: asyncio.StreamReader) -> None:
     """Pass a client's input to a container that runs `cat`. Other programs ignore theirs."""
     config = container.state.config
-    if config.task or config.command + config.args != ("cat",) or not config.options.open_stdin:
+    if not _copies_input(config):
         return
     while container.state.started is None and container.state.id in request.daemon.containers:
         await asyncio.sleep(POLL_SECONDS)  # clients attach first
