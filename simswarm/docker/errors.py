@@ -27,6 +27,8 @@ _CODE_UNKNOWN = (
 )
 """Texts that swarmkit returns as plain errors: they reach the client with the code Unknown."""
 FROM_DAEMON = "Error response from daemon: "
+EXIT_STATUS = "exit status 1"
+"""The last line of a failed `network rm`, since the client 28."""
 NO_SUCH = "Error: No such "
 """The beginning of the client's message about an unknown name."""
 

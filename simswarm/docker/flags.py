@@ -14,7 +14,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Literal, NamedTuple, TypeAlias, TypeVar
 
 from simswarm.swarm.base.errors import SimswarmError, Unsupported
-from simswarm.swarm.model.versions import version
 
 T = TypeVar("T")
 Kind: TypeAlias = Literal["text", "switch", "filter"]
@@ -27,14 +26,9 @@ class UsageError(SimswarmError):
 
     code = "invalid argument"
 
-    def __init__(self, message: str, word: str = "", *, since_28: str = "") -> None:
+    def __init__(self, message: str, word: str = "") -> None:
         super().__init__(message)
         self.word = word
-        self._since_28 = since_28 or message
-
-    def message_of(self, client: str) -> str:
-        """Return the message in the words of a client's version."""
-        return self._since_28 if (version(client) or ()) >= (28,) else self.message
 
 
 class BadValue(ValueError):

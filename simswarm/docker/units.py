@@ -46,11 +46,16 @@ def parse_rfc3339(text: str) -> Instant:
 
 def pretty_time(text: str) -> str:
     """Convert an instant of the API to the form of `inspect --pretty`."""
+    return go_time(text).replace("UTC", "utc")
+
+
+def go_time(text: str) -> str:
+    """Convert an instant of the API to the form in which Go prints it."""
     found = _MOMENT.fullmatch(text)
     if found is None:
         return text
     fraction = f".{found[2]}" if found[2] else ""
-    return f"{found[1].replace('T', ' ')}{fraction} +0000 utc"
+    return f"{found[1].replace('T', ' ')}{fraction} +0000 UTC"
 
 
 def human_duration(duration: Duration) -> str:

@@ -23,14 +23,16 @@ from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.docker.client.commands.stack import DeployCommand
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.client.repeats import is_undecided, took_effect
+from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.compose.model import Config
 from simswarm.docker.flags import UsageError
+from simswarm.docker.wording import reworded
 from simswarm.runner.state.events import Deployment, stack_deployment
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
-from simswarm.swarm.base.values import Value
+from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.swarm.wire.control import Result
@@ -138,7 +140,7 @@ class Clients:
 
     def _end(self, attempt: _Attempt, done: Done) -> None:
         """Record an attempt that has ended; retry if the request allows it for this error."""
-        request = attempt.request
+        request, said = attempt.request, reworded(done.error, self._view.versions)
         self._world.observe(
             attempt.target,
             "call",
@@ -147,7 +149,7 @@ class Clients:
             method=without_secrets(request.method),
             target=attempt.target,
             result=without_secrets(done.output),
-            error=without_secrets(done.error) or None,
+            error=without_secrets(said) or None,
             duration=(self._world.now - attempt.started_at) / 1e9,
         )
         request.undecided |= is_undecided(done.error)
@@ -156,8 +158,8 @@ class Clients:
             and request.took_effect is not None
             and request.took_effect(done.error)
         ):
-            done = Done(done.output, "")
-        results, error = self._view.action_results, without_secrets(done.error)
+            done, said = Done(done.output, ""), ""
+        results, error = self._view.action_results, without_secrets(said)
         acted = done.output or request.undecided
         results.record_command(request.event, "" if acted else error)
         if request.deploys is not None:
@@ -175,7 +177,7 @@ class Clients:
             return
         self.open -= 1
         if request.on_done is not None:
-            request.on_done(done)
+            request.on_done(replace(done, error=said))
 
 
 class ScenarioContext:
@@ -195,6 +197,11 @@ class ScenarioContext:
     def now(self) -> Instant:
         """The time of a correct wall clock."""
         return self._world.wall_origin + self._world.t
+
+    @property
+    def versions(self) -> ClientChoice:
+        """The scenario's versions of the client and of the engine."""
+        return self._view.versions
 
     @property
     def has_swarm(self) -> bool:

@@ -38,6 +38,7 @@ from simswarm.runner.results.result import (
     ENGINE,
     Json,
     expectation_json,
+    gossip_notes,
     invariant_json,
     model_json,
     nemesis_json,
@@ -511,6 +512,7 @@ class ScenarioRunner:
         found = [*self.scenario.warnings, *self.simulation.actions.warnings]
         found += self.simulation.actions.patches.warnings
         found += self.simulation.traffic.warnings()
+        found += gossip_notes(self.scenario)
         found += unused_image_notes(self.scenario).values()
         for event in [] if self.begin_failure else self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"

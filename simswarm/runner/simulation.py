@@ -36,6 +36,7 @@ from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.grammar.variables import RESOLVES
 from simswarm.scenario.inference import infer
 from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -68,6 +69,7 @@ class Simulation:
         self._injections = 0
         self.monitor = Monitor(self._uptime, self._on_violation)
         view = self.view = ClusterView(world, scenario.cluster.manager_names, self.monitor)
+        view.versions = client_choice(scenario.cluster)
         view.applications = self.inferred.applications
         view.flows = dict(zip(flow_names(scenario.traffic), self.inferred.flows, strict=True))
         self.monitor.stream.on_first(self.on_committed)

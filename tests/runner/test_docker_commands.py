@@ -248,7 +248,7 @@ def test_a_service_can_be_given_a_start_interval():
     swarm.advance("5500ms")  # 2 s to pull, 0.5 s to start
     assert swarm.docker("service ls --format '{{.Replicas}}'") == "1/1"
     with pytest.raises(UsageError, match="needs Docker Engine 25"):
-        Cluster(1, 0).docker("service create --health-start-interval 2s nginx")
+        Cluster(1, 0, engine="24").docker("service create --health-start-interval 2s nginx")
 
 
 def test_a_node_can_join_drained():

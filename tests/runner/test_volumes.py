@@ -150,7 +150,7 @@ def test_a_swarm_with_volumes_runs_alike_again():
 
 
 def test_before_docker_23_there_are_none():
-    shop = Cluster(1, 0)
+    shop = Cluster(1, 0, engine="20.10")
     with pytest.raises(CommandFailed, match="need Docker Engine 23"):
         create(shop)
     with pytest.raises(CommandFailed, match='invalid MountType: "cluster"'):

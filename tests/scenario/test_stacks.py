@@ -214,7 +214,7 @@ def test_a_stack_file_is_checked_by_itself_but_is_no_scenario():
         load_scenario(EXAMPLES / "docker-stack.yml")
     assert [problem.code for problem in raised.value.problems] == ["E004"]
     text = "services:\n  a: {image: x, build: ., links: [b]}\n  b: {image: 'x:1', build: .}\n"
-    assert sorted(problem.code for problem in check(text)) == ["W209", "W211", "W221"]
+    assert sorted(problem.code for problem in check(text)) == ["W209", "W211"]
 
 
 @pytest.mark.parametrize(("engine", "codes"), [("20.10", ["E150", "W209"]), ("28", [])])
@@ -439,13 +439,12 @@ def test_a_damaged_lock_of_files_is_an_error(locked):
     ("cluster", "version", "codes"),
     [
         ("{}", "version: '3.9'", []),
-        ("{}", "version: '3.13'", ["E160"]),
-        ("{engine: '28'}", "version: '3.13'", []),
-        ("{client: 28}", "version: '3.13'", []),
+        ("{engine: 20.10}", "version: '3.13'", ["E160"]),
+        ("{}", "version: '3.13'", []),
+        ("{engine: 20.10, client: 28}", "version: '3.13'", []),
         ("{engine: '28', client: 20.10}", "version: '3.13'", ["E160"]),
-        ("{}", "", ["W221"]),
+        ("{}", "", []),
         ("{engine: 20.10}", "", ["E160"]),
-        ("{engine: '28'}", "", []),
     ],
 )
 def test_the_client_is_the_engines_unless_it_is_named(tmp_path, cluster, version, codes):
@@ -456,8 +455,11 @@ def test_the_client_is_the_engines_unless_it_is_named(tmp_path, cluster, version
     assert all("cluster.client: 28" in problem.hint for problem in problems)
 
 
-def test_a_stack_file_may_have_yaml_that_a_scenario_may_not():
-    assert check("version: '3.8'\nservices:\n  a:\n    image:\ta:1\n    image: a:2\n---\n[") == []
+def test_a_stack_file_may_have_yaml_that_a_scenario_may_not(tmp_path):
+    stack = "version: '3.8'\nservices:\n  a:\n    image:\ta:1\n    image: a:2\n---\n["
+    (tmp_path / "a.yml").write_text(stack)
+    (tmp_path / "s.yaml").write_text("simswarm: 1\ncluster: {client: 20.10}\nstack: a.yml\n")
+    assert check(tmp_path / "s.yaml") == []
 
 
 @pytest.mark.parametrize("network", ["{driver: bridge}", "{driver: weave}", "{name: a b}"])

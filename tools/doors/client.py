@@ -26,7 +26,9 @@ from simswarm.docker.api.service_json import spec_json
 from simswarm.docker.client import Command, Done, UsageError, parse
 from simswarm.docker.client.commands.secrets import STDIN
 from simswarm.docker.client.local_networks import LocalNetworks
+from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.compose.model import Config as Stack
+from simswarm.docker.wording import reworded
 from simswarm.swarm.base.entropy import Entropy, new_id
 from simswarm.swarm.base.errors import NotFound, SimswarmError, Unsupported
 from simswarm.swarm.base.time import Instant
@@ -83,6 +85,7 @@ class Context:
         self, files: Mapping[str, str], variables: Mapping[str, str], client: str = "20.10"
     ) -> None:
         self._files, self._variables, self.client = files, variables, client
+        self.versions = ClientChoice(client, "20.10")
         self.local_networks: LocalNetworks = {}
 
     @property
@@ -131,7 +134,7 @@ class Swarm:
         try:
             done = self._run_command(parse(line).command)
         except UsageError as error:
-            done = Done("", error.message_of(self._context.client))
+            done = Done("", error.message)
         except SimswarmError as error:
             done = Done("", error.message)
         changed = {
@@ -145,7 +148,9 @@ class Swarm:
                 changed[network.id] = network
         self._names |= {one.id: _name(one) for one in changed.values()}
         shown = {_title(one): _shown(one) for one in changed.values()} | self._sent
-        printed = "\n".join(filter(None, (done.warnings, done.error)))
+        printed = "\n".join(
+            filter(None, (done.warnings, reworded(done.error, self._context.versions)))
+        )
         outcome = {
             "exit": 1 if done.error else 0,
             **omit_empty(stdout=done.output, stderr=printed, objects=shown),

@@ -19,6 +19,7 @@ from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.client.script import Conversation, Script, conversation
+from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.compose.model import Config
 from simswarm.docker.flags import FlagSet, Parsed, UsageError
 from simswarm.swarm.base.errors import Unsupported
@@ -31,6 +32,11 @@ class CommandContext(Protocol):
     @property
     def now(self) -> Instant:
         """The wall clock: lists show how long ago something happened."""
+        ...
+
+    @property
+    def versions(self) -> ClientChoice:
+        """The versions of the client and of the engine."""
         ...
 
     @property
@@ -151,18 +157,12 @@ class Syntax(NamedTuple):
         if min_args <= count and (max_args is None or count <= max_args):
             return
         if max_args == 0:
-            raise UsageError(
-                f'"docker {name}" accepts no arguments.',
-                since_28=f"docker: 'docker {name}' accepts no arguments",
-            )
+            raise UsageError(f'"docker {name}" accepts no arguments.')
         how = "exactly" if min_args == max_args else "at least"
         number = f"{min_args} argument{'' if min_args == 1 else 's'}"
         if max_args is not None and max_args != min_args:
             number = f"{min_args} and at most {max_args} arguments"
-        raise UsageError(
-            f'"docker {name}" requires {how} {number}.',
-            since_28=f"docker: 'docker {name}' requires {how} {number}".replace(" exactly", ""),
-        )
+        raise UsageError(f'"docker {name}" requires {how} {number}.')
 
 
 class Group(NamedTuple):

@@ -49,6 +49,8 @@ class NewService(Value, frozen=True):
     name: str
     mode: str
     settings: ServiceChange
+    start_period_makes_a_check: bool = False
+    """Clients before 25 ignore `--health-start-period` without another setting of the check."""
 
     @property
     def spec(self) -> ServiceSpec:
@@ -58,7 +60,7 @@ class NewService(Value, frozen=True):
             Refusal: docker's client refuses the flags.
         """
         settings, mode = (
-            _without_unused_health_settings(self.settings),
+            _without_unused_health_settings(self.settings, self.start_period_makes_a_check),
             _mode(self.mode, self.settings),
         )
         if isinstance(mode, ReplicatedJob | GlobalJob) and any(
@@ -79,11 +81,12 @@ def _new(old: object, new: HealthCheck) -> HealthCheck:
     return new
 
 
-def _without_unused_health_settings(change: ServiceChange) -> ServiceChange:
+def _without_unused_health_settings(change: ServiceChange, with_period: bool) -> ServiceChange:
     """Drop the health check's settings unless one of them makes docker create a health check."""
     given = {path: one for path, one in change.settings.items() if path.startswith(HEALTH)}
     rest = {path: one for path, one in change.settings.items() if path not in given}
-    timed = any(f"{HEALTH}.{name}" in given for name in ("interval", "timeout", "start_interval"))
+    times = ("interval", "timeout", "start_interval", *(["start_period"] if with_period else []))
+    timed = any(f"{HEALTH}.{name}" in given for name in times)
     if not (timed or given.get(f"{HEALTH}.test") or given.get(f"{HEALTH}.retries")):
         return replace(change, settings=rest)
     if change.no_health_check:

@@ -11,11 +11,14 @@ from typing import Any
 
 from simswarm.docker.client import operations
 from simswarm.docker.client.command import Command, CommandContext, Scripted, ScriptFunction, Syntax
+from simswarm.docker.client.go_types import typed
 from simswarm.docker.client.script import Conversation, Script
+from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.errors import NameNotResolved, Refusal, template_error
 from simswarm.docker.flags import FILTER, FORMAT, QUIET, Flag, FlagSet, Parsed, UsageError
-from simswarm.swarm.base.gotemplate import BadTemplate, Struct, parse_template, render
+from simswarm.swarm.base.gotemplate import BadTemplate, parse_template, render, to_json
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.versions import OLDEST, version
 
 Json = Mapping[str, Any]
 
@@ -72,6 +75,7 @@ class NotInspected(Refusal):
 def format_inspect(
     kind: str,
     parsed: Parsed,
+    client: ClientChoice,
     find: Callable[[str], Json],
     describe: Callable[[Json], str] | None = None,
 ) -> str:
@@ -80,6 +84,7 @@ def format_inspect(
     Args:
         kind: The kind of the objects, in docker's word.
         parsed: Names, and the format; without one the objects are shown as JSON.
+        client: Its version decides which fields there are.
         find: Finds an object by its name.
         describe: Describes one object in words, for `--pretty`.
 
@@ -98,10 +103,12 @@ def format_inspect(
             raise NotInspected(failed[0])
         return "\n".join(map(describe, found))
     shown, form = [], parsed.last("format")
-    if form:
+    if form == "json" and client.is_at_least(23):
+        shown.append(to_json(found))
+    elif form:
         for item in found:
             try:
-                shown.append(render(form, Struct(_TYPES[kind], item) if kind in _TYPES else item))
+                shown.append(_rendered(form, kind, item, client))
             except BadTemplate as error:
                 failed.append(template_error(error))
     output = "\n".join(shown) if form else json.dumps(found, indent=4, ensure_ascii=False)
@@ -110,8 +117,26 @@ def format_inspect(
     return output
 
 
-_TYPES = {"service": "swarm.Service", "node": "swarm.Node"}
-"""Go's types of objects, for errors in templates."""
+_TYPES = {
+    "service": "swarm.Service",
+    "node": "swarm.Node",
+    "secret": "swarm.Secret",
+    "config": "swarm.Config",
+    "network": "network.Inspect",
+    "volume": "volume.Volume",
+}
+_WITH_JSON = ("secret", "config", "network")
+"""Kinds for which docker tries a template on the plain JSON if it fails on the Go type."""
+
+
+def _rendered(form: str, kind: str, item: Json, client: ClientChoice) -> str:
+    major = (version(client.name) or OLDEST)[0]
+    try:
+        return render(form, typed(_TYPES[kind], item, major))
+    except BadTemplate:
+        if kind not in _WITH_JSON:
+            raise
+        return render(form, item)
 
 
 def _status(kind: str, text: str, code: int) -> str:

@@ -23,6 +23,7 @@ from simswarm.docker.client.script import (
     run_all,
 )
 from simswarm.docker.client.spec_changes import (
+    MOUNTS,
     NETWORKS,
     ListChange,
     NodeChange,
@@ -265,6 +266,8 @@ def update(name: str, change: ServiceChange) -> Script[str]:
     service = yield from _find_service(name)
     attached = change.lists.get(NETWORKS, ListChange())
     ids = yield from _network_ids((*attached.rm, *(one.target for one in attached.add)))
+    # docker sorts the mounts in every update, which replaces the tasks if their order changes
+    change = replace(change, lists={MOUNTS: ListChange(), **change.lists})
     spec = changed_service(service.spec, change, ids)
     yield from update_spec(service, (yield from _with_secret_or_config_ids(spec, of_new=True)))
     return name

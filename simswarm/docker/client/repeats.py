@@ -17,7 +17,7 @@ from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.docker.client.commands.swarm import JoinCommand
 from simswarm.docker.client.commands.volume import CreateVolumeCommand
 from simswarm.docker.client.objects import RemoveCommand
-from simswarm.docker.errors import NO_SUCH
+from simswarm.docker.errors import EXIT_STATUS, NO_SUCH
 
 _MAY_TAKE_EFFECT = (
     "code = DeadlineExceeded",
@@ -32,7 +32,7 @@ _TOOK_EFFECT: Mapping[type, tuple[str, ...]] = {
         ("already exists", "name conflicts with an existing object"),
     ),
     RemoveCommand: (NO_SUCH,),
-    RemoveNetworksCommand: (NO_SUCH,),
+    RemoveNetworksCommand: (NO_SUCH, EXIT_STATUS),
     JoinCommand: ("This node is already part of a swarm",),
 }
 """Messages that show that an earlier attempt took effect."""

@@ -34,6 +34,7 @@ from simswarm.swarm.model.specs import (
 )
 
 HEALTH = "task.container.health"
+MOUNTS = "task.container.mounts"
 NETWORKS = "task.networks"
 OPTIONS = "task.container.options"
 ENV = "task.container.env"
@@ -292,7 +293,7 @@ _EDITS: Mapping[str, Callable[[Any, ListChange], Any]] = {
     "endpoint.ports": _ports,
     ENV: _variables,
     "task.container.labels": _labels,
-    "task.container.mounts": _mounts,
+    MOUNTS: _mounts,
     "task.container.secrets": _references,
     "task.container.configs": _references,
     "task.placement.constraints": _sorted,

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from simswarm.swarm.model.versions import DEFAULT_ENGINE, version
+from simswarm.swarm.model.versions import DEFAULT_ENGINE, is_at_least, version
 
 _NEWEST_SCHEMA = (((27,), 13), ((25,), 12), ((24,), 11), ((23,), 10), ((0,), 9))
 NEWEST_CLIENT = "28.2.2"
@@ -22,15 +22,23 @@ class ClientChoice(NamedTuple):
     @property
     def name(self) -> str:
         """The version of the client: by default the engine's."""
-        return self.client or self.engine or DEFAULT_ENGINE
+        return self.client or self.engine_name
+
+    @property
+    def engine_name(self) -> str:
+        """The version of the engine."""
+        return self.engine or DEFAULT_ENGINE
+
+    def is_at_least(self, *since: int) -> bool:
+        """Tell whether the client has this version or a later one."""
+        return is_at_least(self.name, since)
 
     def for_unversioned(self, *, is_file: bool) -> str:
         """Return the client that reads a stack without `version`, which those before 23 refuse.
 
-        A stack within a scenario needs no `version` unless the client is named. A file needs none
-        as long as the scenario names no version of Docker at all.
+        A stack within a scenario needs no `version` unless the client is named.
         """
-        is_named = self.client or (is_file and self.engine)
+        is_named = self.client or is_file
         return self.name if is_named or not client(self.name).before_23 else NEWEST_CLIENT
 
 

@@ -26,6 +26,7 @@ from simswarm.swarm.base.edition import ENGINE as ENGINE
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.swarm.model.specs import mode_word
+from simswarm.swarm.model.versions import is_at_least
 
 Json: TypeAlias = dict[str, Any]
 
@@ -217,6 +218,15 @@ NOT_MODELLED = (
     "CPU and memory use of containers (only what they reserve)",
 )
 """The model card repeats these and lists more."""
+
+
+GOSSIP_OF_28 = "gossip follows Engine 28: names and requests can be lost here to bugs that Engine 29 has mended"
+
+
+def gossip_notes(scenario: Scenario) -> list[str]:
+    """Say that gossip follows Engine 28 if the scenario has gossip and a later engine."""
+    cluster = scenario.cluster
+    return [GOSSIP_OF_28] if cluster.gossip and is_at_least(cluster.engine, (29,)) else []
 
 
 def model_json(scenario: Scenario, guesses: Sequence[Guess]) -> Json:

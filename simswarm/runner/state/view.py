@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from simswarm.check.monitor import Monitor
 from simswarm.docker.client.local_networks import LocalNetworks
+from simswarm.docker.compose.client import DEFAULT_CLIENT
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
@@ -35,6 +36,8 @@ class ClusterView:
         self.event_times = EventTimes()
         self.action_results = ActionResults()
         """Events and deployments without effect."""
+        self.versions = DEFAULT_CLIENT
+        """The versions of the docker client that gives commands, and of the engines."""
         self.local_networks: dict[str, LocalNetworks] = {}
         """The networks that commands have created on single nodes, by node."""
         self.now: Instant = 0

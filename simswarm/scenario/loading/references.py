@@ -19,6 +19,7 @@ from simswarm.docker.client import UsageError, parse
 from simswarm.docker.client.commands.service import CreateCommand, has_start_interval
 from simswarm.docker.client.commands.stack import DeployCommand
 from simswarm.docker.compose.stacks import scoped
+from simswarm.docker.wording import reworded
 from simswarm.problems import Place, Problem, did_you_mean
 from simswarm.scenario.grammar import variables
 from simswarm.scenario.grammar.cel import Condition
@@ -231,7 +232,7 @@ class _Checker:
                 flag = "--health-start-interval"
                 raise UsageError(f"{flag} needs Docker Engine 25, cluster.engine is {engine}", flag)
         except UsageError as error:
-            message = error.message_of(client_choice(self._reading.scenario.cluster).name)
+            message = reworded(error.message, client_choice(self._reading.scenario.cluster))
             self._report("E150", message, self._reading.place_of(error.word, path))
         except Unsupported:
             return  # not an error: supported.py

@@ -113,14 +113,14 @@ def read_stack(sources: Sequence[Source], files: Files, purpose: Purpose = "depl
         return _read_as(NEWEST_CLIENT, sources, files, purpose)
     stack = _read_as(version, sources, files, purpose)
     problems = list(stack.problems)
-    if stack.has_errors and version != NEWEST_CLIENT:
-        if not _read_as(NEWEST_CLIENT, sources, files, purpose).has_errors:
-            hint = f"the client {version} refuses this, 28 doesn't: {_CHOOSE}"
-            problems = [one._replace(hint=hint) if one.is_error else one for one in problems]
-    elif not stack.has_errors and is_file and version != files.client.name:
-        message = f"the client {files.client.name} refuses a file without 'version': read as by 28"
-        hint = f"add version: '3.8', or {_CHOOSE}"
-        problems.append(stack.document.problem("W221", message, (), hint))
+    is_old = client(version).before_28
+    if (
+        is_old
+        and stack.has_errors
+        and not _read_as(NEWEST_CLIENT, sources, files, purpose).has_errors
+    ):
+        hint = f"the client {version} refuses this, 28 doesn't: {_CHOOSE}"
+        problems = [one._replace(hint=hint) if one.is_error else one for one in problems]
     return stack._replace(problems=tuple(problems), sources=tuple(sources))
 
 

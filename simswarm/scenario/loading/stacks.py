@@ -17,9 +17,9 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from simswarm.docker.client import Followable, UsageError, parse
+from simswarm.docker.client import Command, Followable, UsageError, parse
 from simswarm.docker.client.commands.secrets import STDIN, CreateSecretOrConfigCommand
-from simswarm.docker.client.commands.service import CreateCommand
+from simswarm.docker.client.commands.service import AfterEnvFiles, CreateCommand
 from simswarm.docker.client.commands.stack import ConfigCommand, DeployCommand
 from simswarm.docker.client.commands.swarm import UnlockCommand
 from simswarm.docker.compose.client import client as client_of
@@ -27,6 +27,7 @@ from simswarm.docker.compose.loader import FileKind
 from simswarm.docker.compose.model import Config, Purpose
 from simswarm.docker.compose.variables import VariableUse, WatchedVariables
 from simswarm.docker.compose.yaml import StackDocument
+from simswarm.docker.wording import reworded
 from simswarm.problems import Problem, ScenarioErrors
 from simswarm.scenario.grammar.forms import describe
 from simswarm.scenario.loading.stack_files import ReadStack, Source, read_stack, uses_of_variables
@@ -225,6 +226,19 @@ def _are_paths(value: Any) -> bool:
     return is_list and all(isinstance(one, str) for one in value)
 
 
+def _typed_command(line: str, files: Files) -> Command:
+    """Parse a command line; refuse it for the mistake that the client names first, in its words."""
+    try:
+        return parse(line).command
+    except UsageError as error:
+        try:
+            if isinstance(error, AfterEnvFiles):
+                read_payload("env_file", error.files, files, is_secret)
+        except NoPayload as missing:
+            raise UsageError(str(missing), error.files[0]) from None
+        raise UsageError(reworded(error.message, files.client), error.word) from None
+
+
 def parse_docker_action(
     line: str, stdin: str | bytes, scenario: Scenario, named: NamedFiles
 ) -> Docker:
@@ -237,7 +251,9 @@ def parse_docker_action(
         Unsupported: docker knows it, but it can't be run yet; or its stack needs a hidden value.
         ScenarioErrors: the stack file that it names is wrong.
     """
-    command = parse(line).command
+    client = client_choice(scenario.cluster)
+    files = Files(named, variables=scenario.variables, client=client)
+    command = _typed_command(line, files)
     if isinstance(command, Followable) and command.endless is not None:
         raise Unsupported(command.endless.text, "Cluster.follow goes on while time passes")
     data = stdin.encode() if isinstance(stdin, str) else stdin
@@ -250,8 +266,7 @@ def parse_docker_action(
         return Docker(command=line, payload=held)
     # in quotes: a line may look like a mapping
     document = Document(json.dumps(line, ensure_ascii=False), "command")
-    client = client_choice(scenario.cluster)
-    reader = StackReader(document, Files(named, variables=scenario.variables, client=client))
+    reader = StackReader(document, files)
     reader.use_stdin(data.decode(errors="replace"))
     action = Docker.model_validate(reader.command(line))
     variables = scenario.all_variables

@@ -105,8 +105,6 @@ EXPLANATIONS: dict[str, str] = {
     "or `exit` of its image.",
     "W220": "Networks get their subnets, services their ports and addresses, but nothing travels "
     "on them without `traffic`.",
-    "W221": "Clients before 23 refuse a stack file without `version`. The scenario names neither "
-    "`cluster.engine` nor `cluster.client`, so the file is read as by the client 28.",
     "W222": "No service runs this image, so its entry under `images` or `image` has no effect. "
     "Names include registry and tag; there are no patterns.",
     "W230": "The service can't reach this name: containers resolve only the names on their own "

@@ -14,6 +14,7 @@ import json
 import re
 from collections import ChainMap
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeAlias
 
 from simswarm.swarm.base.errors import SimswarmError, Unsupported
@@ -27,34 +28,7 @@ _TOKEN = re.compile(
 )
 
 
-class Nil:
-    """An empty list or object that the API omits; `text` is what Go prints for it."""
-
-    __slots__ = ("text",)
-
-    def __init__(self, text: str) -> None:
-        self.text = text
-
-    def __len__(self) -> int:
-        return 0
-
-
-LEFT_OUT: Mapping[str, Any] = {
-    **dict.fromkeys(("Err", "Message", "Hostname", "NodeID", "Addr", "Name", "Role", "Mode"), ""),
-    **dict.fromkeys(("CompletedAt", "StartedAt"), ""),
-    **dict.fromkeys(("MaxReplicas", "Slot", "NanoCPUs", "MemoryBytes", "PublishedPort"), 0),
-    **dict.fromkeys(("Args", "Command", "Env", "Constraints", "Preferences", "Ports"), Nil("[]")),
-    **dict.fromkeys(("Networks", "VirtualIPs", "Secrets", "Configs", "Mounts"), Nil("[]")),
-    **dict.fromkeys(("Limits", "Reservations", "Replicated", "Global", "GlobalJob"), Nil("<nil>")),
-    **dict.fromkeys(("ReplicatedJob", "UpdateStatus", "PreviousSpec", "LogDriver"), Nil("<nil>")),
-    **dict.fromkeys(("ManagerStatus", "Leader", "UpdateConfig", "RollbackConfig"), Nil("<nil>")),
-    **dict.fromkeys(("RestartPolicy", "Healthcheck", "StopGracePeriod"), Nil("<nil>")),
-    **dict.fromkeys(("Delay", "Window"), Nil("<nil>")),
-}
-"""The values of fields that the API omits if they are empty. Templates can still use them."""
 _KEYWORDS = ("if", "with", "range", "else", "end")
-_MAPS = ("Labels", "Options", "Sysctls")
-"""Fields whose keys users choose: a missing key is no error."""
 _CONSTANTS = ("true", "false", "nil")
 _UNSUPPORTED = ("define", "template", "block", "break", "continue")
 
@@ -75,6 +49,27 @@ class Struct(dict[str, Any]):
     ) -> None:
         super().__init__(fields)
         self.type, self.methods = type, methods
+
+
+@dataclass(frozen=True, slots=True)
+class Typed:
+    """A value that was decoded into a Go type, which decides how it is printed."""
+
+    type: str
+    value: Any
+    """A scalar, bytes, a `NilPointer`, or a list, dict or `Struct` of typed values."""
+    text: str
+    json: Any
+    is_true: bool
+
+    def __bool__(self) -> bool:
+        return self.is_true
+
+
+class NilPointer(NamedTuple):
+    """A pointer that isn't set, with the names of the fields of its type."""
+
+    fields: frozenset[str]
 
 
 class Token(NamedTuple):
@@ -296,6 +291,7 @@ def _run_block(block: Block, scope: Scope) -> str:
         inside = scope.inside(value if block.word == "with" else scope.dot)
         _assign(block.condition, names, (value,), inside)
         return _run(block.body, inside)
+    value = _untyped(value)
     if isinstance(value, Mapping):
         items = [(key, value[key]) for key in sorted(value)]
     elif isinstance(value, Sequence) and not isinstance(value, str):
@@ -352,6 +348,8 @@ def _command(tokens: list[Token], scope: Scope, last: tuple[Any, ...]) -> Any:
     if name.kind == "word" and name.text not in _CONSTANTS:
         function = scope.functions[name.text]
         arguments = (*_operands(tokens[1:], scope), *last)
+        if name.text not in _TAKE_ANY_TYPE:
+            arguments = tuple(map(_untyped, arguments))
         try:
             return function(*arguments)
         except SimswarmError as error:
@@ -418,23 +416,28 @@ def _operand(token: Token, scope: Scope) -> Any:
 
 
 def _field(value: Any, path: str) -> Any:
-    at, before = 0, ""
-    for name in path.split(".")[1:]:
-        if value is None or isinstance(value, Nil):
-            raise _RenderError(f"nil pointer evaluating .{name}", path, at)
-        if not isinstance(value, Mapping):
-            raise _RenderError(f"can't evaluate field {name}", path, at)
-        if name not in value and before in _MAPS:
+    names = path.split(".")[1:]
+    at = len(names[0]) + 1 if len(names) > 1 else 0  # Go points at the second name of a chain
+    for name in names:
+        inside = _untyped(value)
+        type = value.type if isinstance(value, Typed | Struct) else "interface {}"
+        if isinstance(inside, Mapping) and name in inside:
+            value = inside[name]
+        elif isinstance(inside, Struct) and name in inside.methods:
+            return inside.methods[name]
+        elif inside is None or (isinstance(inside, NilPointer) and name in inside.fields):
+            raise _RenderError(f"nil pointer evaluating {type}.{name}", path, at)
+        elif isinstance(inside, Struct) or not isinstance(inside, Mapping):
+            raise _RenderError(f"can't evaluate field {name} in type {type}", path, at)
+        elif isinstance(value, Typed):
             return None
-        if name not in value and name not in LEFT_OUT:
-            if isinstance(value, Struct):
-                if name in value.methods:
-                    return value.methods[name]
-                raise _RenderError(f"can't evaluate field {name} in type {value.type}", path, at)
+        else:  # Docker reads plain JSON and expands services with `missingkey=error`
             raise _RenderError(f'map has no entry for key "{name}"', path, at)
-        value = value[name] if name in value else LEFT_OUT[name]
-        at, before = at + len(name) + 1, name
     return value
+
+
+def _untyped(value: Any) -> Any:
+    return value.value if isinstance(value, Typed) else value
 
 
 def shown(value: Any) -> str:
@@ -442,7 +445,7 @@ def shown(value: Any) -> str:
     match value:
         case None:
             return "<no value>"
-        case Nil():
+        case Typed():
             return value.text
         case bool():
             return "true" if value else "false"
@@ -458,14 +461,17 @@ def shown(value: Any) -> str:
 
 def to_json(value: Any) -> str:
     """Encode a value as JSON like Go: without spaces, and with `<`, `>` and `&` escaped."""
-    text = json.dumps(value, separators=(",", ":"), ensure_ascii=False, default=lambda nil: None)
+    text = json.dumps(
+        value, separators=(",", ":"), ensure_ascii=False, default=lambda one: one.json
+    )
     for symbol in "<>&\u2028\u2029":
         text = text.replace(symbol, f"\\u{ord(symbol):04x}")
     return text
 
 
 def _index(value: Any, *keys: Any) -> Any:
-    for key in keys:
+    for key in map(_untyped, keys):
+        value = _untyped(value)
         value = value.get(key, "") if isinstance(value, Mapping) else value[key]
     return value
 
@@ -480,15 +486,23 @@ def _printf(form: str, *values: Any) -> str:
     def put(found: re.Match[str]) -> str:
         if found[0] == "%%":
             return "%"
-        value = left.pop(0)
-        return f'"{value}"' if found[0] == "%q" else shown(value)
+        value, (left_aligned, width, verb) = left.pop(0), found.groups()
+        inside = _untyped(value)
+        if verb in "sq" and isinstance(inside, bytes):
+            value = inside.decode(errors="replace")
+        text = shown(inside if verb == "d" else value)
+        text = json.dumps(text, ensure_ascii=False) if verb == "q" else text
+        return (text.ljust if left_aligned else text.rjust)(int(width or 0))
 
-    return re.sub(r"%[%svdq]", put, form)
+    return re.sub(r"%%|%(-?)([1-9]\d{0,2})?([svdqt])", put, _untyped(form))
 
+
+_TAKE_ANY_TYPE = ("json", "print", "println", "printf", "index", "not", "and", "or")
+"""Functions that get values with their Go types."""
 
 FUNCTIONS: Mapping[str, Callable[..., Any]] = {
     "json": to_json,
-    "join": lambda parts, separator: separator.join(parts),
+    "join": lambda parts, separator: separator.join(map(_untyped, parts)),
     "split": lambda text, separator: text.split(separator),
     "lower": lambda text: text.lower(),
     "upper": lambda text: text.upper(),

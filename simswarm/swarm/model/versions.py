@@ -80,11 +80,15 @@ def release(engine: str) -> str:
     return next(in_series, ".".join(map(str, (*known, 0, 0)[:3])))
 
 
+def is_at_least(name: str, since: Version) -> bool:
+    """Tell whether the `release` that a version of Docker means is `since` or a later one."""
+    return (version(release(name)) or OLDEST) >= since
+
+
 @lru_cache(maxsize=64)
 def rules_of(engine: str) -> Rules:
     """Return the rules of the `release` that an engine version means."""
-    known = version(release(engine)) or OLDEST
-    return Rules(**{rule: known >= since for rule, since in SINCE.items()})
+    return Rules(**{rule: is_at_least(engine, since) for rule, since in SINCE.items()})
 
 
 DEFAULT_RULES = rules_of(DEFAULT_ENGINE)

@@ -38,6 +38,7 @@ from simswarm.swarm.base.extras import needed_by
 from simswarm.swarm.base.time import Instant, Now
 from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.model.versions import rules_of
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.store import Change, Store
 from simswarm.userfiles import appending, remove_file
@@ -356,7 +357,7 @@ def _log(text: str, error: BaseException | None = None) -> None:
 
 def _engine(config: ProcessConfig) -> Engine:
     if config.engine == "none":
-        return SimulatedEngine()
+        return SimulatedEngine(rules=rules_of(config.node.description.engine_version))
     with needed_by("simswarm live"):
         from simswarm.worlds.live.docker import DockerEngine, connect
 

@@ -3,4 +3,5 @@
 # expect: E161 refused.yml:10:43 such as memory: 512M
 # expect: E161 refused.yml:12:12 such as image: nginx:1.27
 simswarm: 1
+cluster: {client: "20.10"}
 stack: ./stacks/refused.yml

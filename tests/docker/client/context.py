@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from simswarm.docker.client.local_networks import LocalNetworks
+from simswarm.docker.compose.client import ClientChoice
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import SECOND
 
@@ -23,6 +24,7 @@ class FixedContext:
         self.files = dict(files or {})
 
     has_swarm = False
+    versions = ClientChoice(engine="20.10")
 
     def token(self, role: str) -> str:
         return ""

@@ -6,6 +6,7 @@ types of their values. To write it again: `python -m tests.docker.client.real_cl
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import subprocess
@@ -17,6 +18,8 @@ from typing import NamedTuple
 COMMANDS = Path(__file__).parents[2] / "data" / "docker-commands.txt"
 GROUPS = "swarm node service stack secret config network"
 VERSION = "20.10.24"
+OTHER_DOCKER = os.environ.get("SIMSWARM_DOCKER")
+"""A folder with `docker` and `dockerd` of any version, to compare with in place of 20.10.24."""
 
 
 class RealFlag(NamedTuple):
@@ -61,6 +64,11 @@ def client() -> str | None:
         if path and Path(path).exists() and VERSION in _said(path, "--version"):
             return path
     return None
+
+
+def version_of(program: str) -> str:
+    """Return the version of `docker` or `dockerd`, without a distribution's suffix."""
+    return str(re.findall(r"\d+\.\d+\.\d+", _said(program, "--version"))[0])
 
 
 def described(docker: str) -> Iterator[str]:

@@ -56,7 +56,7 @@ def test_the_same_words_as_docker(
     shutil.copytree(DATA / "docker-said", tmp_path, dirs_exist_ok=True)
     (tmp_path / "big").write_bytes(bytes(1_100_000))
     monkeypatch.chdir(tmp_path)
-    swarm = simswarm.Cluster(managers=1, workers=0, seed=1)
+    swarm = simswarm.Cluster(managers=1, workers=0, seed=1, engine="20.10")
     known = {line for lines in DIFFERENT.values() for line in lines}
     wrong: list[str] = []
     for one in SAID:

@@ -11,6 +11,8 @@ from simswarm.swarm.base.gotemplate import BadTemplate, render
 
 VALUE = {
     "ID": "x",
+    "Err": "",
+    "Networks": [],
     "Spec": {"Name": "web", "Labels": {"a": "b", "z": "<"}},
     "Ports": [{"Port": 1}, {"Port": 2}],
 }
@@ -30,7 +32,7 @@ VALUE = {
         ('{{(index .Ports 1).Port}} {{printf "%s-%v" .ID (len .Ports)}}', "2 x-2"),
         ('{{if and (eq .ID "x") (gt (len .Ports) 1)}}yes{{end}}', "yes"),
         ("a {{- /* nothing */ -}} b", "ab"),
-        ("{{.Spec.UpdateStatus}} {{json .Spec.Env}}", "<nil> null"),
+        ('{{printf "%-3s|%3d" .ID 7}}', "x  |  7"),
         ("{{range $k, $v := .Spec.Labels}}{{$k}}={{$v}} {{end}}", "a=b z=< "),
         ("{{range $i, $p := .Ports}}{{$i}}:{{$p.Port}} {{$.ID}} {{end}}", "0:1 x 1:2 x "),
         ("{{$n := .ID}}{{range .Ports}}{{$n = .Port}}{{end}}{{$n}}", "2"),
@@ -45,6 +47,7 @@ def test_what_go_makes_of_it(template, text):
     ("template", "words"),
     [
         ("{{.Foo}}", 'no entry for key "Foo"'),
+        ("{{.Spec.Labels.b}}", ':1:7: executing "" at <.Spec.Labels.b>: map has no entry for key'),
         ("{{", "unclosed action"),
         ("{{end}}", "unexpected {{end}}"),
         ("{{range .Ports}}", "unexpected EOF"),

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from simswarm.runner.results.result import NOT_MODELLED
-from simswarm.swarm.model.versions import SINCE, Rules, rules_of, version
+from simswarm.swarm.model.versions import SINCE, Rules, release, rules_of, version
 
 CARD = Path(__file__).resolve().parents[3] / "docs" / "model-card.md"
 
@@ -18,6 +18,18 @@ def test_rules_follow_the_version_of_the_engine() -> None:
     assert not rules_of("25.0.3").accept_larger_counts
     assert rules_of("25.0.4").accept_larger_counts
     assert all(getattr(rules_of("29.8.0"), rule) for rule in SINCE)
+
+
+def test_a_series_means_its_last_release() -> None:
+    asked = ("20.10", "28", "28.3", "28.3.1", "30", "")
+    assert list(map(release, asked)) == [
+        "20.10.24",
+        "28.5.2",
+        "28.3.3",
+        "28.3.1",
+        "30.0.0",
+        "28.5.2",
+    ]
 
 
 @pytest.mark.parametrize("text", ["", "newest", "20..10", "1.2.3.4"])

@@ -23,15 +23,17 @@ import docker
 import requests
 
 import simswarm
+from simswarm.docker.compose.client import ClientChoice
 from simswarm.swarm.base.errors import SimswarmError
-from tests.docker.client.real_client import VERSION
+from tests.docker.client.real_client import OTHER_DOCKER, version_of
 
+DAEMON = f"{OTHER_DOCKER}/dockerd" if OTHER_DOCKER else "dockerd"
 INSIDE = """
 hostname m1
 ip link set lo up || busybox ifconfig lo up
-exec dockerd -H unix://{folder}/docker.sock --data-root {folder}/data --exec-root {folder}/exec \
-  --pidfile {folder}/dockerd.pid --bridge none --iptables=false --ip-forward=false \
-  --ip-masq=false --storage-driver vfs --log-level fatal
+exec {daemon} -H unix://{folder}/docker.sock --data-root {folder}/data \
+  --exec-root {folder}/exec --pidfile {folder}/dockerd.pid --bridge none --iptables=false \
+  --ip-forward=false --ip-masq=false --storage-driver vfs --log-level fatal
 """
 ADDRESSES = {"advertise_addr": "127.0.0.1", "listen_addr": "127.0.0.1:2377"}
 KINDS = ("network", "secret", "config", "node", "service")
@@ -61,6 +63,7 @@ class RealSwarms:
 
     def __init__(self, client: str, folder: Path, count: int) -> None:
         self.client, self.folder = client, folder
+        self.versions = ClientChoice(version_of(client), version_of(DAEMON))
         self._free: Queue[RealSwarm] = Queue()
         self._count = count
         self._started = 0
@@ -108,16 +111,17 @@ class RealSwarm:
     def __init__(self, client: str, folder: Path) -> None:
         self.client, self.folder = client, folder
         self.host = f"unix://{folder}/docker.sock"
+        script = INSIDE.format(daemon=DAEMON, folder=folder)
         with (folder / "log").open("w") as log:
             self._daemon = subprocess.Popen(
-                ["unshare", "-n", "-u", "-m", "sh", "-c", INSIDE.format(folder=folder)],
+                ["unshare", "-n", "-u", "-m", "sh", "-c", script],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
             )
         self._wait()
-        self.api = docker.APIClient(base_url=self.host, version="1.41", timeout=60)
+        self.api = docker.APIClient(base_url=self.host, version="auto", timeout=60)
         self.api.init_swarm(**ADDRESSES)
         self._settings = self.api.inspect_swarm()["Spec"]
         self._node = {"Role": "manager", "Availability": "drain", "Labels": {}}
@@ -232,8 +236,10 @@ class RealSwarm:
 class SimulatedSwarm:
     """The same swarm in the simulator."""
 
-    def __init__(self, *, with_objects: bool = False) -> None:
-        self._swarm = simswarm.Cluster(managers=1, workers=0, network="perfect", engine=VERSION)
+    def __init__(self, versions: ClientChoice, *, with_objects: bool = False) -> None:
+        self._swarm = simswarm.Cluster(
+            managers=1, workers=0, network="perfect", **versions._asdict()
+        )
         self._swarm.docker("node update --availability drain m1")
         if with_objects:
             for name in NETWORKS:
@@ -323,7 +329,7 @@ def plain(text: str) -> str:
     text = re.sub(r"(?s)-----BEGIN CERTIFICATE.*?END CERTIFICATE-----", "CERTIFICATE", text)
     text = re.sub(r"\b10\.\d\.\d+\.(\d+)", r"10.0.N.\1", text.replace("127.0.0.1", "m1"))
     text = re.sub(r'("NanoCPUs": |"MemoryBytes": |CPUs:\s+|Memory:\s+)[\w.]+', r"\1N", text)
-    text = re.sub(r'("Index": )\d+', r"\1N", text.replace("+dfsg1", ""))
+    text = re.sub(r'("Index": )\d+', r"\1N", re.sub(r"\+dfsg\d", "", text))
     text = re.sub(r"SWMTKN-1-[\w-]+|SWMKEY-1-\S+|MFkw[\w+/=]+", "KEY", text)
     text = re.sub(r"\b[a-z0-9]{25}\b|\b[a-f0-9]{64}\b|(?m:^[a-z0-9]{12}\b)", "ID", text)
     text = re.sub(r"\d{4}-\d\d-\d\d.\d\d:\d\d:\d\d(\.\d+)?", "MOMENT", text)

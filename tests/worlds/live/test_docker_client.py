@@ -2,6 +2,10 @@
 
 Both get the same lines. What they print, whether they fail and the objects in the end must agree.
 A line that creates a bridge on one machine ends its case: its addresses aren't simulated.
+
+For another version, name a folder that has its `docker` and `dockerd`:
+
+    SIMSWARM_DOCKER=/opt/docker-28 pytest tests/worlds/live/test_docker_client.py
 """
 
 from __future__ import annotations
@@ -13,6 +17,7 @@ from typing import NoReturn
 
 import pytest
 
+from simswarm.docker.compose.client import ClientChoice
 from tests.docker.client import real_client
 from tests.docker.client.command_lines import CASES, FILES, drawn_lines
 from tests.docker.client.service_lines import drawn_service_lines
@@ -76,7 +81,11 @@ def client() -> str:
 
 
 @pytest.fixture(scope="module")
-def swarms(client: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealSwarms]:
+def swarms(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[RealSwarms]:
+    other = real_client.OTHER_DOCKER
+    client = f"{other}/docker" if other else request.getfixturevalue("client")
     if os.geteuid() != 0:
         _unavailable("another Docker engine needs root")
     folder = tmp_path_factory.mktemp("docker")
@@ -136,13 +145,13 @@ def _differing(swarms: RealSwarms, cases: Sequence[tuple[str, ...]]) -> dict[tup
     return {
         lines: "\n".join((" | ".join(lines), *found))
         for lines, answer in zip(cases, swarms.answers(cases), strict=True)
-        if (found := list(_differences(lines, answer)))
+        if (found := list(_differences(lines, answer, swarms.versions)))
     }
 
 
-def _differences(lines: tuple[str, ...], answer: Answer) -> Iterator[str]:
+def _differences(lines: tuple[str, ...], answer: Answer, versions: ClientChoice) -> Iterator[str]:
     """Yield the differences up to the first line that fails on one of the swarms alone."""
-    simulated = SimulatedSwarm(with_objects=are_for_services(lines))
+    simulated = SimulatedSwarm(versions, with_objects=are_for_services(lines))
     for line, wanted in zip(lines, answer.outcomes, strict=True):
         ours = simulated.run(line)
         if re.fullmatch("[0-9a-f]{64}", ours.output) and "--config-only" not in line:

@@ -38,9 +38,9 @@ from simswarm.docker.client.new_networks import check_network, create_network
 from simswarm.docker.client.objects import format_inspect, inspect_syntax, list_syntax
 from simswarm.docker.client.operations import networks, pick
 from simswarm.docker.client.script import Script, ask, conversation, expect_result, run_all
-from simswarm.docker.errors import FROM_DAEMON, NameNotResolved, Refusal
+from simswarm.docker.errors import EXIT_STATUS, FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.docker.flags import FORCE, BadValue, Flag, FlagSet, ListFormat, Parsed, UsageError
-from simswarm.docker.units import SHORT_ID, natural_sort_key, parse_rfc3339
+from simswarm.docker.units import SHORT_ID, go_time, natural_sort_key, parse_rfc3339
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value, labels, replace
 from simswarm.swarm.model.networks import (
@@ -95,7 +95,11 @@ class RemoveNetworksCommand(Value, frozen=True):
     def start(self, context: CommandContext) -> Script[str]:
         """Remove networks of the node or of the swarm; go on after one that fails."""
         scripts = (self._remove(name, context.local_networks) for name in self.names)
-        return run_all(*scripts, keep_going=True)
+        try:
+            return (yield from run_all(*scripts, keep_going=True))
+        except Refusal as refusal:
+            status = f"\n{EXIT_STATUS}" if context.versions.is_at_least(28) else ""
+            raise Refusal(refusal.error + status, refusal.output) from None
 
     def _remove(self, name: str, local: LocalNetworks) -> Script[str]:
         if name in ("bridge", "host", "none"):
@@ -129,7 +133,7 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         network = pick("network", known, name)
         return local_network_json(network) if network in local else network_json(network)
 
-    return format_inspect("network", parsed, find)
+    return format_inspect("network", parsed, context.versions, find)
 
 
 def _change_container(parsed: Parsed, context: CommandContext) -> Script[str]:
@@ -218,7 +222,7 @@ def network_list(
             "IPv6": str(one["EnableIPv6"]).lower(),
             "Internal": str(one["Internal"]).lower(),
             "Labels": ",".join(f"{key}={text}" for key, text in (one["Labels"] or {}).items()),
-            "CreatedAt": one["Created"],
+            "CreatedAt": go_time(one["Created"]),
             LABELS: one["Labels"],
         }
         for one in sorted(networks, key=lambda one: natural_sort_key(one["Name"]))

@@ -86,7 +86,11 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
     own = (yield from ask(GetInfo(), Info)).node_id
     shown = {one["ID"]: one for one in _shown(nodes)}
     return format_inspect(
-        "node", parsed, lambda name: shown[_find(nodes.nodes, name, own).id], described
+        "node",
+        parsed,
+        context.versions,
+        lambda name: shown[_find(nodes.nodes, name, own).id],
+        described,
     )
 
 

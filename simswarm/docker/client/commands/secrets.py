@@ -48,14 +48,25 @@ class CreateSecretOrConfigCommand(Value, frozen=True):
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
         """Read the file and send what it holds."""
+        data = b"" if self.driver else self._read(context)
+        spec = SecretOrConfigSpec(self.name, data, self.labels, self.driver, self.templating)
+        created = yield from ask(CreateSecretOrConfig(self.kind, spec), SecretOrConfigResult)
+        return created.item.id
+
+    def _read(self, context: CommandContext) -> bytes:
+        is_strict = context.versions.is_at_least(28, 1)
+        source = "STDIN" if self.file == STDIN else self.file
         try:
             data = context.read(self.file) if self.file else b""
         except NotFound as error:
             before = f'Error reading content from "{self.file}": ' if self.kind == "secret" else ""
+            before = f"error reading from {source}: " if is_strict else before
             raise Refusal(before + error.message) from None
-        spec = SecretOrConfigSpec(self.name, data, self.labels, self.driver, self.templating)
-        created = yield from ask(CreateSecretOrConfig(self.kind, spec), SecretOrConfigResult)
-        return created.item.id
+        if is_strict and not self.file:
+            raise Refusal(f"{self.kind} file is required")
+        if is_strict and not data:
+            raise Refusal(f"error reading from {source}: data is empty")
+        return data
 
 
 Json = Mapping[str, Any]
@@ -151,7 +162,11 @@ def group(kind: SecretOrConfigKind) -> Group:
         known = yield from secrets_and_configs(kind)
         describe = described_secret if kind == "secret" else described_config
         return format_inspect(
-            kind, parsed, lambda name: secret_or_config_json(pick(kind, known, name)), describe
+            kind,
+            parsed,
+            context.versions,
+            lambda name: secret_or_config_json(pick(kind, known, name)),
+            describe,
         )
 
     flags = [Flag("label", shorthand="l", check=values.label), Flag("template-driver")]

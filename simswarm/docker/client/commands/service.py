@@ -47,6 +47,16 @@ from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.objects import Node, Service, Task
 from simswarm.swarm.model.specs import ServiceSpec
 
+_POOR = "poorly formatted environment"
+
+
+class AfterEnvFiles(UsageError):
+    """A mistake in `service create` that docker reports only if it can read these files."""
+
+    def __init__(self, error: UsageError, files: tuple[str, ...]) -> None:
+        super().__init__(error.message, error.word)
+        self.files = files
+
 
 class CreateCommand(Value, frozen=True):
     """`docker service create`."""
@@ -67,7 +77,9 @@ class CreateCommand(Value, frozen=True):
         settings = self.service.settings.in_environment(context.variable)
         variables = ListChange((*read, *settings.lists.get(ENV, ListChange()).add))
         settings = replace(settings, lists={**settings.lists, ENV: variables})
-        return (yield from operations.create(replace(self.service, settings=settings).spec))
+        is_new = context.versions.is_at_least(25)
+        service = replace(self.service, settings=settings, start_period_makes_a_check=is_new)
+        return (yield from operations.create(service.spec))
 
     def _read(self, context: CommandContext) -> tuple[str, ...]:
         try:
@@ -75,7 +87,9 @@ class CreateCommand(Value, frozen=True):
         except NotFound as error:
             raise Refusal(error.message) from None
         except BadValue as error:
-            raise Refusal(f"poorly formatted environment: {error}") from None
+            names_file = context.versions.is_at_least(27, 4)
+            named = f"invalid env file ({', '.join(self.env_files)})"
+            raise Refusal(f"{named if names_file else _POOR}: {error}") from None
 
 
 class UpdateCommand(Value, frozen=True):
@@ -190,7 +204,7 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         return service_json(pick("service", known, name), with_defaults=True)
 
     return format_inspect(
-        "service", parsed, find, lambda one: described(one, networks, context.now)
+        "service", parsed, context.versions, find, lambda one: described(one, networks, context.now)
     )
 
 
@@ -203,6 +217,14 @@ def services_with_numbers(services: Sequence[Service], tasks: Sequence[Task]) ->
 
 
 def _create(parsed: Parsed) -> Command:
+    files = parsed.all("env-file")
+    try:
+        return CreateCommand(_new_service(parsed), files)
+    except UsageError as error:
+        raise AfterEnvFiles(error, files) if files else error from None
+
+
+def _new_service(parsed: Parsed) -> NewService:
     image, *args = parsed.args
     service = NewService(
         image,
@@ -215,7 +237,7 @@ def _create(parsed: Parsed) -> Command:
         service.spec  # noqa: B018 - docker refuses it before it asks anybody
     except Refusal as refusal:
         raise UsageError(refusal.error) from None
-    return CreateCommand(service, parsed.all("env-file"))
+    return service
 
 
 def _update(parsed: Parsed) -> Command:

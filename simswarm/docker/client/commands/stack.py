@@ -99,7 +99,7 @@ def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
         stack = label(service.spec.labels, NAMESPACE_LABEL)
         if stack is not None:
             counts[stack] = counts.get(stack, 0) + 1
-    return stack_list(counts, parsed.list_format)
+    return stack_list(counts, parsed.list_format, context.versions)
 
 
 def _services(parsed: Parsed, context: CommandContext) -> Script[str]:
@@ -154,8 +154,7 @@ def _of_stack(items: Sequence[T], stack: str) -> list[T]:
 def _files(parsed: Parsed) -> tuple[str, ...]:
     files = tuple(file for text in parsed.all("compose-file") if text for file in text.split(","))
     if not files:
-        wanted = "a Compose file (with --compose-file)"
-        raise UsageError(f"Please specify {wanted}", since_28=f"Specify {wanted}")
+        raise UsageError("Please specify a Compose file (with --compose-file)")
     return files
 
 

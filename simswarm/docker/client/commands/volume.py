@@ -61,7 +61,9 @@ def _list(parsed: Parsed, context: CommandContext) -> Script[str]:
 
 def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
     known = yield from volumes()
-    return format_inspect("volume", parsed, lambda name: volume_json(pick("volume", known, name)))
+    return format_inspect(
+        "volume", parsed, context.versions, lambda name: volume_json(pick("volume", known, name))
+    )
 
 
 def _update(parsed: Parsed, context: CommandContext) -> Script[str]:

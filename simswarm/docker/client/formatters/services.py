@@ -9,13 +9,14 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simswarm.docker.client.formatters.table import Columns, format_list
+from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.flags import ListFormat
 from simswarm.docker.units import SHORT_ID, natural_sort_key, plain_image
 
 Json = Mapping[str, Any]
 
 SERVICES = Columns("ID Name Mode Replicas Image Ports", type="*service.serviceContext")
-STACKS = Columns("Name Services Orchestrator")
+STACKS = Columns("Name Services", type="*formatter.stackContext")
 
 
 def service_list(services: Sequence[Json], list_format: ListFormat) -> str:
@@ -24,13 +25,17 @@ def service_list(services: Sequence[Json], list_format: ListFormat) -> str:
     return format_list(SERVICES, [_row(one) for one in ordered], list_format)
 
 
-def stack_list(services: Mapping[str, int], list_format: ListFormat) -> str:
+def stack_list(services: Mapping[str, int], list_format: ListFormat, client: ClientChoice) -> str:
     """Print stacks with their numbers of services."""
+    columns, more = STACKS, {}
+    if not client.is_at_least(23):  # it also deploys to Kubernetes
+        columns = STACKS._replace(shown="Name Services Orchestrator", more="Namespace")
+        more = {"Orchestrator": "Swarm", "Namespace": ""}
     rows = [
-        {"Name": name, "Services": str(services[name]), "Orchestrator": "Swarm", "Namespace": ""}
+        {"Name": name, "Services": str(services[name]), **more}
         for name in sorted(services, key=natural_sort_key)
     ]
-    return format_list(STACKS, rows, list_format)
+    return format_list(columns, rows, list_format)
 
 
 def _row(service: Json) -> Json:
