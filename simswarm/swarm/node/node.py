@@ -41,6 +41,7 @@ from simswarm.swarm.base.effects import (
     Outbox,
     PeerLost,
     Posted,
+    SendTimedOut,
     Share,
     Shutdown,
     TimerFired,
@@ -90,8 +91,8 @@ class Node:
         self, config: NodeConfig, entropy: Entropy, now: Now, share: Share = share_nothing
     ) -> None:
         self._out = Outbox(codec.encode, now, share)
-        self._events = EngineEvents(self._out)
-        self.lifecycle = SwarmLifecycle(config, self._out, entropy, self._events)
+        self.events = EngineEvents(self._out)
+        self.lifecycle = SwarmLifecycle(config, self._out, entropy, self.events)
         self._stepping = False
         self._stopping = False
         self._halted = False
@@ -240,7 +241,7 @@ class Node:
             if lifecycle.networks is not None:
                 lifecycle.networks.on_timer()
         elif owner == EVENTS_OWNER:
-            self._events.on_timer(key)
+            self.events.on_timer(key)
         elif lifecycle.manager is not None:
             lifecycle.manager.timer(key)
 
@@ -288,12 +289,16 @@ class Node:
         if self.agent is not None:
             self.agent.peer_lost(lost.target, lost.channel)
 
+    def _send_timed_out(self, timeout: SendTimedOut) -> None:
+        if self.manager is not None:
+            self.manager.send_timed_out(timeout)
+
     def _call(self, call: Call) -> None:
         tag = codec.tag_of(call.frame)
         if tag in OWN_CALLS:
             self.lifecycle.call(call)
         elif tag in _FOLLOW_EVENTS:
-            self._events.accept(call)
+            self.events.accept(call)
         elif self.lifecycle.idle is Idle.LOCKED:
             try:
                 self.lifecycle.call(call)
@@ -305,7 +310,7 @@ class Node:
             self._out.reply(call.id, CallFailed("unavailable", self.lifecycle.refusal))
 
     def _call_cancelled(self, cancelled: CallCancelled) -> None:
-        if not self._events.cancel(cancelled.id) and self.manager is not None:
+        if not self.events.cancel(cancelled.id) and self.manager is not None:
             self.manager.call_cancelled(cancelled.id)
 
     def _shutdown(self, shutdown: Shutdown) -> None:
@@ -331,6 +336,7 @@ _Handler = Callable[[Node, Any], None]
 _HANDLERS: Mapping[type, _Handler] = {
     Deliver: Node._deliver,
     PeerLost: Node._peer_lost,
+    SendTimedOut: Node._send_timed_out,
     TimerFired: Node._timer,
     Written: Node._written,
     EngineResult: Node._engine_result,

@@ -26,6 +26,9 @@ class FixedContext:
     has_swarm = False
     versions = ClientChoice(engine="20.10")
 
+    def network_copies(self) -> tuple[()]:
+        return ()
+
     def token(self, role: str) -> str:
         return ""
 

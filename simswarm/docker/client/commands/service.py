@@ -79,7 +79,7 @@ class CreateCommand(Value, frozen=True):
         settings = replace(settings, lists={**settings.lists, ENV: variables})
         is_new = context.versions.is_at_least(25)
         service = replace(self.service, settings=settings, start_period_makes_a_check=is_new)
-        return (yield from operations.create(service.spec))
+        return (yield from operations.create(service.spec, context.network_copies))
 
     def _read(self, context: CommandContext) -> tuple[str, ...]:
         try:
@@ -103,7 +103,9 @@ class UpdateCommand(Value, frozen=True):
         """Start the command's script."""
         if self.rollback:
             return operations.rollback([self.service])
-        return operations.update(self.service, self.change.in_environment(context.variable))
+        return operations.update(
+            self.service, self.change.in_environment(context.variable), context.network_copies
+        )
 
 
 def has_start_interval(command: Command) -> bool:
