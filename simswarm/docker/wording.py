@@ -41,19 +41,22 @@ def _port_number(found: re.Match[str]) -> str:
 
 _OF_A_PORT = r'(invalid argument "(.*)" for "[-p, ]*--publish[-\w]*" flag: )'
 _CLIENT = (
-    Change((23,), r"Error: No such volume: (.*)", rf"{FROM_DAEMON}get \1: no such volume"),
-    Change((23,), r"Error: No such (\w+): (.*)", rf"{FROM_DAEMON}\1 \2 not found"),
-    Change((23,), r"invalid size: '\d[\d.]* ?([^\d. ]+)'", r"invalid suffix: '\1'"),
+    Change(
+        (23,),
+        r"(?m)Error: No such (\w+): (.*?)(?=, Code: \d+$|$)",
+        rf"{FROM_DAEMON}\1 \2 not found",
+    ),
+    Change((23,), r"invalid size: '\d+(?:\.\d+)? ?([^\d. ]+)'", r"invalid suffix: '\1'"),
     Change(
         (25,), r"(?<=flag: )(.*) is not an ip address", r"IP address is not correctly formatted: \1"
     ),
     Change((25,), r"Invalid ip address", "invalid IP address"),
     Change((25,), r"Invalid (containerPort|hostPort|proto|ranges)|No port specified", _lower),
     Change((27,), r"Please specify a Compose file", "Specify a Compose file"),
-    Change((28,), r"(?s)\AStatus: (.*), Code: \d+\Z", r"\1"),
     Change(
         (28,), r'"(docker [\w -]+)" (accepts|requires)(?: exactly)? (.*)\.', r"docker: '\1' \2 \3"
     ),
+    Change((28,), r"(?s)\AStatus: (.*), Code: \d+\Z", r"\1"),
     Change((28,), r"Invalid scale specifier|Failed to remove some resources", _lower),
     Change((28, 1), _OF_A_PORT + r"invalid field( key|) (?!')", r"\1invalid field\3: "),
     Change((28, 1), _OF_A_PORT + r'strconv.ParseUint: parsing "(.*)": (.*)', _port_number),

@@ -220,7 +220,7 @@ NOT_MODELLED = (
 """The model card repeats these and lists more."""
 
 
-GOSSIP_OF_28 = "gossip follows Engine 28: names and requests can be lost here to bugs that Engine 29 has mended"
+GOSSIP_OF_28 = "gossip follows Engine 28: names and requests can be lost to bugs that 29 has mended"
 
 
 def gossip_notes(scenario: Scenario) -> list[str]:

@@ -305,7 +305,7 @@ class Cluster(FrozenModel):
     engine: Text = DEFAULT_ENGINE
     """The Docker Engine whose Swarm's rules apply where versions differ."""
     client: ClientField | None = None
-    """The docker client that reads stack files and runs commands, such as 28; default: the engine's."""
+    """The docker client for stack files and commands, such as 28; default: the engine's."""
     volume_plugins: Mapping[str, VolumePlugin] = Field(default_factory=dict)
     """Plugins for cluster volumes, by name, that are installed on all machines."""
     secret_drivers: Mapping[str, SecretDriver] = Field(default_factory=dict)

@@ -55,17 +55,19 @@ class CreateSecretOrConfigCommand(Value, frozen=True):
 
     def _read(self, context: CommandContext) -> bytes:
         is_strict = context.versions.is_at_least(28, 1)
-        source = "STDIN" if self.file == STDIN else self.file
+        old = f'Error reading content from "{self.file}": '
+        before = old if self.kind == "secret" else ""
+        if is_strict:
+            source = "STDIN" if self.file == STDIN else self.file
+            before = f"{old if self.kind == 'config' else ''}error reading from {source}: "
         try:
             data = context.read(self.file) if self.file else b""
         except NotFound as error:
-            before = f'Error reading content from "{self.file}": ' if self.kind == "secret" else ""
-            before = f"error reading from {source}: " if is_strict else before
             raise Refusal(before + error.message) from None
         if is_strict and not self.file:
             raise Refusal(f"{self.kind} file is required")
         if is_strict and not data:
-            raise Refusal(f"error reading from {source}: data is empty")
+            raise Refusal(f"{before}data is empty")
         return data
 
 
