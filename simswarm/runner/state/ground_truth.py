@@ -18,6 +18,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from simswarm.docker.units import plain_image
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 
@@ -25,13 +26,25 @@ from simswarm.swarm.base.trace import TraceRecord
 class Container:
     """One container that runs."""
 
-    __slots__ = ("healthy", "image", "is_bound", "listening", "node", "service", "slot", "task")
+    __slots__ = (
+        "digest",
+        "healthy",
+        "image",
+        "is_bound",
+        "listening",
+        "node",
+        "service",
+        "slot",
+        "task",
+    )
 
     def __init__(self, record: TraceRecord) -> None:
         self.task: str = record.get("task", "")
         self.service: str = record.get("service", "")
         self.slot: int | None = record.get("slot")
         self.image: str = record.get("image", "")
+        self.digest: str = record.get("digest", "")
+        """Empty if it runs the first image of its tag."""
         self.node = record.node
         self.healthy = record.get("healthy") is not False
         self.listening = record.get("listening") is not False
@@ -67,6 +80,8 @@ class GroundTruth:
     """Nodes among them whose machine boots, and since when."""
     halted: dict[str, str] = field(default_factory=dict)
     """Nodes among them that stopped by themselves, and why."""
+    failed: dict[str, None] = field(default_factory=dict)
+    """Nodes whose engine runs, but has refused the swarm's damaged files."""
     left: dict[str, None] = field(default_factory=dict)
     """Nodes that have left the swarm and haven't joined again."""
     group: dict[int, str] = field(default_factory=dict)
@@ -112,14 +127,24 @@ class GroundTruth:
         """True if a node's process runs and is not paused."""
         return node not in self.down and node not in self.paused
 
+    def is_away(self, node: str) -> bool:
+        """True if a node can't run tasks, because it is down or has failed."""
+        return node in self.down or node in self.failed
+
     def count(self, service: str, image: str | None) -> int:
         """Count the healthy containers of a service; with `image`, only those that run it."""
         if image is None:
             return self.healthy.get(service, 0)
         return sum(
-            container.healthy and (container.service, container.image) == (service, image)
+            container.healthy and image in (container.image, plain_image(container.image))
             for container in self.containers.values()
+            if container.service == service
         )
+
+    def count_versions(self, service: str) -> int:
+        """Count the different images that the containers of a service run."""
+        own = (one for one in self.containers.values() if one.service == service)
+        return len({one.digest or plain_image(one.image) for one in own})
 
     def healthy_on(self, service: str, node: str) -> int:
         """Healthy containers of a service on one node."""
@@ -127,7 +152,7 @@ class GroundTruth:
 
     def serves(self, manager: str) -> bool:
         """True if a member of the Raft group is up and hasn't lost its Raft state."""
-        return self.is_up(manager) and manager not in self.lost_disks
+        return self.is_up(manager) and manager not in self.lost_disks and manager not in self.failed
 
     @property
     def leader(self) -> str:
@@ -171,7 +196,11 @@ class GroundTruth:
                 self.roles.pop(record.node, None)
             case "node.manager" if record.get("members") == ():
                 self.lost_disks.pop(record.node, None)  # it has created a swarm
+                self.damaged_disks.pop(record.node, None)
+            case "node.failed":
+                self.failed[record.node] = None
             case "node.left":
+                self.failed.pop(record.node, None)
                 self.left[record.node] = None
                 self._forget_gossip(record.node)
                 # a manager that left still counts for the Raft group
@@ -320,6 +349,7 @@ class GroundTruth:
 
     def _on_crash(self, record: TraceRecord) -> None:
         self.down[record.node] = None
+        self.failed.pop(record.node, None)
         self.network_copies.pop(record.node, None)
         if record.get("reason"):
             self.halted[record.node] = str(record.get("reason"))

@@ -94,6 +94,7 @@ class World(BaseWorld[Host]):
         self.observers: list[Observer] = shared.observers
         """Append to this list before the first boot."""
         self.images = shared.images
+        self.registry = shared.registry
         self.folders: Mapping[str, tuple[str, ...]] = {}
         """The folders of the machines that list theirs. Set it before adding machines."""
         self._new_program: Callable[[str, Container], Program] | None = None
@@ -353,7 +354,7 @@ class World(BaseWorld[Host]):
         of the monotonic clock, in parts per billion (0: correct).
         """
         host = self.host(name)
-        host.clock.jump(skew + jump)
+        host.clock.jump(skew + jump, self.env.now)
         if drift is not None:
             host.set_drift(drift)
         self._fault(name, "clock.fault", skew=skew, drift=drift, jump=jump)

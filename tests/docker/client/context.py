@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from simswarm.docker.client.command import LocalImages
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.compose.client import ClientChoice
+from simswarm.docker.errors import Refusal
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import SECOND
 
@@ -25,6 +27,11 @@ class FixedContext:
 
     has_swarm = False
     versions = ClientChoice(engine="20.10")
+    registry = None
+
+    @property
+    def local_images(self) -> LocalImages:
+        raise Refusal("this client talks to a manager without an engine")
 
     def network_copies(self) -> tuple[()]:
         return ()

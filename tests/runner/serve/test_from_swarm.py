@@ -8,7 +8,10 @@ import pytest
 import yaml
 
 import simswarm
-from simswarm.runner.serve.from_swarm import Snapshot, SwarmCopy
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.serve.from_swarm.snapshot import Snapshot, read_swarm
+from simswarm.runner.serve.from_swarm.swarm_copy import SwarmCopy
+from simswarm.scenario.loading.load import load_scenario
 from tests.runner.serve.served import served
 
 
@@ -25,6 +28,7 @@ def folder(tmp_path):
         if service["Spec"]["Name"] == "ip":
             service["Spec"]["Mode"] = {"Global": {}}
     for name, content in SwarmCopy(snapshot, with_env=True, with_configs=False).files().items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_bytes(content)
     return tmp_path
 
@@ -59,3 +63,34 @@ def test_a_served_copy_has_the_same_arguments_and_volume_names(folder):
         container = server.get("/services/full")["Spec"]["TaskTemplate"]["ContainerSpec"]
     assert container["Args"] == ["redis", "--appendonly", "yes", "$A"]
     assert "v-{{.Task.Slot}}" in [mount.get("Source") for mount in container["Mounts"]]
+
+
+@pytest.mark.slow
+def test_only_a_changed_value_restarts_tasks_and_all_keep_their_nodes(tmp_path, monkeypatch):
+    stack = "services: {a: {image: 'a:1', environment: {V: %s}, deploy: {replicas: 2}}}"
+    (tmp_path / "old.yml").write_text(stack % "one")
+    (tmp_path / "new.yml").write_text(stack % "two")
+    head = "simswarm: 1\ncluster: {managers: 1, workers: 3}\nseed: 7\n"
+    events = "events: [{at: 0s, crash: w1}, {at: 0s, drain: w2}, {at: 30s, deploy: {s: old.yml}}]"
+    (tmp_path / "real.yaml").write_text(head + events)
+    with served(tmp_path / "real.yaml") as server:
+        server.advance("45s")
+        monkeypatch.setenv("DOCKER_HOST", server.host())
+        snapshot = read_swarm(None)
+    for name, content in SwarmCopy(snapshot, with_env=False, with_configs=False).files().items():
+        (tmp_path / name).write_bytes(content)
+    hosts = {node["ID"]: node["Description"]["Hostname"] for node in snapshot.nodes}
+
+    def deployed(file):
+        events = [{"at": "1s", "docker": f"stack deploy -c {file} s"}]
+        scenario = load_scenario(tmp_path / "scenario.yaml", {"events": events})
+        runner = ScenarioRunner(scenario)
+        assert runner.run().verdict == "pass"
+        known = runner.simulation.view.committed
+        assert known.node_named("w1").is_down
+        assert known.node_named("w2").node.spec.availability.name == "DRAIN"
+        tasks = known.services_by_name["s_a"].tasks.values()
+        return sorted((task.slot, known.node_name(task.node_id)) for task in tasks)
+
+    assert deployed("old.yml") == sorted((t["Slot"], hosts[t["NodeID"]]) for t in snapshot.tasks)
+    assert len(deployed("new.yml")) == 4

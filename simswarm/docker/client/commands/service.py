@@ -64,6 +64,7 @@ class CreateCommand(Value, frozen=True):
     service: NewService
     env_files: tuple[str, ...] = ()
     """Files of variables; those of the command line take precedence."""
+    resolves_image: bool = True
 
     @property
     def spec(self) -> ServiceSpec:
@@ -79,7 +80,8 @@ class CreateCommand(Value, frozen=True):
         settings = replace(settings, lists={**settings.lists, ENV: variables})
         is_new = context.versions.is_at_least(25)
         service = replace(self.service, settings=settings, start_period_makes_a_check=is_new)
-        return (yield from operations.create(service.spec, context.network_copies))
+        registry = context.registry if self.resolves_image else None
+        return (yield from operations.create(service.spec, context.network_copies, registry))
 
     def _read(self, context: CommandContext) -> tuple[str, ...]:
         try:
@@ -98,14 +100,15 @@ class UpdateCommand(Value, frozen=True):
     service: str
     change: ServiceChange = ServiceChange()
     rollback: bool = False
+    resolves_image: bool = True
 
     def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         if self.rollback:
             return operations.rollback([self.service])
-        return operations.update(
-            self.service, self.change.in_environment(context.variable), context.network_copies
-        )
+        change = self.change.in_environment(context.variable)
+        registry = context.registry if self.resolves_image else None
+        return operations.update(self.service, change, context.network_copies, registry)
 
 
 def has_start_interval(command: Command) -> bool:
@@ -221,7 +224,7 @@ def services_with_numbers(services: Sequence[Service], tasks: Sequence[Task]) ->
 def _create(parsed: Parsed) -> Command:
     files = parsed.all("env-file")
     try:
-        return CreateCommand(_new_service(parsed), files)
+        return CreateCommand(_new_service(parsed), files, not parsed.is_set("no-resolve-image"))
     except UsageError as error:
         raise AfterEnvFiles(error, files) if files else error from None
 
@@ -246,7 +249,8 @@ def _update(parsed: Parsed) -> Command:
     rollback = parsed.is_set("rollback")
     if rollback and not set(parsed.given) <= {"rollback", DETACH.name, QUIET.name}:
         raise UsageError("other flags may not be combined with --rollback", "--rollback")
-    return UpdateCommand(parsed.args[0], service_change(parsed, is_update=True), rollback)
+    change = service_change(parsed, is_update=True)
+    return UpdateCommand(parsed.args[0], change, rollback, not parsed.is_set("no-resolve-image"))
 
 
 def _scale(parsed: Parsed) -> Command:
