@@ -71,7 +71,7 @@ def test_secrets_and_configs_by_hand(shop):
     assert shop.docker("secret inspect -f '{{.ID}} {{.Spec.Labels}}' one") == f"{id} map[a:b]"
     assert shop.docker(f"secret rm {id[:6]}") == id[:6]
     assert refused(shop, "secret create two ./nosuch") == (
-        'Error reading content from "./nosuch": open ./nosuch: no such file or directory'
+        "error reading from ./nosuch: open ./nosuch: no such file or directory"
     )
     assert "data must be larger than 0" in refused(shop, "secret create two -")
     shop.docker("config create two -", stdin="hello")
@@ -118,7 +118,7 @@ def test_a_service_gets_the_variables_of_a_file(shop, tmp_path):
     shop.docker(f"{create} web.env nginx")
     form = "{{json .Spec.TaskTemplate.ContainerSpec.Env}}"
     assert shop.docker(f"service inspect -f '{form}' db") == '["MODE=prod","LEVEL=2"]'
-    words = "poorly formatted environment: variable 'A B' contains whitespaces"
+    words = "invalid env file (bad.env): variable 'A B' contains whitespaces"
     assert refused(shop, f"{create} bad.env nginx") == words
     missing = "open none.env: no such file or directory"
     assert refused(shop, f"{create} none.env nginx") == missing

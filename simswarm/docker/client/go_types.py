@@ -231,7 +231,7 @@ def _names(fields: Iterator[Field] | tuple[()], client: int) -> frozenset[str]:
 
 def _struct(type: str, data: Mapping[str, Any], client: int) -> Typed:
     fields: dict[str, Typed] = {}
-    texts, json = [], {}
+    texts, json = [], dict[str, Any]()
     for name, key, inner in fields_of(type, client):
         field = fields[name] = typed(inner, data.get(key) if key else data, client)
         texts.append(_nested(field))

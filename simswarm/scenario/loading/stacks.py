@@ -231,11 +231,11 @@ def _typed_command(line: str, files: Files) -> Command:
     try:
         return parse(line).command
     except UsageError as error:
-        try:
-            if isinstance(error, AfterEnvFiles):
+        if isinstance(error, AfterEnvFiles):
+            try:
                 read_payload("env_file", error.files, files, is_secret)
-        except NoPayload as missing:
-            raise UsageError(str(missing), error.files[0]) from None
+            except NoPayload as missing:
+                raise UsageError(str(missing), error.files[0]) from None
         raise UsageError(reworded(error.message, files.client), error.word) from None
 
 

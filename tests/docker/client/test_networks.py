@@ -49,7 +49,7 @@ def test_a_network_of_one_node_is_unknown_to_others_and_of_no_use_to_services():
     assert (
         swarm.docker("network ls -f scope=local --format '{{.Name}} {{.Driver}}'") == "mine bridge"
     )
-    with pytest.raises(SimswarmError, match="No such network: mine"):
+    with pytest.raises(SimswarmError, match="network mine not found"):
         swarm.docker("service create --network mine nginx")
     assert swarm.docker("--host w1 network rm theirs") == "theirs"
     assert swarm.docker("--host w1 network ls --format {{.Name}}") == "ingress"
@@ -107,8 +107,8 @@ def test_a_service_shows_its_own_addresses_and_ports(swarm):
         ("network create -d nosuch x", 'plugin "nosuch" not found'),
         ("network create -d overlay --ingress x", "code = AlreadyExists desc = ingress network"),
         ("network rm ov2", "code = FailedPrecondition desc = network .{25} is in use by service"),
-        ("network rm nosuch", "No such network: nosuch"),
-        ("service create --name x --network nosuch img", "Error: No such network: nosuch"),
+        ("network rm nosuch", "network nosuch not found"),
+        ("service create --name x --network nosuch img", "network nosuch not found"),
         ("service create --name x --network ingress img", "cannot be explicitly attached to the i"),
     ],
 )
@@ -127,7 +127,7 @@ def test_networks_that_nobody_uses_are_pruned():
     assert swarm.docker("network prune --force") == "Deleted Networks:\none\n"
     assert swarm.docker("network prune -f") == ""
     assert swarm.docker("network ls --format '{{.Name}}'").split() == ["ingress", "used"]
-    with pytest.raises(CommandFailed, match="Invalid filter 'name'"):
+    with pytest.raises(CommandFailed, match="invalid filter 'name'"):
         swarm.docker("network prune -f --filter name=used")
     with pytest.raises(UsageError, match="asks before it removes anything"):
         parse("network prune")

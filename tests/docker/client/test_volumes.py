@@ -143,9 +143,14 @@ def test_only_availability_is_updated(swarm):
 
 
 def test_what_is_refused(swarm):
-    assert refused(swarm, "volume rm nosuch") == "Error: No such volume: nosuch"
+    assert (
+        refused(swarm, "volume rm nosuch") == "Error response from daemon: volume nosuch not found"
+    )
     assert swarm.docker("volume rm --force nosuch") == "nosuch"
-    assert refused(swarm, "volume update nosuch") == "Error: No such volume: nosuch"
+    assert (
+        refused(swarm, "volume update nosuch")
+        == "Error response from daemon: volume nosuch not found"
+    )
     assert "No such volume: nosuch" in refused(swarm, "volume inspect nosuch")
     assert refused(swarm, "volume create --type mount --secret key=nosuch other") == (
         "Error response from daemon: rpc error: code = InvalidArgument desc = "
