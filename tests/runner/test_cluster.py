@@ -69,7 +69,7 @@ def test_faults_of_all_kinds_can_be_injected_and_undone():
 
 def test_a_refused_command_raises_what_docker_prints():
     swarm = Cluster(1, 0)
-    with pytest.raises(CommandFailed, match="No such service: nope"):
+    with pytest.raises(CommandFailed, match="service nope not found"):
         swarm.docker("service scale nope=1")
 
 

@@ -73,7 +73,7 @@ def test_secrets_and_configs_by_hand(shop):
     assert refused(shop, "secret create two ./nosuch") == (
         "error reading from ./nosuch: open ./nosuch: no such file or directory"
     )
-    assert "data must be larger than 0" in refused(shop, "secret create two -")
+    assert "STDIN: data is empty" in refused(shop, "secret create two -")
     shop.docker("config create two -", stdin="hello")
     assert shop.docker("config inspect --pretty two").endswith("Data:\nhello")
     assert refused(shop, "config inspect nosuch") == (

@@ -146,7 +146,7 @@ def test_refusals_of_moments_are_dockers(swarm, line, words):
 @pytest.mark.parametrize(
     ("line", "words"),
     [
-        ("extra", '"docker events" accepts no arguments.'),
+        ("extra", "docker: 'docker events' accepts no arguments"),
         (
             "--filter foo",
             'invalid argument "foo" for "-f, --filter" flag: bad format of filter'

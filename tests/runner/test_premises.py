@@ -230,7 +230,10 @@ expect:
   - {name: more, running: {service: web, exactly: 2, after: up, within: 6s}}
 """
     )
-    nothing = ("undecided", "event 'up' did nothing: Error: No such service: nope")
+    nothing = (
+        "undecided",
+        "event 'up' did nothing: Error response from daemon: service nope not found",
+    )
     assert found == {"calm": nothing, "more": nothing}
 
 

@@ -189,7 +189,7 @@ def test_a_refused_command_is_recorded_with_its_text_and_fails_nothing():
     call = next(r for r in run.trace.records("call") if r.get("event") == "oops")
     assert call.node == call.get("target") == "m1"
     assert call.get("client") == "docker"
-    assert call.get("error") == "nope: Error: No such service: nope"
+    assert call.get("error") == "nope: Error response from daemon: service nope not found"
     assert run.verdict == "pass"
 
 

@@ -151,7 +151,7 @@ def test_what_is_refused(swarm):
         refused(swarm, "volume update nosuch")
         == "Error response from daemon: volume nosuch not found"
     )
-    assert "No such volume: nosuch" in refused(swarm, "volume inspect nosuch")
+    assert "volume nosuch not found" in refused(swarm, "volume inspect nosuch")
     assert refused(swarm, "volume create --type mount --secret key=nosuch other") == (
         "Error response from daemon: rpc error: code = InvalidArgument desc = "
         "secret not found: nosuch"
