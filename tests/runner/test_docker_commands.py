@@ -77,7 +77,7 @@ def test_secrets_and_configs_by_hand(shop):
     shop.docker("config create two -", stdin="hello")
     assert shop.docker("config inspect --pretty two").endswith("Data:\nhello")
     assert refused(shop, "config inspect nosuch") == (
-        "Status: Error: No such config: nosuch, Code: 1"
+        "Error response from daemon: config nosuch not found"
     )
 
 
