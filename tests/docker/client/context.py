@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from simswarm.docker.client.command import LocalImages
 from simswarm.docker.client.local_networks import LocalNetworks
+from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.errors import Refusal
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import SECOND
@@ -25,6 +26,7 @@ class FixedContext:
         self.files = dict(files or {})
 
     has_swarm = False
+    versions = ClientChoice(engine="20.10")
     registry = None
 
     @property
