@@ -239,9 +239,14 @@ class ApiRequest(SwarmRequest):
         return self.session.speed != MANUAL or not self.is_read
 
     @property
+    def now(self) -> Instant:
+        """The kernel's time. Its own `now` is a nanosecond later, and has no timestamp yet."""
+        return self.session.world.origin + self.session.now
+
+    @property
     def wall(self) -> Instant:
         """The time of the node's wall clock."""
-        return self.host.wall(self.session.world.now)
+        return self.host.wall(self.now)
 
     def address(self, node: str) -> str:
         return self.engines.address(node)

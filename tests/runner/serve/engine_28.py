@@ -20,7 +20,9 @@ from tests.runner.serve.served import Served, served
 DATA = Path(__file__).parents[2] / "data" / "engine-api-28.json.xz"
 HEADERS = ("Api-Version", "Builder-Version", "Swarm", "Content-Type")
 SECOND = 10**9
-OWN_KEYS = re.compile(r"\.(Labels|Options|Containers|Ports|status|Details|(Containerd|Init)Commit)$")
+OWN_KEYS = re.compile(
+    r"\.(Labels|Options|Containers|Ports|status|Details|(Containerd|Init)Commit)$"
+)
 """The keys below these depend on the machine."""
 WAITS = {("GET", "/services/e28-new"): 1, ("DELETE", "/networks/e28-net"): 5}
 """Seconds before a request, for the allocator and for the removal of tasks."""

@@ -132,7 +132,7 @@ def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
         ],
         "Labels": dict(config.labels),
         "State": _status(state),
-        "Status": _status_text(state, request.session.world.now),
+        "Status": _status_text(state, request.now),
         "HostConfig": {"NetworkMode": _network_mode(request, container)},
         "Health": {"Status": health_of(state), "FailingStreak": probes.failing_streak},
         "NetworkSettings": {"Networks": endpoints_of(request, container)},
@@ -141,7 +141,7 @@ def summary_json(request: ApiRequest, container: LocalContainer) -> Json:
 
 
 def _probes(request: ApiRequest, container: LocalContainer) -> Probes:
-    request.daemon.follow_probes(request.host, container, request.session.world.now)
+    request.daemon.follow_probes(request.host, container, request.now)
     return container.probes
 
 

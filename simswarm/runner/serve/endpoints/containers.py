@@ -204,7 +204,7 @@ async def _create(request: ApiRequest) -> Response:
     world = request.session.world
     behaviour = world.images.of(version.name)
     state = Container(id, behaviour.complete(config), behaviour, version)
-    container = LocalContainer(state, world.now, {}, mode, host_config["AutoRemove"])
+    container = LocalContainer(state, request.now, {}, mode, host_config["AutoRemove"])
     container.settings, container.stdin_once = host_config, body["StdinOnce"]
     connect(request, container, network, body["NetworkingConfig"]["EndpointsConfig"].get(mode, {}))
     daemon.containers[id] = container
@@ -232,7 +232,7 @@ async def _start(request: ApiRequest) -> Response:
         if container.auto_remove:
             _destroy(request, container)
         raise
-    container.state.start(request.session.world.now)
+    container.state.start(request.now)
     if _copies_input(old.config):
         container.state.output = []
     for network in networks:
@@ -254,7 +254,7 @@ async def _run(request: ApiRequest, container: LocalContainer) -> None:
     process = Shell.of(state.id, state.config).run(state.config.command + state.config.args)
     try:
         while state.running:
-            await session.sleep(state.resume(process, session.world.now))
+            await session.sleep(state.resume(process, request.now))
     except StopIteration as end:
         await _exit(request, container, end.value)
     except UnknownCommand:
@@ -262,7 +262,9 @@ async def _run(request: ApiRequest, container: LocalContainer) -> None:
 
 
 def _copies_input(config: ContainerConfig) -> bool:
-    return not config.task and config.options.open_stdin and config.command + config.args == ("cat",)
+    return (
+        not config.task and config.options.open_stdin and config.command + config.args == ("cat",)
+    )
 
 
 async def feed(request: ApiRequest, container: LocalContainer, stdin: asyncio.StreamReader) -> None:
@@ -277,7 +279,7 @@ async def feed(request: ApiRequest, container: LocalContainer, stdin: asyncio.St
         while (line := await stdin.readline()) and state.running:
             text = line.decode(errors="replace").removesuffix("\n")
             state.output = state.output or []
-            state.output.append(OutputLine(request.session.world.now, text))
+            state.output.append(OutputLine(request.now, text))
     if container.stdin_once and not config.options.tty:
         await _exit(request, container, 0)
 
@@ -301,7 +303,7 @@ async def _exit(
         return
     if signal:
         request.daemon.report("kill", state, request.wall, signal=str(signal))
-    state.end(code, request.session.world.now)
+    state.end(code, request.now)
     request.daemon.report_exit(container, request.wall, request.api, is_stop=is_stop)
     if container.auto_remove:
         _destroy(request, container)

@@ -31,7 +31,7 @@ async def _events(request: ApiRequest) -> Response:
 def _follow_probes(request: ApiRequest) -> None:
     if request.host.node is not None:
         for container in request.daemon.containers.values():
-            request.daemon.follow_probes(request.host, container, request.session.world.now)
+            request.daemon.follow_probes(request.host, container, request.now)
 
 
 async def _merge(request: ApiRequest, period: FollowEvents, filters: Filters) -> Chunks:
