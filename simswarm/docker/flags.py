@@ -260,7 +260,8 @@ def _add_value(flag: Flag, value: str, given: dict[str, list[str]]) -> None:
             pass  # docker notices it later
         except BadValue as error:
             raise flag.refuse(value, error) from None
+    if flag.kind == "filter" and not value:
+        return
     if flag.kind == "filter" and "=" not in value:
-        reason = "invalid argument: filter must be in the form key=value"
-        raise flag.refuse(value, "bad format of filter (expected name=value)" if value else reason)
+        raise flag.refuse(value, "bad format of filter (expected name=value)")
     given.setdefault(flag.name, []).append(value)

@@ -311,11 +311,14 @@ def variables(content: bytes, variable: Lookup = lambda name: None) -> tuple[str
     return tuple(found)
 
 
+NO_PREFERENCE = 'placement preference must be of the format "<strategy>=<arg>"'
+
+
 def spread(text: str) -> str:
     """Parse a placement preference `spread=node.labels.zone`."""
-    strategy, _, over = text.partition("=")
-    if text.count("=") != 1:
-        raise BadValue('placement preference must be of the format "<strategy>=<arg>"')
+    strategy, equals, over = text.partition("=")
+    if not equals:
+        raise BadValue(NO_PREFERENCE)
     if strategy != "spread":
         raise BadValue(f"unsupported placement preference {strategy} (only spread is supported)")
     return over
@@ -487,8 +490,12 @@ def mount(text: str) -> Mount:
                 options[name.replace("-", ".")] = (
                     "true" if not equals or _parse_bool(name, value) else ""
                 )
+            case "bind-recursive":
+                options |= _recursion(value)
             case "bind-propagation":
                 options["bind.propagation"] = value.lower()
+            case "volume-subpath":
+                options["volume.subpath"] = value
             case "volume-driver":
                 driver = value
             case "volume-label" | "volume-opt":
@@ -506,6 +513,7 @@ def mount(text: str) -> Mount:
     for one in ("volume", "bind", "tmpfs"):
         if one in mixed and one != kind:
             raise BadValue(f"cannot mix '{one}-*' options with mount type '{kind}'")
+    _take_read_only_modes(options, read_only=read_only)
     kept_options = {
         key: value for key, value in options.items() if value or key.startswith(_MAY_BE_EMPTY)
     }
@@ -515,6 +523,27 @@ def mount(text: str) -> Mount:
 _MOUNT_SWITCHES = ("readonly", "ro", "volume-nocopy", "bind-nonrecursive")
 _MAY_BE_EMPTY = ("labels.", "driver_opts.")
 """Options with these names may be empty."""
+
+
+def _recursion(text: str) -> dict[str, str]:
+    """Return the options that a value of `bind-recursive` sets."""
+    if text not in ("enabled", "disabled", "writable", "readonly"):
+        known = '"enabled", "disabled", "writable", or "readonly"'
+        raise BadValue(f"invalid value for bind-recursive: {text} (must be {known})")
+    name = "bind.nonrecursive" if text == "disabled" else f"bind-recursive={text}"
+    return {} if text == "enabled" else {name: "true"}
+
+
+def _take_read_only_modes(options: dict[str, str], *, read_only: bool) -> None:
+    """Check and remove `bind-recursive=writable` and `=readonly`: the engine doesn't store them."""
+    needs = "option '{}' requires '{}' to be specified in conjunction"
+    for name in ("bind-recursive=writable", "bind-recursive=readonly"):
+        if not options.pop(name, ""):
+            continue
+        if not read_only:
+            raise BadValue(needs.format(name, "readonly"))
+        if name.endswith("readonly") and options.get("bind.propagation") != "rprivate":
+            raise BadValue(needs.format(name, "bind-propagation=rprivate"))
 
 
 def _parse_bool(name: str, text: str) -> bool:

@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.errors import FROM_DAEMON
+from simswarm.docker.values import NO_PREFERENCE
 from simswarm.swarm.model.versions import Version, is_at_least
 
 
@@ -47,6 +48,12 @@ _CLIENT = (
         rf"{FROM_DAEMON}\1 \2 not found",
     ),
     Change((23,), r"invalid size: '\d+(?:\.\d+)? ?([^\d. ]+)'", r"invalid suffix: '\1'"),
+    Change(
+        (23,),
+        r"invalid size: '((?![-+]?(?:\d+\.?\d*|\.\d+)[^\d.]*')[^']*[\d.]) ?[^\d.' ]*'",
+        r'strconv.ParseFloat: parsing "\1": invalid syntax',
+    ),
+    Change((23,), r"unsupported placement preference  \(.*\)", NO_PREFERENCE),
     Change(
         (25,), r"(?<=flag: )(.*) is not an ip address", r"IP address is not correctly formatted: \1"
     ),

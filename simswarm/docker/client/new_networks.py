@@ -7,11 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from simswarm.docker.api.errors import ApiError
+from simswarm.docker.api.ipam import check_ipam
 from simswarm.docker.client.local_networks import LOCAL_DRIVERS, refuse_taken_name
 from simswarm.docker.client.script import Script, ask
 from simswarm.docker.errors import FROM_DAEMON, Refusal, rpc_error
 from simswarm.swarm.model.networks import NODE_LOCAL_DRIVERS, NetworkSpec, parse_subnet
 from simswarm.swarm.model.objects import Network
+from simswarm.swarm.model.versions import is_at_least
 from simswarm.swarm.wire.control import CreateNetwork, NetworkResult
 
 
@@ -20,6 +23,20 @@ def create_network(spec: NetworkSpec, known: Sequence[Network]) -> Script[str]:
     check_network(spec)
     refuse_taken_name(spec.name, known)
     return (yield from ask(CreateNetwork(spec), NetworkResult)).network.id
+
+
+def check_ranges(spec: NetworkSpec, engine: str) -> None:
+    """Refuse the address ranges that Engine 25 and later refuse."""
+    if spec.addresses is None or not is_at_least(engine, (25,)):
+        return
+    ranges = [
+        {"Subnet": one.subnet, "IPRange": one.range, "Gateway": one.gateway}
+        for one in spec.addresses.subnets
+    ]
+    try:
+        check_ipam({"IPAM": {"Config": ranges}, "EnableIPv6": spec.ipv6})
+    except ApiError as error:
+        raise Refusal(FROM_DAEMON + error.message) from None
 
 
 def check_network(spec: NetworkSpec) -> None:

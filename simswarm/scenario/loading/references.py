@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 from pydantic_core import PydanticCustomError
 
 from simswarm.docker.client import UsageError, parse
+from simswarm.docker.client.commands import check_versions
 from simswarm.docker.client.commands.service import CreateCommand, has_start_interval
 from simswarm.docker.client.commands.stack import DeployCommand
 from simswarm.docker.compose.stacks import scoped
@@ -230,6 +231,7 @@ class _Checker:
         engine = self._reading.scenario.cluster.engine
         try:
             command = parse(line).command
+            check_versions(line, client_choice(self._reading.scenario.cluster))
             if has_start_interval(command) and not rules_of(engine).start_interval:
                 flag = "--health-start-interval"
                 raise UsageError(f"{flag} needs Docker Engine 25, cluster.engine is {engine}", flag)

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from pydantic import ValidationError
 
 from simswarm.docker.client.local_networks import LOCAL_DRIVERS, NOT_FOR_SERVICES
-from simswarm.docker.client.new_networks import check_network
+from simswarm.docker.client.new_networks import check_network, check_ranges
 from simswarm.docker.compose.client import NEWEST_CLIENT, client
 from simswarm.docker.compose.hints import hint_for
 from simswarm.docker.compose.loader import ComposeFile, first_uses, load
@@ -158,7 +158,7 @@ def _read_as(version: str, sources: Sequence[Source], files: Files, purpose: Pur
     except StackRefusal as refusal:
         report.refuse(refusal, config)
     report.check_files(config)
-    report.check_networks(config)
+    report.check_networks(config, files.client.engine_name)
     for spec in services:
         report.check_service(spec)
     problems = tuple(report.problems)
@@ -271,7 +271,7 @@ class _Report:
                 except InvalidSpec as error:
                     self._add("E164", error.message, (f"{kind}s", key))
 
-    def check_networks(self, config: Config) -> None:
+    def check_networks(self, config: Config, engine: str) -> None:
         """Report networks that can't be created, or that services can't use."""
         for key, network in used_networks(config, None).items():
             if network.external:
@@ -282,6 +282,7 @@ class _Report:
                 continue
             spec = network_spec(key, network, "stack")
             try:
+                check_ranges(spec, engine)
                 check_network(spec)
                 validate_network(spec)
             except (Refusal, SimswarmError) as error:

@@ -18,6 +18,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from simswarm.docker.client import Command, Followable, UsageError, parse
+from simswarm.docker.client.commands import check_versions
 from simswarm.docker.client.commands.secrets import STDIN, CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import AfterEnvFiles, CreateCommand
 from simswarm.docker.client.commands.stack import ConfigCommand, DeployCommand
@@ -229,7 +230,8 @@ def _are_paths(value: Any) -> bool:
 def _typed_command(line: str, files: Files) -> Command:
     """Parse a command line; refuse it for the mistake that the client names first, in its words."""
     try:
-        return parse(line).command
+        command = parse(line).command
+        check_versions(line, files.client)
     except UsageError as error:
         if isinstance(error, AfterEnvFiles):
             try:
@@ -237,6 +239,7 @@ def _typed_command(line: str, files: Files) -> Command:
             except NoPayload as missing:
                 raise UsageError(str(missing), error.files[0]) from None
         raise UsageError(reworded(error.message, files.client), error.word) from None
+    return command
 
 
 def parse_docker_action(

@@ -344,11 +344,12 @@ def stored_spec(spec: ServiceSpec, rules: Rules) -> ServiceSpec:
     if health is not None and not rules.start_interval:
         health = replace(health, start_interval=0)
     isolation = _known_word(container.options.isolation, "", "hyperv", "process")
+    score = container.options.oom_score_adj if rules.oom_score else 0
     container = replace(
         container,
         health=health,
         mounts=tuple(_stored_mount(mount, rules) for mount in container.mounts),
-        options=replace(container.options, isolation=isolation),
+        options=replace(container.options, isolation=isolation, oom_score_adj=score),
     )
     if endpoint is not None:
         endpoint = replace(endpoint, ports=tuple(map(_stored_port, endpoint.ports)))

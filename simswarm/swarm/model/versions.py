@@ -43,6 +43,8 @@ class Rules(Value, frozen=True):
     volume_subpaths: bool = False
     invalid_pool_request: bool = False
     logentries_is_removed: bool = False
+    oom_score: bool = False
+    ipv6_subnets_fail: bool = False
 
 
 SINCE: Mapping[str, Version] = {
@@ -56,6 +58,8 @@ SINCE: Mapping[str, Version] = {
     "volume_subpaths": (26, 1),  # moby/moby#47711
     "start_is_checked_every_5s": (27, 0),  # moby/moby#47799
     "invalid_pool_request": (27, 0),  # moby libnetwork/ipams/defaultipam/allocator.go
+    "oom_score": (27, 0),  # moby daemon/cluster/convert/container.go at v27.0.1
+    "ipv6_subnets_fail": (27, 0),  # moby's defaultipam/allocator.go at v27.0.1; seen on 28.5.2
     "enforcer_skips_finished": (29, 6),  # moby/swarmkit 4e661c892
     "check_ends_start_period": (29, 8),  # moby/moby#52317
 }

@@ -18,12 +18,14 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from queue import Queue
 from typing import Any, NamedTuple
+from unittest import mock
 
 import docker
 import requests
 
 import simswarm
 from simswarm.docker.compose.client import ClientChoice
+from simswarm.runner.client import Clients
 from simswarm.swarm.base.errors import SimswarmError
 from tests.docker.client.real_client import OTHER_DOCKER, version_of
 
@@ -69,6 +71,7 @@ class RealSwarms:
         self._started = 0
         for _ in range(count):
             self._free.put(self._start())
+        self.log_drivers: list[str] = self._free.queue[0].api.info()["Plugins"]["Log"]
 
     def _start(self) -> RealSwarm:
         self._started += 1
@@ -249,10 +252,13 @@ class SimulatedSwarm:
 
     def run(self, line: str) -> Outcome:
         """Carry out a command line in the current folder."""
-        try:
-            return Outcome(False, self._swarm.docker(f"--host m1 {line}"), "")
-        except SimswarmError as error:
-            return Outcome(True, getattr(error, "output", ""), str(error))
+        with mock.patch.object(Clients, "_end", autospec=True, side_effect=Clients._end) as end:
+            try:
+                outcome = Outcome(False, self._swarm.docker(f"--host m1 {line}"), "")
+            except SimswarmError as error:
+                outcome = Outcome(True, getattr(error, "output", ""), str(error))
+        warnings = end.call_args.args[-1].warnings if end.called else ""  # `docker` drops them
+        return outcome._replace(error=f"{warnings}\n{outcome.error}".strip())
 
     def objects(self) -> dict[str, Any]:
         """Return what `inspect` shows of all objects, by kind and name."""

@@ -18,6 +18,7 @@ from typing import NoReturn
 import pytest
 
 from simswarm.docker.compose.client import ClientChoice
+from simswarm.swarm.model import defaults
 from tests.docker.client import real_client
 from tests.docker.client.command_lines import CASES, FILES, drawn_lines
 from tests.docker.client.service_lines import drawn_service_lines
@@ -54,6 +55,19 @@ FOUND = (
         "network connect --alias=a n1 web",
         "network disconnect n1 web",
         "network disconnect -f n1 web",
+    ),
+    ("network create -d overlay --subnet=fd00::/64 n1", "network ls -f ''"),
+    ("network create -d overlay n1", "network create -d overlay --subnet=x n1"),
+    ("network create -d overlay --ipv4=false n1",),
+    *(
+        (f"service create --detach --no-resolve-image --name=web {flags} img:1",)
+        for flags in (
+            *("--oom-score-adj=5", "--host=a=1.2.3.4", "--host=a:[::1]", "--limit-memory=1.5.5m"),
+            *("--placement-pref=spread=a=b", "--placement-pref==x"),
+            "--mount=type=bind,src=/v,dst=/v,bind-recursive=disabled",
+            "--mount=type=bind,src=/v,dst=/v,bind-recursive=writable,ro",
+            "--mount=type=bind,src=/v,dst=/v,bind-recursive=readonly,ro",
+        )
     ),
 )
 """Cases that differed once."""
@@ -132,6 +146,9 @@ def _compare(
     node. The simulation always answers the same, so its own mistakes differ every time.
     """
     monkeypatch.chdir(swarms.folder)
+    if "gcplogs" not in swarms.log_drivers:  # Debian builds its later engines without it
+        built_in = tuple(one for one in defaults._ENGINE_PLUGINS if one != ("Log", "gcplogs"))
+        monkeypatch.setattr(defaults, "_ENGINE_PLUGINS", built_in)
     wrong = _differing(swarms, cases)
     for _ in range(2):
         if wrong:

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from simswarm.docker.client.command import Command, Group, suggestion
+from simswarm.docker.client.command import Command, Group, Syntax, suggestion
 from simswarm.docker.client.commands import (
     image,
     network,
@@ -32,6 +32,8 @@ from simswarm.docker.client.commands import (
 )
 from simswarm.docker.client.commands.events import EVENTS
 from simswarm.docker.client.commands.info import INFO
+from simswarm.docker.client.older_clients import refuse_newer_syntax
+from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.flags import Flag, FlagSet, UsageError
 from simswarm.swarm.base.errors import Unsupported
 
@@ -88,6 +90,19 @@ def parse(line: str) -> CommandLine:
         UsageError: docker would refuse it without asking anybody.
         Unsupported: docker knows it, but it can't be run yet.
     """
+    host, words = _words(line)
+    name, syntax, rest = _syntax(words)
+    return CommandLine(host, syntax.parse(name, rest))
+
+
+def check_versions(line: str, versions: ClientChoice) -> None:
+    """Raise `UsageError` if a line that `parse` takes needs a later client or engine."""
+    _, syntax, rest = _syntax(_words(line)[1])
+    refuse_newer_syntax(syntax.flags.parse(rest), versions)
+
+
+def _words(line: str) -> tuple[str | None, Sequence[str]]:
+    """Return the value of `--host`, and the words after it."""
     try:
         words = shlex.split(swarm.TOKEN_ASKED_FOR.sub(r"@\1", line))
     except ValueError:
@@ -95,15 +110,16 @@ def parse(line: str) -> CommandLine:
     if words[:1] == ["docker"]:
         words = words[1:]
     parsed = _GLOBAL.parse(words)
-    return CommandLine(parsed.last("host"), _command(parsed.args))
+    return parsed.last("host"), parsed.args
 
 
-def _command(words: Sequence[str]) -> Command:
+def _syntax(words: Sequence[str]) -> tuple[str, Syntax, Sequence[str]]:
+    """Return the name and syntax of the command, and the words after its name."""
     if not words:
         raise UsageError("there is no command", "")
     first, name = words[0], words[1] if len(words) > 1 else ""
     if first in _ALONE:
-        return _ALONE[first].parse(first, words[1:])
+        return first, _ALONE[first], words[1:]
     if first in _NOT_YET_ALONE:
         raise Unsupported(f"docker {first} is not supported yet")
     group = GROUPS.get(first)
@@ -113,7 +129,7 @@ def _command(words: Sequence[str]) -> Command:
     name = group.aliases.get(name, name)
     full = f"{first} {name}".strip()
     if name in group.commands:
-        return group.commands[name].parse(full, words[2:])
+        return full, group.commands[name], words[2:]
     if name in group.not_yet:
         raise Unsupported(f"docker {full} is not supported yet")
     raise UsageError(

@@ -34,13 +34,14 @@ from simswarm.docker.client.local_networks import (
     refuse_second_instance,
     refuse_taken_name,
 )
-from simswarm.docker.client.new_networks import check_network, create_network
+from simswarm.docker.client.new_networks import check_network, check_ranges, create_network
 from simswarm.docker.client.objects import format_inspect, inspect_syntax, list_syntax
 from simswarm.docker.client.operations import networks, pick
 from simswarm.docker.client.script import Script, ask, conversation, expect_result, run_all
 from simswarm.docker.errors import EXIT_STATUS, FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.docker.flags import FORCE, BadValue, Flag, FlagSet, ListFormat, Parsed, UsageError
 from simswarm.docker.units import SHORT_ID, go_time, natural_sort_key, parse_rfc3339
+from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value, labels, replace
 from simswarm.swarm.model.networks import (
@@ -51,6 +52,8 @@ from simswarm.swarm.model.networks import (
     Subnet,
     parse_subnet,
 )
+from simswarm.swarm.model.objects import Network
+from simswarm.swarm.model.versions import is_at_least
 from simswarm.swarm.wire.control import (
     CallFailed,
     ListNetworks,
@@ -67,25 +70,35 @@ class CreateNetworkCommand(Value, frozen=True):
 
     spec: NetworkSpec
     is_local: bool = False
+    ipv4: bool = True
 
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
         """Create it, unless its name is taken."""
-        check_network(self.spec)
+        local, copies = context.local_networks, context.network_copies
+        if self.is_local:
+            others = yield from networks(copies)
+            self._check((*others, *local.values()), context.versions.engine_name)
+            return create_local_network(self.spec, local, others, context.now)
+        result = yield ListNetworks(names=(self.spec.name,))
+        if isinstance(result, CallFailed) and "Worker nodes can't be used" in result.message:
+            self._check((*copies(), *local.values()), context.versions.engine_name)
+            raise Refusal(FROM_DAEMON + ON_A_WORKER)
+        known = (*expect_result(result, NetworkList).networks, *copies(), *local.values())
+        self._check(known, context.versions.engine_name)
+        return (yield from create_network(self.spec, known))
+
+    def _check(self, known: Sequence[Network], engine: str) -> None:
         if self.spec.name in ("default", "none"):
             reason = f"operation is not permitted on predefined {self.spec.name} network"
             raise Refusal(FROM_DAEMON + reason)
-        local, copies = context.local_networks, context.network_copies
-        if self.is_local:
-            return create_local_network(
-                self.spec, local, (yield from networks(copies)), context.now
-            )
-        result = yield ListNetworks(names=(self.spec.name,))
-        if isinstance(result, CallFailed) and "Worker nodes can't be used" in result.message:
-            refuse_taken_name(self.spec.name, (*copies(), *local.values()))
-            raise Refusal(FROM_DAEMON + ON_A_WORKER)
-        known = (*expect_result(result, NetworkList).networks, *copies(), *local.values())
-        return (yield from create_network(self.spec, known))
+        refuse_taken_name(self.spec.name, known)
+        check_ranges(self.spec, engine)
+        if not self.ipv4 and is_at_least(engine, (28,)):
+            if not self.is_local:
+                raise Refusal(f"{FROM_DAEMON}IPv4 cannot be disabled in a Swarm scoped network")
+            raise Refusal(f"{FROM_DAEMON}IPv4 or IPv6 must be enabled")
+        check_network(self.spec)
 
 
 class RemoveNetworksCommand(Value, frozen=True):
@@ -135,7 +148,12 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
 
     def find(name: str) -> Mapping[str, Any]:
         network = pick("network", known, name)
-        return local_network_json(network) if network in local else network_json(network)
+        shown = local_network_json(network) if network in local else network_json(network)
+        if not is_at_least(context.versions.engine_name, (28,)):
+            return shown
+        fields = list(shown.items())
+        fields.insert(list(shown).index("EnableIPv6"), ("EnableIPv4", True))
+        return dict(fields)
 
     return format_inspect("network", parsed, context.versions, find)
 
@@ -241,7 +259,7 @@ _CREATE = FlagSet(
     *map(Flag, ("subnet", "ip-range", "gateway", "aux-address", "scope")),
     *(Flag("ipam-driver"), Flag("ipam-opt"), Flag("label", check=values.label)),
     *(Flag(name, "switch") for name in _SWITCHES),
-    *(Flag("config-from"), Flag("config-only", "switch")),
+    *(Flag("config-from"), Flag("config-only", "switch"), Flag("ipv4", "switch")),
 )
 
 
@@ -264,17 +282,20 @@ def _create(parsed: Parsed) -> Command:
         AddressPlan(source, subnets) if subnets or source != Driver("default") else None,
         **{name: parsed.is_set(name) for name in _SWITCHES},
     )
+    ipv4 = parsed.switch("ipv4") is not False
+    is_local = driver in LOCAL_DRIVERS and scope != "swarm"
+    if not ipv4 and (parsed.is_set("config-only") or (is_local and spec.ipv6)):
+        raise Unsupported("--ipv4=false is not supported for a network of one node")
     try:
         if parsed.is_set("config-only"):
             return CreateNetworkCommand(_config_only(spec, parsed), is_local=True)
         if config := parsed.last("config-from"):
             spec = _config_from(spec, config)
-        is_local = driver in LOCAL_DRIVERS and scope != "swarm"
         if is_local:
             refuse_second_instance(driver)
     except Refusal as refusal:
         raise UsageError(refusal.error) from None
-    return CreateNetworkCommand(spec, is_local)
+    return CreateNetworkCommand(spec, is_local, ipv4)
 
 
 def _config_only(spec: NetworkSpec, parsed: Parsed) -> NetworkSpec:

@@ -21,6 +21,7 @@ from simswarm.docker.client.filters import SERVICES, TASKS, select
 from simswarm.docker.client.formatters.service_details import described
 from simswarm.docker.client.formatters.services import service_list
 from simswarm.docker.client.formatters.tasks import Names, task_list
+from simswarm.docker.client.go_types import fields_of
 from simswarm.docker.client.new_services import NewService
 from simswarm.docker.client.objects import (
     format_inspect,
@@ -31,6 +32,8 @@ from simswarm.docker.client.objects import (
 from simswarm.docker.client.operations import pick
 from simswarm.docker.client.script import Conversation, Script, conversation, finish
 from simswarm.docker.client.spec_changes import ENV, HEALTH, ListChange, ServiceChange
+from simswarm.docker.compose.client import ClientChoice
+from simswarm.docker.compose.stacks import NAMESPACE_LABEL
 from simswarm.docker.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.docker.flags import (
     DETACH,
@@ -206,11 +209,28 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         networks = {one.id: one.spec.name for one in (yield from operations.networks())}
 
     def find(name: str) -> Mapping[str, Any]:
-        return service_json(pick("service", known, name), with_defaults=True)
+        shown = service_json(pick("service", known, name), with_defaults=True)
+        for key in shown.keys() & {"Spec", "PreviousSpec"}:
+            task = shown[key]["TaskTemplate"]
+            task["ContainerSpec"] = _with_privileges(task["ContainerSpec"], context.versions)
+        return shown
 
     return format_inspect(
         "service", parsed, context.versions, find, lambda one: described(one, networks, context.now)
     )
+
+
+def _with_privileges(container: Mapping[str, Any], versions: ClientChoice) -> Mapping[str, Any]:
+    """Add the empty `Privileges` that `stack deploy` sends, and the field that a client adds."""
+    of_stack = NAMESPACE_LABEL in container.get("Labels", {})
+    if not of_stack and "Privileges" not in container:
+        return container
+    privileges = {"CredentialSpec": None, "SELinuxContext": None, **container.get("Privileges", {})}
+    if versions.is_at_least(25):
+        privileges.setdefault("NoNewPrivileges", False)
+    shown = {**container, "Privileges": privileges}
+    order = (one.key for one in fields_of("swarm.ContainerSpec", client=0))
+    return {key: shown[key] for key in order if key in shown} | shown
 
 
 def services_with_numbers(services: Sequence[Service], tasks: Sequence[Task]) -> list[Any]:

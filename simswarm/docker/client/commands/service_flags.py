@@ -91,10 +91,11 @@ def _network(text: str) -> NetworkReference:
 
 
 def _host(text: str) -> str:
-    """Convert `name:address` to the engine's `address name`."""
-    name, colon, address = text.partition(":")
-    if not colon or not name:
+    """Convert `name:address` or `name=address` to the engine's `address name`."""
+    name, separator, address = text.partition("=" if "=" in text else ":")
+    if not separator or not name or ":" in name:
         raise BadValue(f"bad format for add-host: {quoted(text)}")
+    address = re.sub(r"^\[(.+)\]$", r"\1", address)
     if address != "host-gateway" and _ip(address) is None:
         raise BadValue(f"invalid IP address in add-host: {quoted(address)}")
     return f"{address} {name}"
@@ -210,6 +211,7 @@ _SETTINGS: Mapping[str, tuple[str, Reader]] = {
     "user": (f"{OPTIONS}.user", str),
     "workdir": (f"{OPTIONS}.directory", str),
     "isolation": (f"{OPTIONS}.isolation", str),
+    "oom-score-adj": (f"{OPTIONS}.oom_score_adj", values.integer),
     "limit-pids": (f"{OPTIONS}.pids", values.integer),
     "limit-cpu": ("task.limits.nano_cpus", values.nano_cpus),
     "limit-memory": ("task.limits.memory_bytes", values.size),

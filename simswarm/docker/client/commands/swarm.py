@@ -78,7 +78,7 @@ command and provide the following key:
 
     {}
 
-Please remember to store this key in a password manager, since without it you
+{} to store this key in a password manager, since without it you
 will not be able to restart the manager.
 """
 Settings = Mapping[str, Any]
@@ -135,15 +135,17 @@ def _unlock_key(parsed: Parsed, context: CommandContext) -> Script[str]:
         cluster = yield from _update_cluster(cluster, cluster.spec, Rotate.UNLOCK_KEY)
         if not cluster.spec.autolock:
             raise Refusal("cannot rotate because autolock is not turned on")
-        said = "" if quiet else "Successfully rotated manager unlock key.\n"
-    return (yield from run_all(said, _show_unlock_key(quiet=quiet)))
+        gap = "" if context.versions.is_at_least(28) else "\n"
+        said = "" if quiet else "Successfully rotated manager unlock key." + gap
+    return (yield from run_all(said, _show_unlock_key(context, quiet=quiet)))
 
 
-def _show_unlock_key(*, quiet: bool = False) -> Script[str]:
+def _show_unlock_key(context: CommandContext, *, quiet: bool = False) -> Script[str]:
     answered = yield from prefixed("could not fetch unlock key: ", ask(GetUnlockKey(), UnlockKey))
     if not answered.key:
         raise Refusal("no unlock key is set")
-    return answered.key if quiet else UNLOCK_WORDS.format(answered.key)
+    remember = "Remember" if context.versions.is_at_least(27) else "Please remember"
+    return answered.key if quiet else UNLOCK_WORDS.format(answered.key, remember)
 
 
 class UnlockCommand(Value, frozen=True):
@@ -166,14 +168,14 @@ class UnlockCommand(Value, frozen=True):
         return ""
 
 
-def _update_swarm(settings: Settings) -> Script[str]:
+def _update_swarm(settings: Settings, context: CommandContext) -> Script[str]:
     """Change the settings; show the unlock key if autolock was turned on."""
     if not settings:
         return "Usage:  docker swarm update [OPTIONS]\n\nUpdate the swarm"
     cluster = yield from _get_cluster()
     yield from _update_cluster(cluster, replace(cluster.spec, **settings))
     if settings.get("autolock") and not cluster.spec.autolock:
-        return (yield from run_all("Swarm updated.", _show_unlock_key()))
+        return (yield from run_all("Swarm updated.", _show_unlock_key(context)))
     return "Swarm updated."
 
 
@@ -223,7 +225,7 @@ def _init(
     Without settings the machine's own configuration applies. `anew`: start again from this
     manager's state, because the majority is lost.
     """
-    lock = (_show_unlock_key(),) if settings.get("autolock") else ()
+    lock = (_show_unlock_key(context),) if settings.get("autolock") else ()
     return run_all(
         (_begin_anew if anew else _begin)(settings, availability, context),
         _show_join_token("worker"),
@@ -427,7 +429,7 @@ MOST_SUBNET_SIZE = 29
 
 def _checked_update(parsed: Parsed) -> Command:
     settings = _settings(parsed)
-    return Scripted(lambda parsed, context: _update_swarm(settings), parsed)
+    return Scripted(lambda parsed, context: _update_swarm(settings, context), parsed)
 
 
 def _checked_init(parsed: Parsed) -> Command:

@@ -238,7 +238,7 @@ class Allocator(StagedLoop):
 
     def __init__(self, leadership: Leadership) -> None:
         super().__init__(leadership)
-        self._networks = Networks(_pools(self._store))
+        self._networks = Networks(_pools(self._store, ipv6=not self._rules.ipv6_subnets_fail))
         self._services = Services(self._networks, Ports())
         self._tasks = TaskAddresses(self._networks)
         self._nodes = NodeAddresses(self._networks)
@@ -472,8 +472,8 @@ def _renew(tx: Tx, id: str) -> None:
         tx.update(replace(task, network_revision=task.network_revision + 1))
 
 
-def _pools(store: Store) -> Pools:
+def _pools(store: Store, *, ipv6: bool) -> Pools:
     """Return the address pools that the cluster is configured with."""
     for cluster in store.find(Cluster):
-        return Pools(cluster.spec.address_pool, cluster.spec.subnet_size)
-    return Pools()
+        return Pools(cluster.spec.address_pool, cluster.spec.subnet_size, ipv6=ipv6)
+    return Pools(ipv6=ipv6)

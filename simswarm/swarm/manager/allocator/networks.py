@@ -164,8 +164,12 @@ class Pools:
     Source: libnetwork ipam/allocator.go, structures.go; ipamutils (10.0.0.0/8 in /24s).
     """
 
-    def __init__(self, pool: str = ADDRESS_POOL, size: int = SUBNET_SIZE) -> None:
-        """`pool`, ranges separated by commas, is divided into subnets of prefix length `size`."""
+    def __init__(
+        self, pool: str = ADDRESS_POOL, size: int = SUBNET_SIZE, *, ipv6: bool = True
+    ) -> None:
+        """`pool`, ranges separated by commas, is divided into subnets of prefix length `size`.
+        Without `ipv6`, no IPv6 subnet is available."""
+        self._ipv6 = ipv6
         step = 1 << (32 - size)
         self._starts = [
             range(int(part.network_address), int(part.broadcast_address) + 1, step)
@@ -188,6 +192,8 @@ class Pools:
             wanted = ipaddress.ip_network(subnet, strict=False)
             part = ipaddress.ip_network(range, strict=False) if range else None
         except ValueError:
+            return None
+        if wanted.version == 6 and not self._ipv6:
             return None
         if part is None:
             return None if self._overlaps_used(wanted) else self._add(wanted, "")
