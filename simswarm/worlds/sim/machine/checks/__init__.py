@@ -1,0 +1,1 @@
+"""The checks that dockerd and runc make before a container runs; `daemon.py` lists them."""

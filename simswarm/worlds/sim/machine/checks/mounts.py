@@ -1,0 +1,217 @@
+"""Check a container's mounts, its volumes of the `local` driver, and its secrets and configs.
+
+A volume that exists keeps the options that it was created with, so those of a later mount aren't
+looked at. In paths, `ID` stands for the id of a container, layer or secret.
+
+Source: moby volume/mounts/linux_parser.go, volume/local, daemon/volumes.go, volumes_linux.go,
+container_operations_unix.go (setupSecretDir); runc libcontainer/rootfs_linux.go.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from posixpath import normpath
+
+from simswarm.swarm.base.engine import ContainerConfig, ContainerMount
+from simswarm.swarm.base.values import label
+from simswarm.worlds.sim.machine.checks.machine import Machine
+from simswarm.worlds.sim.machine.checks.refusal import (
+    CANNOT_START,
+    DATA_ROOT,
+    Refusal,
+    init_error,
+    refuse,
+)
+from simswarm.worlds.sim.machine.checks.syntax import NOT_AN_INTEGER, NOT_A_SIZE, is_integer, is_size
+
+NO_SOURCE = "bind source path does not exist: {}"
+"""Follows `INVALID`."""
+INVALID = 'invalid mount config for type "{}": '
+
+_KEY = "volumes"
+_NAME = "[a-zA-Z0-9][a-zA-Z0-9_.-]"
+_OPTION = "driver_opts."
+_NEEDED_OPTIONS = {"device": ("type",), "type": ("device",), "o": ("device", "type"), "size": ()}
+"""The options of the `local` driver, and those that each needs beside it."""
+_REPLACEABLE_IN_PROC = re.compile(
+    r"/proc/(cpuinfo|diskstats|loadavg|meminfo|net/dev|slabinfo|stat|swaps|uptime"
+    r"|sys/crypto/fips_enabled|sys/kernel/ns_last_pid)"
+)
+_ROOTFS = f"{DATA_ROOT}/overlay2/ID/merged"
+_SECRET_FILE = f"{DATA_ROOT}/containers/ID/mounts/secrets/ID"
+_FILE_OR_FOLDER = (
+    ": Are you trying to mount a directory onto a file (or vice-versa)? "
+    "Check if the specified host path exists and is the expected type"
+)
+
+
+def mount_settings(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+    """Refuse a mount that is wrong by itself, or whose folder the machine lacks."""
+    for mount in config.mounts:
+        for text in _setting_errors(mount, machine):
+            yield refuse(_KEY, INVALID + text, mount.kind, mount.source)
+
+
+def _setting_errors(mount: ContainerMount, machine: Machine) -> Iterator[str]:
+    if _clean(mount.target.replace("\\", "/")) == "/":
+        yield "invalid specification: destination can't be '/'"
+    match mount.kind:
+        case "npipe":
+            yield "mount type unknown"
+        case "bind" if not machine.folders.has(mount.source):
+            yield NO_SOURCE
+        case "volume":
+            subpath = label(mount.options, "volume.subpath")
+            if subpath and not mount.source:
+                yield "must not set Subpath when using anonymous volumes"
+            if subpath and normpath(subpath).split("/")[0] in ("", ".."):
+                yield "subpath must be a relative path within the volume"
+            if mount.read_only and not mount.source:
+                yield "must not set ReadOnly mode when using anonymous volumes"
+
+
+def mount_points(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+    """Refuse a mount that would hold Docker's own mounts open, and a second one at a target."""
+    targets = set()
+    for mount in config.mounts:
+        source, propagation = mount.source, label(mount.options, "bind.propagation")
+        is_of_docker = source.startswith(DATA_ROOT) or DATA_ROOT.startswith(source)
+        if mount.kind == "bind" and is_of_docker and propagation not in (None, "rslave", "rshared"):
+            text = (
+                'invalid mount config: must use either propagation mode "rslave" or "rshared" when '
+                'mount source is within the daemon root, daemon root: "{}", '
+                'bind mount source: "{}", propagation: "{}"'
+            )
+            yield refuse(_KEY, text, DATA_ROOT, source, propagation)
+        if _clean(mount.target) in targets:
+            yield refuse(_KEY, "Duplicate mount point: {}", mount.target)
+        targets.add(_clean(mount.target))
+        if not _has_driver(mount):
+            yield from _new_volume(mount, machine)
+
+
+# ── volumes of the local driver ──────────────────────────────────────────────────────────────
+
+
+def volumes_with_driver(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+    """Refuse the name or options of a volume that the agent creates ahead of the container."""
+    for mount in filter(_has_driver, config.mounts):
+        yield from _new_volume(mount, machine)
+
+
+def volume_devices(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+    """Refuse a volume whose device is empty, or is a folder that the machine lacks."""
+    for mount in filter(_is_local_volume, config.mounts):
+        options = machine.volumes.get(mount.source, _driver_options(mount))
+        device, path = options.get("device"), _volume_path(mount)
+        text = "error while mounting volume '{0}': "
+        if device == "" and (options.get("type") or options.get("o")):
+            yield refuse(_KEY, text + "missing device in volume options", path)
+        elif device and "bind" in options.get("o", "").split(","):
+            if device.startswith("/") and not machine.folders.has(device):
+                text += "failed to mount local volume: mount {1}:{0}, flags: 0x1000: {2}"
+                yield refuse(_KEY, text, path, device, "no such file or directory")
+
+
+def create_volumes(config: ContainerConfig, machine: Machine) -> None:
+    """Add the named volumes of a new container to its machine."""
+    for mount in filter(_is_local_volume, config.mounts):
+        if mount.source:
+            machine.volumes.setdefault(mount.source, _driver_options(mount))
+
+
+def _new_volume(mount: ContainerMount, machine: Machine) -> Iterator[Refusal]:
+    if _is_local_volume(mount) and mount.source not in machine.volumes:
+        name = mount.source or "ID"
+        for reason in _volume_errors(name, _driver_options(mount), machine):
+            yield refuse(_KEY, "create {}: {}", name, reason)
+            return
+
+
+def _volume_errors(name: str, options: dict[str, str], machine: Machine) -> Iterator[str]:
+    if len(name) == 1:
+        yield "volume name is too short, names should be at least two alphanumeric characters"
+    if not re.fullmatch(f"{_NAME}+", name):
+        yield (
+            f'"{name}" includes invalid characters for a local volume name, only "{_NAME}" are '
+            "allowed. If you intended to pass a host directory, use absolute path"
+        )
+    yield from (f'invalid option: "{key}"' for key in options if key not in _NEEDED_OPTIONS)
+    has_port = re.match(r"//[^/]*:\d+(/|$)", options.get("device", ""))
+    if options.get("type") == "cifs" and has_port and machine.rules.cifs_port_is_refused:
+        yield "port not allowed in CIFS device URL, include 'port' in 'o='"
+    if not is_size(options.get("size", "0")):
+        yield NOT_A_SIZE.format(options["size"])
+    needed = (other for key in options for other in _NEEDED_OPTIONS.get(key, ()))
+    yield from (f'missing required option: "{key}"' for key in needed if key not in options)
+
+
+def _is_local_volume(mount: ContainerMount) -> bool:
+    return mount.kind == "volume" and label(mount.options, "driver") in (None, "local")
+
+
+def _has_driver(mount: ContainerMount) -> bool:
+    return any(key == "driver" or key.startswith(_OPTION) for key, _ in mount.options)
+
+
+def _driver_options(mount: ContainerMount) -> dict[str, str]:
+    return {key.removeprefix(_OPTION): one for key, one in mount.options if key.startswith(_OPTION)}
+
+
+def _volume_path(mount: ContainerMount) -> str:
+    return f"{DATA_ROOT}/volumes/{mount.source or 'ID'}/_data"
+
+
+# ── secrets, configs, and the places of mounts ───────────────────────────────────────────────
+
+
+def file_owners(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse a secret or config whose owner or group isn't a number."""
+    for file in config.files:
+        for owner in (file.uid, file.gid):
+            if not is_integer(owner):
+                yield refuse("secrets", NOT_AN_INTEGER, owner)
+
+
+def mount_targets(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse a mount in `/proc`, and a secret or config in a place that has to be a folder."""
+    files = [_clean(file.path) for file in config.files]
+    for path in files:
+        if path == "/" or _is_below(path, files):
+            yield _not_a_folder("secrets", _SECRET_FILE, path)
+    for mount in config.mounts:
+        target = _clean(mount.target)
+        source = {"volume": _volume_path(mount), "tmpfs": "tmpfs"}.get(mount.kind, mount.source)
+        is_folder = mount.kind == "volume" and not label(mount.options, "volume.subpath")
+        if (is_folder and target in files) or _is_below(target, files):
+            yield _not_a_folder(_KEY, source, target)
+        elif mount.kind == "tmpfs" or _clean(source).split("/")[1:2] == ["proc"]:
+            continue
+        elif target == "/proc":
+            yield _in_proc(source, target, "it is not of type proc")
+        elif target.startswith("/proc/") and not _REPLACEABLE_IN_PROC.fullmatch(target):
+            yield _in_proc(source, target, "it is inside /proc")
+
+
+def _mount_error(key: str, source: str, target: str, reason: str) -> Refusal:
+    return init_error(key, 'error mounting "{}" to rootfs at "{}": {}', source, target, reason)
+
+
+def _not_a_folder(key: str, source: str, target: str) -> Refusal:
+    """Return runc's error, without the system calls that it names."""
+    refusal = _mount_error(key, source, target, "not a directory")
+    return refusal._replace(template=refusal.template + _FILE_OR_FOLDER, exit_code=CANNOT_START)
+
+
+def _in_proc(source: str, target: str, reason: str) -> Refusal:
+    reason = f'"{_ROOTFS}{target}" cannot be mounted because {reason}'
+    return _mount_error(_KEY, source, target, reason)
+
+
+def _is_below(path: str, files: list[str]) -> bool:
+    return any(path.startswith(f"{file}/") for file in files)
+
+
+def _clean(path: str) -> str:
+    return normpath(re.sub("^/+", "/", path))
