@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
 from simswarm.scenario.grammar.quantities import write_cpus
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.model import Scenario, actions
@@ -57,6 +58,24 @@ def _size(scenario: Scenario) -> Iterator[Guess]:
         service = next((name for name, keys in reserved if key in keys), None)
         if service is not None and _is_unwritten(scenario, key):
             yield Guess(f"cluster.node.{key}", value, f"{service} reserves {key}")
+        elif key == "cpus" and _limits_cpus(scenario) and _is_unwritten(scenario, key):
+            yield Guess("cluster.node.cpus", value, "an engine refuses a limit above it")
+
+
+def _limits_cpus(scenario: Scenario) -> bool:
+    """True if a service is limited to more CPUs than a node has by default."""
+    specs = [spec for stack in scenario.all_stacks for spec in stack.services]
+    limits = [spec.task.limits.nano_cpus for spec in specs]
+    for event in scenario.events:
+        match event.action:
+            case actions.Update(limits=wanted) if wanted is not None:
+                limits.append(wanted.cpus or 0)
+            case actions.Docker(parsed=(_, CreateCommand(spec=spec))):
+                limits.append(spec.task.limits.nano_cpus)
+            case actions.Docker(parsed=(_, UpdateCommand(change=change))):
+                limit = change.settings.get("task.limits.nano_cpus")
+                limits.append(limit if isinstance(limit, int) else 0)
+    return max(limits, default=0) > DEFAULT_CPUS
 
 
 def _reservations(scenario: Scenario) -> Iterator[tuple[str, list[str]]]:

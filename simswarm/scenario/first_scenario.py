@@ -143,7 +143,7 @@ class _Writer:
         yield f"  managers: {assumed.pop('managers', cluster.managers)}"
         yield f"  workers: {assumed.pop('workers', cluster.workers)}"
         if (cpus, memory) != (DEFAULT_CPUS, DEFAULT_MEMORY):
-            yield "  # large enough for the stack's reservations"
+            yield "  # large enough for the stack's reservations and limits"
         yield _line(f"  node: {flow(node)}", "of each node; boot: until dockerd answers")
         yield _line(
             f"  network: {cluster.network.profile}", "or wan, or {latency: 1ms, loss: 0.1%}"

@@ -75,13 +75,14 @@ def _size(services: Sequence[ServiceSpec]) -> Json:
     """Return resources with which one node has room for every task and its replacement."""
     tasks = [(2 * (task_count(spec.mode) or 1), spec.task.reservations) for spec in services]
     cpus = sum(count * wanted.nano_cpus for count, wanted in tasks) // 10**9 + 1
+    limits = (-(-spec.task.limits.nano_cpus // 10**9) for spec in services)
     memory = sum(count * wanted.memory_bytes for count, wanted in tasks)
     generic = Counter[str]()
     for count, wanted in tasks:
         for resource in wanted.generic:
             generic[resource.kind] += count * resource.count
     return {
-        "cpus": max(DEFAULT_CPUS // 10**9, cpus),
+        "cpus": max(DEFAULT_CPUS // 10**9, cpus, *limits),
         "memory": f"{max(DEFAULT_MEMORY, memory) >> 10}k",
         "generic": dict(+generic),
     }

@@ -1,4 +1,4 @@
-"""Finds what is right by the rules but probably a mistake: warnings W201 to W222.
+"""Finds what is right by the rules but probably a mistake: warnings W201 to W225.
 
 Unknown names of nodes, services and zones (W204) are no errors, because a scenario may want to show
 docker's answer to such a name.
@@ -20,6 +20,7 @@ from simswarm.docker.client.objects import RemoveCommand
 from simswarm.problems import Problem, did_you_mean
 from simswarm.scenario.grammar import targets
 from simswarm.scenario.loading.applications import application_lints
+from simswarm.scenario.loading.containers import container_lints, refused_settings
 from simswarm.scenario.loading.externals import Named, existing_things, needed
 from simswarm.scenario.loading.missing import (
     JOB_TIME,
@@ -75,6 +76,7 @@ def lint(reading: Reading) -> Iterator[Problem]:
     nodes = nodes_of(scenario.cluster)
     for stack in reading.stacks:
         yield from service_lints(stack)
+        yield from container_lints(stack, scenario)
         for key, secret in stack.config.secrets:
             path = (*stack.base, "secrets", key, "driver")
             yield from _secret_driver(scenario, secret.driver, stack.document, path)
@@ -349,6 +351,8 @@ def _new_service(reading: Reading, spec: ServiceSpec, path: Path) -> Iterator[Pr
     except SimswarmError as error:
         yield problem("W215", f"the swarm refuses this service: {error.message}", path)
     yield from _log_driver(reading.scenario, spec, reading.document, path)
+    for _, message, hint in refused_settings(spec, reading.scenario):
+        yield problem("W225", message, path, hint)
     for text, hint in unsatisfied_constraints(reading.scenario, spec):
         yield problem("W205", f"no node satisfies the constraint '{text}'", path, hint)
 

@@ -31,6 +31,7 @@ from simswarm.problems import (
 from simswarm.scenario.grammar.moments import event_id
 from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.assume import with_assumed, without_assumed
+from simswarm.scenario.loading.containers import container_lints
 from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import reference_problems
@@ -221,6 +222,7 @@ def _check_stack(
     return [
         *problems,
         *service_lints(stack),
+        *container_lints(stack, None),
         *external_lints((stack,), None),
     ]
 

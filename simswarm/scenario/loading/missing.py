@@ -1,5 +1,5 @@
 """Finds what the stacks of a scenario need and the scenario doesn't provide: labels, host names and
-platforms of nodes, external objects, plugins, and the duration of jobs.
+platforms of nodes, their CPUs, external objects, plugins, and the duration of jobs.
 
 Not here: adding them (`assume.py`), or asking for them in hints (`lint.py`, `placement.py`).
 """
@@ -11,10 +11,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from simswarm.docker.client.commands.node import NodeUpdateCommand
+from simswarm.scenario.grammar.quantities import BILLION
 from simswarm.scenario.loading.externals import existing_things, needed
 from simswarm.scenario.loading.node_traits import choose_traits, node_settings
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.images import plain_name
+from simswarm.scenario.model.machines import DEFAULT_CPUS
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.model.constraints import Constraint, Subject, parse
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec
@@ -36,6 +38,7 @@ def missing_settings(scenario: Scenario) -> list[Setting]:
     services = [spec for stack in scenario.all_stacks for spec in stack.services]
     return [
         *trait_settings(scenario, services),
+        *_cpus(scenario, services),
         *_externals(scenario),
         *_plugins(scenario, services),
         *job_settings(scenario, services),
@@ -77,6 +80,15 @@ def trait_settings(scenario: Scenario, services: Sequence[ServiceSpec]) -> Itera
                 key, value = key + _step(trait.label), trait.value
             found[key] = Setting(key, value, f"a constraint of {user.name}")
         yield from found.values()
+
+
+def _cpus(scenario: Scenario, services: Sequence[ServiceSpec]) -> Iterator[Setting]:
+    """Yield enough CPUs for the largest limit: an engine refuses one above its own number."""
+    largest = max(services, key=lambda spec: spec.task.limits.nano_cpus, default=None)
+    if largest and scenario.cluster.node.cpus is None:
+        cpus = -(-largest.task.limits.nano_cpus // BILLION)
+        if cpus * BILLION > DEFAULT_CPUS:
+            yield Setting("cluster.node.cpus", cpus, f"a limit of {largest.name}")
 
 
 def _externals(scenario: Scenario) -> Iterator[Setting]:

@@ -261,7 +261,9 @@ def sufficient_size(scenario: Scenario, key: str) -> int:
         amount = _amounts(spec.task.reservations)[key]
         if amount and names and spec.mode != Replicated(0):
             reserving.append((spec, names, amount))
-    size = 0
+    # an engine refuses a limit above its number of CPUs
+    limits = (spec.task.limits.nano_cpus for spec in scenario.services if key == "cpus")
+    size = max(limits, default=0)
     for _, names, amount in reserving:
         total = sum(_most_tasks(spec, len(names & own)) * each for spec, own, each in reserving)
         size = max(size, amount + (total - amount) // len(names))

@@ -109,6 +109,8 @@ EXPLANATIONS: dict[str, str] = {
     "`cluster.engine` nor `cluster.client`, so the file is read as by the client 28.",
     "W222": "No service runs this image, so its entry under `images` or `image` has no effect. "
     "Names include registry and tag; there are no patterns.",
+    "W225": "The swarm accepts the service, but the engine of each node refuses its containers: "
+    "every task is rejected or fails.",
     "W230": "The service can't reach this name: containers resolve only the names on their own "
     "networks, and an image with `listen: never` answers nobody.",
     "W231": "Several services have this name on one network, so a call can reach any of them. "

@@ -116,9 +116,6 @@ class NodeDependencies:
         self, kind: SecretOrConfigKind, wanted: Reference, task: Task, node: NodeDescription
     ) -> ContainerFile:
         spec = self._find(kind, wanted, task.id).spec
-        path = wanted.file or wanted.name
-        if not path.startswith("/"):
-            path = (SECRETS_FOLDER if kind == "secret" else "/") + path
         data = spec.data
         if spec.templating:
             try:
@@ -126,7 +123,7 @@ class NodeDependencies:
             except SimswarmError as error:
                 reason = f"failed to expand templated {kind} {wanted.id}: {error.message}"
                 raise NotFound(f"unable to get {kind} from {kind} store: {reason}") from None
-        return ContainerFile(path, data, wanted.uid, wanted.gid, wanted.mode)
+        return ContainerFile(file_path(kind, wanted), data, wanted.uid, wanted.gid, wanted.mode)
 
     def _find(self, kind: SecretOrConfigKind, wanted: Reference, task_id: str) -> SecretOrConfig:
         task_payload = self.secrets_and_configs.get((kind, f"{wanted.id}.{task_id}"))
@@ -162,6 +159,12 @@ class NodeDependencies:
             self._out.observe(f"config.{event}", config=name, service=service, sha256=shown)
 
 
+def file_path(kind: SecretOrConfigKind, reference: Reference) -> str:
+    """Return the absolute path of a secret or config in its container."""
+    path = reference.file or reference.name
+    return path if path.startswith("/") else (SECRETS_FOLDER if kind == "secret" else "/") + path
+
+
 def _key(item: SecretOrConfig) -> SecretOrConfigKey:
     return ("config" if isinstance(item, Config) else "secret", item.id)
 
@@ -182,7 +185,7 @@ def container_config(
             raise InvalidSpec(
                 'invalid mount config for type "bind": field Source must not be empty'
             )
-    name = task.name
+    name, ports = task.name, () if task.endpoint is None else task.endpoint.ports
     swarm_labels = {
         "com.docker.swarm.node.id": task.node_id,
         "com.docker.swarm.service.id": task.service_id,
@@ -211,7 +214,31 @@ def container_config(
         mounts=container_mounts(spec),
         log_driver=task.spec.log_driver,
         is_job=task.job_iteration is not None,
+        networks=tuple(network.name for network in task.networks),
+        host_ports=tuple((port.target, port.published) for port in ports if port.mode == "host"),
     )
+
+
+def mount_error(spec: ContainerSpec, node: NodeDescription) -> str:
+    """Return the reason why a node doesn't accept a task with these mounts; empty if it does.
+
+    Templates are not expanded yet. Paths on Windows aren't checked.
+
+    Source: moby daemon/cluster/executor/container/validate.go.
+    """
+    for mount in spec.mounts if node.os == "linux" else ():
+        kind, source = mount.kind, mount.source
+        if kind != "npipe" and not mount.target.startswith("/"):
+            return f"invalid mount target, must be an absolute path: {mount.target}"
+        if kind == "bind" and not source.startswith("/"):
+            return f"invalid bind mount source, must be an absolute path: {source}"
+        if kind == "volume" and source.startswith("/"):
+            return f"invalid volume mount source, must not be an absolute path: {source}"
+        if kind == "tmpfs" and source:
+            return "invalid tmpfs source, source must be empty"
+        if kind == "npipe" and not source:
+            return "invalid npipe source, source must not be empty"
+    return ""
 
 
 def container_mounts(spec: ContainerSpec) -> tuple[ContainerMount, ...]:

@@ -35,7 +35,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Protocol
 
-from simswarm.swarm.agent.container import container_config, stop_grace
+from simswarm.swarm.agent.container import container_config, mount_error, stop_grace
 from simswarm.swarm.base.engine import (
     ContainerFile,
     ContainerInfo,
@@ -332,7 +332,7 @@ class TaskManager:
             case Step.NOTHING:
                 return False
             case Step.ACCEPT:
-                self._enter(TaskState.ACCEPTED, "accepted")
+                self._accept()
             case Step.BEGIN_PREPARE:
                 self._enter(TaskState.PREPARING, "preparing")
             case Step.BEGIN_START:
@@ -346,6 +346,15 @@ class TaskManager:
             case Step.SHUT_DOWN:
                 self._shut_down()
         return True
+
+    def _accept(self) -> None:
+        if error := mount_error(self.task.spec.container, self._host.node):
+            now = self._host.timestamp()
+            self._set_status(
+                TaskStatus(TaskState.REJECTED, now, "resolving controller failed", error)
+            )
+        else:
+            self._enter(TaskState.ACCEPTED, "accepted")
 
     def _prepare(self) -> bool:
         if self._present:

@@ -135,6 +135,10 @@ class ContainerConfig(Value, frozen=True):
     mounts: tuple[ContainerMount, ...] = ()
     log_driver: str = ""
     is_job: bool = False
+    networks: tuple[str, ...] = ()
+    """The names of the task's networks, in its order."""
+    host_ports: tuple[tuple[int, int], ...] = ()
+    """The target and the published number of each port in host mode."""
 
     @property
     def is_checked(self) -> bool:

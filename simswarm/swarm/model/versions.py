@@ -40,20 +40,30 @@ class Rules(Value, frozen=True):
     start_is_checked_every_5s: bool = False
     check_ends_start_period: bool = False
     volume_subpaths: bool = False
+    new_capabilities: bool = False
+    networks_checked_at_start: bool = False
+    cifs_port_is_refused: bool = False
+    nameservers_are_parsed: bool = False
+    interfaces_added_last: bool = False
     invalid_pool_request: bool = False
     logentries_is_removed: bool = False
 
 
 SINCE: Mapping[str, Version] = {
     "cluster_volumes": (23, 0),  # moby/swarmkit 516e8f3cf
+    "new_capabilities": (23, 0),  # moby oci/caps/utils.go
     "remove_tasks_of_removed_jobs": (23, 0, 2),  # moby/swarmkit 75e563b4b
     "enforcer_accepts_assigned_resources": (23, 0, 2),  # moby/swarmkit 770a4d305
     "logentries_is_removed": (25, 0),  # moby daemon/logger at v24.0.9 and v25.0.0
+    "networks_checked_at_start": (25, 0),  # moby daemon/cluster/executor/container/adapter.go
+    "cifs_port_is_refused": (25, 0),  # moby volume/local/local_unix.go
     "start_interval": (25, 0, 1),  # moby/moby#47162
     "accept_larger_counts": (25, 0, 4),  # moby/swarmkit d67eec88a
+    "nameservers_are_parsed": (26, 0),  # moby libnetwork/sandbox_dns_unix.go
     "volume_subpaths": (26, 1),  # moby/moby#47711
     "start_is_checked_every_5s": (27, 0),  # moby/moby#47799
     "invalid_pool_request": (27, 0),  # moby libnetwork/ipams/defaultipam/allocator.go
+    "interfaces_added_last": (28, 0),  # moby daemon/start_linux.go
     "enforcer_skips_finished": (29, 6),  # moby/swarmkit 4e661c892
     "check_ends_start_period": (29, 8),  # moby/moby#52317
 }
@@ -82,11 +92,15 @@ def release(engine: str) -> str:
     return next(in_series, ".".join(map(str, (*known, 0, 0)[:3])))
 
 
+def is_at_least(engine: str, since: Version) -> bool:
+    """True if the `release` that an engine version means is `since` or a later one."""
+    return (version(release(engine)) or OLDEST) >= since
+
+
 @lru_cache(maxsize=64)
 def rules_of(engine: str) -> Rules:
     """Return the rules of the `release` that an engine version means."""
-    known = version(release(engine)) or OLDEST
-    return Rules(**{rule: known >= since for rule, since in SINCE.items()})
+    return Rules(**{rule: is_at_least(engine, since) for rule, since in SINCE.items()})
 
 
 DEFAULT_RULES = rules_of(DEFAULT_ENGINE)

@@ -356,7 +356,7 @@ def _log(text: str, error: BaseException | None = None) -> None:
 
 def _engine(config: ProcessConfig) -> Engine:
     if config.engine == "none":
-        return SimulatedEngine()
+        return SimulatedEngine(node=config.node.description)
     with needed_by("simswarm live"):
         from simswarm.worlds.live.docker import DockerEngine, connect
 

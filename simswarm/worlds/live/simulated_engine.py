@@ -13,6 +13,7 @@ import asyncio
 
 from simswarm.swarm.base.engine import EngineCommand
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.model.objects import NodeDescription
 from simswarm.worlds.live.system import SystemEntropy
 from simswarm.worlds.sim.distributions import Fixed
 from simswarm.worlds.sim.kernel import SimEnvironment
@@ -28,14 +29,16 @@ AT_ONCE = ImageBehaviour(
 class SimulatedEngine:
     """A simulated engine whose time follows the event loop's."""
 
-    def __init__(self, images: Images | None = None) -> None:
+    def __init__(self, images: Images | None = None, node: NodeDescription | None = None) -> None:
         """By default all images exist, and their containers start, listen and stop at once."""
         self._images = images or Images(AT_ONCE)
+        self._node = node or NodeDescription()
         self._env = SimEnvironment()
         self._alarm: asyncio.TimerHandle | None = None
 
     async def open(self, sink: EngineSink) -> None:
         self._engine = Engine(self._env, self._images, SystemEntropy(), sink)
+        self._engine.machine.node = self._node
         self._advance()
 
     def allow_privileges(self, *, allowed: bool) -> None:

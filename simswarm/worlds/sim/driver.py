@@ -206,6 +206,7 @@ class Host:
         shared = self._shared
         self.boot_number += 1
         shared.network.booted(self.port)
+        self.engine.machine.node = self.config.description
         self.engine.boot()
         contents = self.disk.load()
         entropy = shared.entropy.fork(f"node/{self.name}/boot{self.boot_number}")

@@ -157,7 +157,7 @@ class World(BaseWorld[Host]):
             raise InvalidSpec(f"the address of {name} must be its name in simulations")
         host = Host(self._shared, config, self.profile, clock or ClockModel(), zone)
         host.service_time = service_time
-        host.engine.folders = Folders.of(name, self.folders)
+        host.engine.machine.folders = Folders.of(name, self.folders)
         if identity:
             host.disk.place(IDENTITY_FILE, identity)
         if self._new_program is not None:

@@ -51,6 +51,11 @@ def test_a_sound_stack_has_no_finding(tmp_path):
             ("outage", "never-starts", "app"),
         ),
         (
+            worker() | {"sysctls": {"vm.max_map_count": 262144}},
+            {"cluster": SMALL},
+            ("outage", "never-starts", "app"),
+        ),
+        (
             worker({"test": "true", "interval": "5s"}),
             {"cluster": SMALL, "images": {"app:1": {"listen": "45s"}}},
             ("outage", "slow-start", "app"),

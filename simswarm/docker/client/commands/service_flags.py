@@ -3,7 +3,7 @@
 The two commands know the same settings; `update` has an `-add` and an `-rm` form for lists.
 
 Options of the container's inside (user, capabilities, DNS, kernel limits, logs) have no effect on a
-simulated container: they are kept, shown, and make new tasks when they change.
+simulated container that runs: they are checked, shown, and make new tasks when they change.
 
 Source: docker/cli cli/command/service/opts.go (addServiceFlags), create.go, update.go.
 Not here: the resulting specs (`new_services.py`, `spec_changes.py`).
@@ -12,6 +12,7 @@ Not here: the resulting specs (`new_services.py`, `spec_changes.py`).
 from __future__ import annotations
 
 import ipaddress
+import posixpath
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -107,6 +108,8 @@ def _mount(text: str) -> Mount:
     spread = dict(found.options).get("bind.propagation", "")
     if spread and spread not in _PROPAGATIONS:
         raise BadRequest(f'Error response from daemon: invalid MountPropagation: "{spread}"')
+    if found.source.startswith("."):  # as clients since 23 do; the working directory is the root
+        return replace(found, source=posixpath.normpath(f"/{found.source}"))
     return found
 
 

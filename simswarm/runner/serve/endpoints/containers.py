@@ -40,11 +40,10 @@ from simswarm.scenario.model import Event
 from simswarm.swarm.base.engine import ContainerConfig, ContainerOptions
 from simswarm.swarm.base.values import labels
 from simswarm.swarm.model.image_names import is_image_name
-from simswarm.worlds.sim.machine.containers import CANNOT_START, KILLED, Container
+from simswarm.worlds.sim.machine.checks.refusal import CANNOT_START, ENGINE_FAILED
+from simswarm.worlds.sim.machine.containers import KILLED, Container
 from simswarm.worlds.sim.machine.shell import Shell, UnknownCommand
 
-ENGINE_FAILED = 128
-"""The exit code of a container that the engine couldn't set up."""
 _EXIT_BY_SIGNAL = {"": KILLED, "9": KILLED, "KILL": KILLED, "15": 0, "TERM": 0}
 _IGNORED_SIGNALS = ("1", "HUP", "10", "USR1", "12", "USR2", "18", "CONT", "28", "WINCH")
 """A container's first process ignores them, or reloads its settings."""
@@ -198,7 +197,7 @@ async def _start(request: ApiRequest) -> Response:
         for network in networks:
             check_attachable(network)
         if old.start_error:
-            raise ApiError(400, old.start_error)
+            raise ApiError(400, old.start_error.text(request.host.engine.machine.engine))
     except ApiError as error:
         container.state.fail_to_start(CANNOT_START if error.status == 400 else ENGINE_FAILED)
         if container.auto_remove:

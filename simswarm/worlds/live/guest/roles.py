@@ -16,7 +16,8 @@ from simswarm.worlds.live.guest.orders import Service
 from simswarm.worlds.live.guest.stand_in_image import BUSYBOX, CHECK_INTERVAL, CHECK_TEST
 from simswarm.worlds.live.stand_in.role import Life
 from simswarm.worlds.sim.distributions import U32, Distribution, Fixed, sampler
-from simswarm.worlds.sim.machine.containers import CANNOT_START, Container
+from simswarm.worlds.sim.machine.checks.refusal import CANNOT_START
+from simswarm.worlds.sim.machine.containers import Container
 from simswarm.worlds.sim.machine.images import Exit, ImageBehaviour, NeverHealthy
 from simswarm.worlds.sim.machine.shell import Shell, UnknownCommand, health_check_passes
 

@@ -27,17 +27,13 @@ from simswarm.swarm.base.engine import (
     Outcome,
 )
 from simswarm.swarm.base.time import Duration, Instant
+from simswarm.worlds.sim.machine.checks.refusal import Refusal, exec_error
 from simswarm.worlds.sim.machine.images import ImageBehaviour
 from simswarm.worlds.sim.machine.shell import Output, Process
 
-CANNOT_START = 127
 KILLED = 137
 LOST = 255
-"""Exit codes: command not found; SIGKILL; the engine itself went down."""
-EXEC_ERROR = (
-    "failed to create shim task: OCI runtime create failed: runc create failed: "
-    "unable to start container process: exec: {}: unknown"
-)
+"""Exit codes: SIGKILL; the engine itself went down."""
 
 
 class EngineSink(Protocol):
@@ -159,15 +155,15 @@ class Container:
         return self.listening and self.healthy is not False
 
     @property
-    def start_error(self) -> str:
-        """The runtime's error if an option stands in place of the program, otherwise empty.
+    def start_error(self) -> Refusal | None:
+        """The runtime's error if an option stands in place of the program.
 
         If the image's program isn't known, an entrypoint may take the option.
         """
         words = self.config.command + self.config.args
         if (self.config.command or self.behaviour.command) and words and words[0].startswith("-"):
-            return EXEC_ERROR.format(f'"{words[0]}": executable file not found in $PATH')
-        return ""
+            return exec_error(f'"{words[0]}": executable file not found in $PATH')
+        return None
 
     def start(
         self, now: Instant, new_program: Callable[[Container], Program] | None = None

@@ -19,7 +19,7 @@ Source: moby daemon/cluster/executor/container, daemon/daemon.go (restore: witho
 which Swarm refuses, running containers are shut down when the daemon returns); timings of Docker
 20.10.24 (see the model card).
 Not here: images (`images.py`), one container (`containers.py`), health checks (`health.py`),
-reading logs (`logreaders.py`), plugins (`plugins.py`).
+reading logs (`logreaders.py`), plugins (`plugins.py`), what it refuses (`checks/`).
 """
 
 from __future__ import annotations
@@ -53,16 +53,11 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.model.versions import DEFAULT_RULES, Rules
 from simswarm.worlds.sim.distributions import Distribution, Draws, sampler
 from simswarm.worlds.sim.kernel import SimEnvironment
-from simswarm.worlds.sim.machine.containers import (
-    CANNOT_START,
-    EXEC_ERROR,
-    KILLED,
-    LOST,
-    Container,
-    EngineSink,
-    Program,
-)
-from simswarm.worlds.sim.machine.folders import NO_SOURCE, Folders
+from simswarm.worlds.sim.machine.checks.daemon import CREATE, START, VERIFY, failure, refusals
+from simswarm.worlds.sim.machine.checks.machine import Machine
+from simswarm.worlds.sim.machine.checks.mounts import MISSING_FOLDER, create_volumes
+from simswarm.worlds.sim.machine.checks.refusal import exec_error
+from simswarm.worlds.sim.machine.containers import KILLED, LOST, Container, EngineSink, Program
 from simswarm.worlds.sim.machine.health import HealthMonitor
 from simswarm.worlds.sim.machine.images import (
     CannotCreate,
@@ -90,7 +85,6 @@ engine returns and stops them; or they keep running.
 """
 
 _UNHEALTHY_TEXT = "unhealthy container"
-_CANNOT_START_TEXT = EXEC_ERROR.format("no such file or directory")
 
 
 Script = Generator[Duration, None, Outcome | None]
@@ -138,7 +132,7 @@ class Engine:
         self.containers: dict[str, Container] = {}
         self.new_program: Callable[[Container], Program] | None = None
         """Returns the application of a container that starts; None in runs without requests."""
-        self.folders = Folders()
+        self.machine = Machine()
         self._readers = LogReaders(env, self.containers, sink)
         self._plugins = plugins or Plugins()
         self._by_name: dict[str, Container] = {}
@@ -278,14 +272,16 @@ class Engine:
         existing = self._by_name.get(config.name)
         if existing is not None:  # Created before a crash, which lost the outcome.
             return Done(container=existing.id)
+        if failed := failure(VERIFY, config, self.machine):
+            return failed
         if config.image not in self._present:
             return Failed(f"No such image: {config.image}", missing=True)
         behaviour = self._images.of(config.image)
         if isinstance(behaviour.create, CannotCreate):
-            return Failed(NO_SOURCE.format("/missing"))
-        binds = (mount.source for mount in config.mounts if mount.kind == "bind")
-        if missing := [source for source in binds if not self.folders.has(source)]:
-            return Failed(NO_SOURCE.format(missing[0]))
+            return Failed(MISSING_FOLDER.text(self.machine.engine))
+        if failed := failure(CREATE, config, self.machine):
+            return failed
+        create_volumes(config, self.machine)
         self._created_count += 1
         id = blake2b(f"{config.name}/{self._created_count}".encode(), digest_size=32).hexdigest()
         config = behaviour.complete(config)
@@ -331,12 +327,12 @@ class Engine:
         else:
             yield self._draw(start, f"{container.config.task}/start")
         if not container.ran:
+            refusal = container.start_error if self._images.runs_commands else None
             if isinstance(start, CannotStart):
-                container.fail_to_start(CANNOT_START)
-                return Failed(_CANNOT_START_TEXT, exit_code=CANNOT_START)
-            if self._images.runs_commands and container.start_error:
-                container.fail_to_start(CANNOT_START)
-                return Failed(container.start_error, exit_code=CANNOT_START)
+                refusal = exec_error("no such file or directory")
+            if refusal := next(refusals(START, container.config, self.machine), refusal):
+                container.fail_to_start(refusal.exit_code)
+                return Failed(refusal.text(self.machine.engine), exit_code=refusal.exit_code)
             self._on_started(container)
         elif not container.running:
             return _exited(container)
@@ -537,6 +533,7 @@ class Engine:
         if wipe:
             self.containers.clear()
             self._by_name.clear()
+            self.machine.volumes.clear()
             self._present.clear()
 
     def boot(self) -> None:

@@ -12,7 +12,6 @@ from posixpath import normpath
 
 from simswarm.swarm.base.values import Value
 
-NO_SOURCE = 'invalid mount config for type "bind": bind source path does not exist: {}'
 EVERYWHERE = ("/proc", "/sys", "/var/lib/docker", "/var/run/docker.sock", "/run/docker.sock")
 """Paths that every machine with Docker has."""
 

@@ -84,6 +84,8 @@ class ImageBehaviour(Value, frozen=True):
 
     def complete(self, config: ContainerConfig) -> ContainerConfig:
         """Add the image's program to a container. Its own entrypoint also discards `CMD`."""
+        if config.command == ("",):
+            return replace(config, command=())
         if config.command or not (self.entrypoint or self.command):
             return config
         return replace(config, command=self.entrypoint, args=config.args or self.command)

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from simswarm.swarm.base.engine import ContainerConfig
+from simswarm.swarm.base.engine import ContainerConfig, Failed
 from simswarm.worlds.sim.machine.checks import logs, mounts, networks, process
 from simswarm.worlds.sim.machine.checks.machine import Machine
 from simswarm.worlds.sim.machine.checks.refusal import Refusal
@@ -63,3 +63,9 @@ def refusals(
     if machine.node.os == "linux":
         for check in checks:
             yield from check(config, machine)
+
+
+def failure(checks: Sequence[Check], config: ContainerConfig, machine: Machine) -> Failed | None:
+    """Return the outcome of creating a container that these checks refuse; None if they don't."""
+    refusal = next(refusals(checks, config, machine), None)
+    return None if refusal is None else Failed(refusal.text(machine.engine))

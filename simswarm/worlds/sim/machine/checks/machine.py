@@ -19,10 +19,15 @@ class Machine:
     """The options of the `local` driver with which containers have created volumes, by name."""
 
     @property
+    def engine(self) -> str:
+        """The version of its engine."""
+        return self.node.engine_version
+
+    @property
     def rules(self) -> Rules:
         """The rules of its engine."""
-        return rules_of(self.node.engine_version)
+        return rules_of(self.engine)
 
     def has_engine(self, since: Version) -> bool:
         """True if its engine has this version or a later one."""
-        return is_at_least(self.node.engine_version, since)
+        return is_at_least(self.engine, since)

@@ -1,7 +1,8 @@
 """Check a container's mounts, its volumes of the `local` driver, and its secrets and configs.
 
 A volume that exists keeps the options that it was created with, so those of a later mount aren't
-looked at. In paths, `ID` stands for the id of a container, layer or secret.
+looked at. In paths, `ID` stands for the id of a container, layer or secret, and `N` for a
+file descriptor.
 
 Source: moby volume/mounts/linux_parser.go, volume/local, daemon/volumes.go, volumes_linux.go,
 container_operations_unix.go (setupSecretDir); runc libcontainer/rootfs_linux.go.
@@ -12,6 +13,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from posixpath import normpath
+from typing import NamedTuple
 
 from simswarm.swarm.base.engine import ContainerConfig, ContainerMount
 from simswarm.swarm.base.values import label
@@ -19,16 +21,20 @@ from simswarm.worlds.sim.machine.checks.machine import Machine
 from simswarm.worlds.sim.machine.checks.refusal import (
     CANNOT_START,
     DATA_ROOT,
+    NEW_RUNTIME,
     Refusal,
     init_error,
     refuse,
 )
-from simswarm.worlds.sim.machine.checks.syntax import NOT_AN_INTEGER, NOT_A_SIZE, is_integer, is_size
+from simswarm.worlds.sim.machine.checks.syntax import (
+    NOT_A_SIZE,
+    NOT_AN_INTEGER,
+    is_integer,
+    is_size,
+)
 
-NO_SOURCE = "bind source path does not exist: {}"
-"""Follows `INVALID`."""
-INVALID = 'invalid mount config for type "{}": '
-
+_INVALID = 'invalid mount config for type "{}": '
+_NO_SOURCE = "bind source path does not exist: {}"
 _KEY = "volumes"
 _NAME = "[a-zA-Z0-9][a-zA-Z0-9_.-]"
 _OPTION = "driver_opts."
@@ -46,11 +52,36 @@ _FILE_OR_FOLDER = (
 )
 
 
+class _MountError(NamedTuple):
+    """An error of runc before `NEW_RUNTIME` and since. `{0}` is the source, `{1}` the target."""
+
+    old: str
+    new: str
+
+
+_MOUNT_POINT = "create mountpoint for {1} mount: "
+_WRONG_TYPE = _MountError(
+    "mount {0}:{1} (via /proc/self/fd/N), flags: 0x5001: not a directory",
+    "mount src={0}, dst={1}, dstFd=/proc/thread-self/fd/N, flags=MS_BIND|MS_REC: not a directory",
+)
+_BELOW_FILE = _MountError(
+    f"open o_path procfd: open {_ROOTFS}{{1}}: not a directory",
+    _MOUNT_POINT
+    + "lookup mountpoint target: securejoin.OpenInRoot {1}: openat2 {1}: not a directory",
+)
+_AT_ROOT = _MountError(
+    _WRONG_TYPE.old, f'{_MOUNT_POINT}mountpoint "{_ROOTFS}" is on the top of rootfs "{_ROOTFS}"'
+)
+
+MISSING_FOLDER = refuse(_KEY, _INVALID + _NO_SOURCE, "bind", "/missing")
+"""The refusal for an image whose description says that its containers can't be created."""
+
+
 def mount_settings(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
     """Refuse a mount that is wrong by itself, or whose folder the machine lacks."""
     for mount in config.mounts:
         for text in _setting_errors(mount, machine):
-            yield refuse(_KEY, INVALID + text, mount.kind, mount.source)
+            yield refuse(_KEY, _INVALID + text, mount.kind, mount.source)
 
 
 def _setting_errors(mount: ContainerMount, machine: Machine) -> Iterator[str]:
@@ -60,7 +91,7 @@ def _setting_errors(mount: ContainerMount, machine: Machine) -> Iterator[str]:
         case "npipe":
             yield "mount type unknown"
         case "bind" if not machine.folders.has(mount.source):
-            yield NO_SOURCE
+            yield _NO_SOURCE
         case "volume":
             subpath = label(mount.options, "volume.subpath")
             if subpath and not mount.source:
@@ -174,39 +205,47 @@ def file_owners(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
                 yield refuse("secrets", NOT_AN_INTEGER, owner)
 
 
-def mount_targets(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+def mount_targets(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
     """Refuse a mount in `/proc`, and a secret or config in a place that has to be a folder."""
+    is_new = machine.has_engine(NEW_RUNTIME)
+    for key, source, target, error in _misplaced(config, has_new_runtime=is_new):
+        reason = (error.new if is_new else error.old).format(source, target)
+        text = 'error mounting "{}" to rootfs at "{}": {}'
+        refusal = init_error(key, text, source, target, reason)
+        if reason.endswith("not a directory"):
+            template = refusal.template + _FILE_OR_FOLDER
+            refusal = refusal._replace(template=template, exit_code=CANNOT_START)
+        yield refusal
+
+
+def _misplaced(
+    config: ContainerConfig, *, has_new_runtime: bool
+) -> Iterator[tuple[str, str, str, _MountError]]:
+    """Yield key, source, target and error of each mount that runc can't make."""
     files = [_clean(file.path) for file in config.files]
     for path in files:
         if path == "/" or _is_below(path, files):
-            yield _not_a_folder("secrets", _SECRET_FILE, path)
+            yield "secrets", _SECRET_FILE, path, _AT_ROOT if path == "/" else _BELOW_FILE
     for mount in config.mounts:
         target = _clean(mount.target)
         source = {"volume": _volume_path(mount), "tmpfs": "tmpfs"}.get(mount.kind, mount.source)
-        is_folder = mount.kind == "volume" and not label(mount.options, "volume.subpath")
-        if (is_folder and target in files) or _is_below(target, files):
-            yield _not_a_folder(_KEY, source, target)
+        is_volume = mount.kind == "volume" and not label(mount.options, "volume.subpath")
+        if _is_below(target, files):
+            yield _KEY, source, target, _BELOW_FILE
+        elif target in files and (is_volume or mount.kind == "tmpfs"):
+            later = source if is_volume and has_new_runtime else _SECRET_FILE
+            yield _KEY, later, target, _WRONG_TYPE
         elif mount.kind == "tmpfs" or _clean(source).split("/")[1:2] == ["proc"]:
             continue
         elif target == "/proc":
-            yield _in_proc(source, target, "it is not of type proc")
+            yield _KEY, source, target, _in_proc("it is not of type proc")
         elif target.startswith("/proc/") and not _REPLACEABLE_IN_PROC.fullmatch(target):
-            yield _in_proc(source, target, "it is inside /proc")
+            yield _KEY, source, target, _in_proc("it is inside /proc")
 
 
-def _mount_error(key: str, source: str, target: str, reason: str) -> Refusal:
-    return init_error(key, 'error mounting "{}" to rootfs at "{}": {}', source, target, reason)
-
-
-def _not_a_folder(key: str, source: str, target: str) -> Refusal:
-    """Return runc's error, without the system calls that it names."""
-    refusal = _mount_error(key, source, target, "not a directory")
-    return refusal._replace(template=refusal.template + _FILE_OR_FOLDER, exit_code=CANNOT_START)
-
-
-def _in_proc(source: str, target: str, reason: str) -> Refusal:
-    reason = f'"{_ROOTFS}{target}" cannot be mounted because {reason}'
-    return _mount_error(_KEY, source, target, reason)
+def _in_proc(reason: str) -> _MountError:
+    text = f'"{_ROOTFS}{{1}}" cannot be mounted because {reason}'
+    return _MountError(text, _MOUNT_POINT + "check proc-safety of {1} mount: " + text)
 
 
 def _is_below(path: str, files: list[str]) -> bool:

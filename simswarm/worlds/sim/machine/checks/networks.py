@@ -50,7 +50,10 @@ def host_network_at_creation(config: ContainerConfig, machine: Machine) -> Itera
 
 
 def host_network_at_start(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
-    """Refuse the host's network beside another one, on engines that take them all at once."""
+    """Refuse the host's network beside another one, on engines that take them all at once.
+
+    Unless `host` is the first network, a real engine gives this error or another one at random.
+    """
     if _mixes_host_network(config) and machine.rules.networks_checked_at_start:
         yield _SHARING
 
@@ -68,7 +71,10 @@ def interface_sysctls(config: ContainerConfig, machine: Machine) -> Iterator[Ref
     for name, _ in config.options.sysctls:
         is_of_interface = re.fullmatch(r"net\.ipv[46]\.(conf|neigh)\.eth\d+\.\w+", name)
         if is_of_interface and machine.rules.interfaces_added_last:
-            text = "open sysctl {} file: openat2 /proc/sys/{}: no such file or directory"
+            text = (
+                "open sysctl {} file: unsafe procfs detected: "
+                "openat2 fsmount:fscontext:proc/./sys/{}: no such file or directory"
+            )
             refusal = init_error("sysctls", text, name, name.replace(".", "/"))
             yield refusal._replace(exit_code=CANNOT_START)
 

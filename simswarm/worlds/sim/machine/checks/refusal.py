@@ -16,10 +16,13 @@ CANNOT_START = 127
 ENGINE_FAILED = 128
 """Exit codes of a container that couldn't start: a file or folder is missing; any other reason."""
 DATA_ROOT = "/var/lib/docker"
+NEW_RUNTIME: Version = (28, 0)
+"""The first engine that gets the texts of containerd 2.1 and runc 1.3."""
 
 _RUNC = "failed to create shim task: OCI runtime create failed: runc create failed: "
 _INIT = "unable to start container process: error during container init: "
-_SHIM_CODE = ": unknown"
+_SHIM_CODE = "{shim}"
+"""Marks the place where older versions of containerd add `: unknown`."""
 _LOGGER = "failed to initialize logging driver"
 _TASK = "failed to create task for container: "
 _SHARING = "container sharing network namespace"
@@ -31,8 +34,8 @@ _REWORDED: tuple[tuple[Version, str, str], ...] = (
     ((24, 0), _LOGGER, _TASK + _LOGGER),
     ((25, 0), "No command specified", "no command specified"),
     ((27, 5), "Range of CPUs", "range of CPUs"),
-    ((28, 0), _EXEC, f"{_INIT}exec: "),
-    ((28, 0), _SHIM_CODE, ""),
+    (NEW_RUNTIME, _EXEC, f"{_INIT}exec: "),
+    (NEW_RUNTIME, _SHIM_CODE, ""),
     ((28, 1), _SHARING, f"failed to set up container networking: {_SHARING}"),
 )
 """From a version on, one part of a text is replaced by another."""
@@ -55,7 +58,7 @@ class Refusal(NamedTuple):
         for since, before, after in _REWORDED:
             if is_at_least(engine, since):
                 template = template.replace(before, after)
-        return template.format(*self.values)
+        return template.format(*self.values, shim=": unknown")
 
 
 def refuse(key: str, template: str, *values: object) -> Refusal:
