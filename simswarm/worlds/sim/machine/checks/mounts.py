@@ -136,13 +136,13 @@ def volume_devices(config: ContainerConfig, machine: Machine) -> Iterator[Refusa
     for mount in filter(_is_local_volume, config.mounts):
         options = machine.volumes.get(mount.source, _driver_options(mount))
         device, path = options.get("device"), _volume_path(mount)
+        is_bind = "bind" in options.get("o", "").split(",")
         text = "error while mounting volume '{0}': "
         if device == "" and (options.get("type") or options.get("o")):
             yield refuse(_KEY, text + "missing device in volume options", path)
-        elif device and "bind" in options.get("o", "").split(","):
-            if device.startswith("/") and not machine.folders.has(device):
-                text += "failed to mount local volume: mount {1}:{0}, flags: 0x1000: {2}"
-                yield refuse(_KEY, text, path, device, "no such file or directory")
+        elif is_bind and device and device.startswith("/") and not machine.folders.has(device):
+            text += "failed to mount local volume: mount {1}:{0}, flags: 0x1000: {2}"
+            yield refuse(_KEY, text, path, device, "no such file or directory")
 
 
 def create_volumes(config: ContainerConfig, machine: Machine) -> None:

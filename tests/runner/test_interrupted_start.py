@@ -1,0 +1,53 @@
+"""A new leader interrupts the start of tasks that are on a network (moby/moby#35508)."""
+
+from __future__ import annotations
+
+import simswarm
+
+CREATE = (
+    "service create --constraint node.role==worker "
+    "--health-cmd false --health-interval 5s --health-start-period 10m"
+)
+
+
+def test_a_task_on_a_network_runs_without_being_healthy_and_others_go_on_waiting():
+    done = simswarm.run(f"""
+simswarm: 1
+cluster: {{managers: 1, workers: 1}}
+images: {{"db:1": {{healthy: never}}}}
+events:
+  - {{at: 1s, docker: network create -d overlay data}}
+  - {{at: 2s, docker: "{CREATE} --name attached --network data db:1"}}
+  - {{at: 2s, docker: "{CREATE} --name alone db:1"}}
+  - {{id: restart, at: 30s, crash: {{target: m1, graceful: true}}, for: 2s}}
+expect:
+  - {{running: {{service: attached, exactly: 0, during: 0s..restart}}}}
+  - {{running: {{service: attached, exactly: 1, after: restart, within: 60s}}}}
+  - {{running: {{service: alone, exactly: 0, during: restart..restart + 60s}}}}
+until: 91s
+""")
+    assert done.verdict == "pass"
+    assert [one.get("service") for one in done.trace.records("task.unbound")] == ["attached"]
+
+
+def test_such_a_task_gets_no_requests_when_it_is_healthy_but_a_running_one_does():
+    done = simswarm.run(f"""
+simswarm: 1
+cluster: {{managers: 1, workers: 1, gossip: on}}
+images: {{"db:1": {{healthy: 40s}}, "web:1": {{healthy: 1s}}}}
+events:
+  - {{at: 1s, docker: network create -d overlay data}}
+  - {{at: 2s, docker: "{CREATE} --name web --network data web:1"}}
+  - {{at: 2s, docker: "{CREATE} --name db --network data db:1"}}
+  - {{at: 30s, crash: {{target: m1, graceful: true}}, for: 2s}}
+traffic: [{{to: web, via: vip, from: w1, rate: 1/s}}, {{to: db, via: vip, from: w1, rate: 1/s}}]
+expect:
+  - {{availability: {{service: web, during: 20s..90s, failed_requests: 0}}}}
+  - {{at_end: "services.db.running == 1"}}
+  - {{availability: {{service: db, during: 80s..90s, failed_requests: 0}}}}
+until: 91s
+""")
+    assert [one["verdict"] for one in done.result["expectations"]] == ["pass", "pass", "fail"]
+    assert "w1" in [
+        one.node for one in done.trace.records("engine.health") if one.get("service") == "db"
+    ]
