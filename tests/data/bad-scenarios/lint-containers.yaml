@@ -1,5 +1,5 @@
 # expect: W225 9:27 it applies to the whole machine: set it on the nodes
-# expect: W225 10:58 in the scenario: cluster: {node: {cpus: 6}}
+# expect: W225 10:59 in the scenario: cluster: {node: {cpus: 6}}
 # expect: W225 12:22 beside `host`, use no network, and ports only with `mode: host`
 simswarm: 1
 cluster: {managers: 1, workers: 1, nodes: {w1: {cpus: 5}}}

@@ -13,7 +13,7 @@ CARD = Path(__file__).resolve().parents[3] / "docs" / "model-card.md"
 
 def test_rules_follow_the_version_of_the_engine() -> None:
     assert rules_of("20.10") == rules_of("20.10.24") == Rules()
-    assert rules_of("23.0.1") == Rules(cluster_volumes=True)
+    assert rules_of("23.0.1") == Rules(cluster_volumes=True, new_capabilities=True)
     assert rules_of("23").remove_tasks_of_removed_jobs, "23 is the newest 23"
     assert not rules_of("25.0.2").accept_larger_counts
     assert rules_of("25.0.3").accept_larger_counts
