@@ -33,11 +33,13 @@ from simswarm.runner.bootstrap import SwarmBootstrap, build_world, existing_subn
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
+from simswarm.runner.images import digest_lookup
 from simswarm.runner.results.guesses import Usage, relevant_guesses, run_guesses, usage_of
 from simswarm.runner.results.result import (
     ENGINE,
     Json,
     expectation_json,
+    gossip_notes,
     invariant_json,
     model_json,
     nemesis_json,
@@ -55,7 +57,6 @@ from simswarm.runner.state.readiness import unknown_member
 from simswarm.runner.state.shortages import shortage_notes
 from simswarm.runner.waiting import (
     POLL_INTERVAL,
-    is_ready,
     time_limit,
     unready_reason,
     wait_for_gossip,
@@ -202,6 +203,7 @@ class ScenarioRunner:
         bootstrap = SwarmBootstrap(world, scenario.cluster, self.simulation.view.committed, on_wait)
         bootstrap.run()
         bootstrap.create(scenario.cluster.existing, existing_subnets(scenario))
+        self.simulation.copy.prepare()
         if scenario.cluster.formed:
             self._desynchronise_timers()
             has_requests = scenario.traffic or self.simulation.inferred.has_dependencies
@@ -239,6 +241,7 @@ class ScenarioRunner:
             if progress is not None:
                 progress(world.t, 0)
             self._run_before(world.t + POLL_INTERVAL)
+        simulation.copy.pause_nodes()
         simulation.move_origin(world.t)
         services = sorted(simulation.view.committed.services_by_name.items())
         tasks = tuple(f"{name}={facts.running}" for name, facts in services if not facts.is_job)
@@ -248,7 +251,9 @@ class ScenarioRunner:
 
     def _is_ready(self) -> bool:
         view = self.simulation.view
-        if self.simulation.clients.open or view.action_results.not_deployed or not is_ready(view):
+        if self.simulation.clients.open or view.action_results.not_deployed:
+            return False
+        if not self.simulation.copy.is_ready():
             return False
         return not (self.simulation.unknown_routes() or unknown_member(view))
 
@@ -273,10 +278,12 @@ class ScenarioRunner:
             if one.config.services or one.config.secrets or one.config.configs
         ]
         for stack in reversed(stacks):
+            is_copy = stack.config.is_copy(None)  # its images are pinned already, or must not be
+            registry = None if is_copy else digest_lookup(self.world, self.scenario)
             name = stack.name if len(stacks) > 1 else ""
             request = ClientRequest(
                 f"stack deploy {name}".rstrip(),
-                partial(deploy, stack.config),
+                partial(deploy, stack.config, registry=registry),
                 retry=SECOND,
                 fatal=REFUSALS,
                 # beside other stacks, a refused one is a failed expectation, not a wrong scenario
@@ -510,7 +517,11 @@ class ScenarioRunner:
     def _warnings(self) -> list[str]:
         found = [*self.scenario.warnings, *self.simulation.actions.warnings]
         found += self.simulation.actions.patches.warnings
-        found += self.simulation.traffic.warnings()
+        found += [
+            *dict.fromkeys(self.simulation.copy.warnings),
+            *self.simulation.traffic.warnings(),
+        ]
+        found += gossip_notes(self.scenario)
         found += unused_image_notes(self.scenario).values()
         for event in [] if self.begin_failure else self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from simswarm.check.monitor import Monitor
 from simswarm.docker.client.local_networks import LocalNetworks
+from simswarm.docker.compose.client import DEFAULT_CLIENT
 from simswarm.runner.state.committed import CommittedState, ServiceFacts
 from simswarm.runner.state.events import ActionResults, EventTimes
 from simswarm.runner.state.ground_truth import GroundTruth
@@ -36,6 +37,8 @@ class ClusterView:
         self.event_times = EventTimes()
         self.action_results = ActionResults()
         """Events and deployments without effect."""
+        self.versions = DEFAULT_CLIENT
+        """The versions of the docker client that gives commands, and of the engines."""
         self.local_networks: dict[str, LocalNetworks] = {}
         """The networks that commands have created on single nodes, by node."""
         self.now: Instant = 0
@@ -74,7 +77,11 @@ class ClusterView:
     def network_copies(self, name: str) -> list[Network]:
         """Return the swarm's networks that a node's engine has, even if they were removed since."""
         known, facts = self.committed, self.committed.node_named(name)
-        attached = () if facts is None or name in self.truth.left else facts.node.attachments
+        attached = (
+            ()
+            if facts is None or name in self.truth.left or name in self.truth.failed
+            else facts.node.attachments
+        )
         ingress = [
             network.id
             for attachment in attached
@@ -86,11 +93,14 @@ class ClusterView:
 
     def is_server(self, image: str) -> bool:
         """True if the containers of a simulated image ever accept connections."""
-        return self._world.images.of(image).listen is not None
+        return self._world.registry.behaviour_of(image).listen is not None
 
-    def ends_by_itself(self, image: str) -> bool:
-        """True if the containers of a simulated image exit with code 0 after some time."""
-        exit = self._world.images.of(image).exit
+    def ends_by_itself(self, service: ServiceFacts) -> bool:
+        """True if the simulated containers of a service exit with code 0 after some time."""
+        container = service.service.spec.task.container
+        program = container.command + container.args
+        image = self._world.registry.image_of(container.image).name
+        exit = self._world.images.of_service(service.name, image, program).exit
         return exit is not None and exit.code == 0
 
     def can_talk(self, a: str, b: str) -> bool:
@@ -130,7 +140,12 @@ class ClusterView:
     def _reaches_leader(self, name: str) -> bool:
         leader = self.truth.leader
         is_member = self.truth.is_up(name) and name not in self.truth.left
-        return bool(leader) and is_member and self.can_talk(leader, name)
+        return (
+            bool(leader)
+            and is_member
+            and name not in self.truth.failed
+            and self.can_talk(leader, name)
+        )
 
     def is_settled(self, service: ServiceFacts) -> bool:
         """True if a service has converged, both for the managers and in the engines."""
@@ -171,7 +186,8 @@ class ClusterView:
         members = self.members
         live = [name for name in members if self.truth.is_up(name)]
         with_quorum = [name for name in live if self.reaches_quorum(name)]
-        return next(iter(with_quorum or live or members))
+        sound = [name for name in live if name not in self.truth.failed]
+        return next(iter(with_quorum or sound or live or members))
 
     def has_working_leader(self) -> bool:
         """True if a leader is up and reaches a quorum of the managers."""

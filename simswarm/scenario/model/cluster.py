@@ -302,10 +302,13 @@ class Cluster(FrozenModel):
     """False: gossip detects failures as plain SWIM does. Docker always has Lifeguard."""
     commands: Switch = False
     """True if containers do what simple commands say, such as `sleep 5` or `sh -c 'exit 1'`."""
+    digests: Switch | None = None
+    """True if docker commands pin the digests of images. Default: only where that can matter, in a
+    scenario with a `push` or `registry` event."""
     engine: Text = DEFAULT_ENGINE
     """The Docker Engine whose Swarm's rules apply where versions differ."""
     client: ClientField | None = None
-    """The docker client by whose rules stack files are read, such as 28; default: the engine's."""
+    """The docker client for stack files and commands, such as 28; default: the engine's."""
     volume_plugins: Mapping[str, VolumePlugin] = Field(default_factory=dict)
     """Plugins for cluster volumes, by name, that are installed on all machines."""
     secret_drivers: Mapping[str, SecretDriver] = Field(default_factory=dict)

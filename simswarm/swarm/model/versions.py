@@ -94,9 +94,9 @@ def release(engine: str) -> str:
     return next(in_series, ".".join(map(str, (*known, 0, 0)[:3])))
 
 
-def is_at_least(engine: str, since: Version) -> bool:
-    """True if the `release` that an engine version means is `since` or a later one."""
-    return (version(release(engine)) or OLDEST) >= since
+def is_at_least(name: str, since: Version) -> bool:
+    """Tell whether the `release` that a version of Docker means is `since` or a later one."""
+    return (version(release(name)) or OLDEST) >= since
 
 
 @lru_cache(maxsize=64)

@@ -14,12 +14,14 @@ import asyncio
 from simswarm.swarm.base.engine import EngineCommand
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.objects import NodeDescription
+from simswarm.swarm.model.versions import rules_of
 from simswarm.worlds.live.system import SystemEntropy
 from simswarm.worlds.sim.distributions import Fixed
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.containers import EngineSink
 from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
+from simswarm.worlds.sim.machine.registry import Registry
 
 AT_ONCE = ImageBehaviour(
     pull=Fixed(0), create=Fixed(0), start=Fixed(0), stop=Fixed(0), listen=Fixed(0)
@@ -37,7 +39,8 @@ class SimulatedEngine:
         self._alarm: asyncio.TimerHandle | None = None
 
     async def open(self, sink: EngineSink) -> None:
-        self._engine = Engine(self._env, self._images, SystemEntropy(), sink)
+        rules = rules_of(self._node.engine_version)
+        self._engine = Engine(self._env, Registry(self._images), SystemEntropy(), sink, rules=rules)
         self._engine.machine.node = self._node
         self._advance()
 

@@ -109,5 +109,5 @@ def test_a_limit_of_cpus_fails_only_on_a_cluster_that_was_described():
     assert simswarm.run(scenario(service)).verdict == "pass"
     result = simswarm.run(scenario(service, cluster={"managers": 1, "workers": 0}))
     assert result.verdict == "fail"
-    assert "as there are only 4 CPUs available" in str(result)
-    assert "cluster.node.cpus" in str(result)
+    assert "as there are only 4 CPUs available" in "\n".join(result.story())
+    assert "cluster.node.cpus" in "\n".join(result.guess_lines())

@@ -47,6 +47,16 @@ from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.objects import Node, Service, Task
 from simswarm.swarm.model.specs import ServiceSpec
 
+_POOR = "poorly formatted environment"
+
+
+class AfterEnvFiles(UsageError):
+    """A mistake in `service create` that docker reports only if it can read these files."""
+
+    def __init__(self, error: UsageError, files: tuple[str, ...]) -> None:
+        super().__init__(error.message, error.word)
+        self.files = files
+
 
 class CreateCommand(Value, frozen=True):
     """`docker service create`."""
@@ -54,6 +64,7 @@ class CreateCommand(Value, frozen=True):
     service: NewService
     env_files: tuple[str, ...] = ()
     """Files of variables; those of the command line take precedence."""
+    resolves_image: bool = True
 
     @property
     def spec(self) -> ServiceSpec:
@@ -67,11 +78,10 @@ class CreateCommand(Value, frozen=True):
         settings = self.service.settings.in_environment(context.variable)
         variables = ListChange((*read, *settings.lists.get(ENV, ListChange()).add))
         settings = replace(settings, lists={**settings.lists, ENV: variables})
-        return (
-            yield from operations.create(
-                replace(self.service, settings=settings).spec, context.network_copies
-            )
-        )
+        is_new = context.versions.is_at_least(25)
+        service = replace(self.service, settings=settings, start_period_makes_a_check=is_new)
+        registry = context.registry if self.resolves_image else None
+        return (yield from operations.create(service.spec, context.network_copies, registry))
 
     def _read(self, context: CommandContext) -> tuple[str, ...]:
         try:
@@ -79,7 +89,9 @@ class CreateCommand(Value, frozen=True):
         except NotFound as error:
             raise Refusal(error.message) from None
         except BadValue as error:
-            raise Refusal(f"poorly formatted environment: {error}") from None
+            names_file = context.versions.is_at_least(27, 4)
+            named = f"invalid env file ({', '.join(self.env_files)})"
+            raise Refusal(f"{named if names_file else _POOR}: {error}") from None
 
 
 class UpdateCommand(Value, frozen=True):
@@ -88,14 +100,15 @@ class UpdateCommand(Value, frozen=True):
     service: str
     change: ServiceChange = ServiceChange()
     rollback: bool = False
+    resolves_image: bool = True
 
     def start(self, context: CommandContext) -> Conversation:
         """Start the command's script."""
         if self.rollback:
             return operations.rollback([self.service])
-        return operations.update(
-            self.service, self.change.in_environment(context.variable), context.network_copies
-        )
+        change = self.change.in_environment(context.variable)
+        registry = context.registry if self.resolves_image else None
+        return operations.update(self.service, change, context.network_copies, registry)
 
 
 def has_start_interval(command: Command) -> bool:
@@ -196,7 +209,7 @@ def _inspect(parsed: Parsed, context: CommandContext) -> Script[str]:
         return service_json(pick("service", known, name), with_defaults=True)
 
     return format_inspect(
-        "service", parsed, find, lambda one: described(one, networks, context.now)
+        "service", parsed, context.versions, find, lambda one: described(one, networks, context.now)
     )
 
 
@@ -209,6 +222,14 @@ def services_with_numbers(services: Sequence[Service], tasks: Sequence[Task]) ->
 
 
 def _create(parsed: Parsed) -> Command:
+    files = parsed.all("env-file")
+    try:
+        return CreateCommand(_new_service(parsed), files, not parsed.is_set("no-resolve-image"))
+    except UsageError as error:
+        raise AfterEnvFiles(error, files) if files else error from None
+
+
+def _new_service(parsed: Parsed) -> NewService:
     image, *args = parsed.args
     service = NewService(
         image,
@@ -221,14 +242,15 @@ def _create(parsed: Parsed) -> Command:
         service.spec  # noqa: B018 - docker refuses it before it asks anybody
     except Refusal as refusal:
         raise UsageError(refusal.error) from None
-    return CreateCommand(service, parsed.all("env-file"))
+    return service
 
 
 def _update(parsed: Parsed) -> Command:
     rollback = parsed.is_set("rollback")
     if rollback and not set(parsed.given) <= {"rollback", DETACH.name, QUIET.name}:
         raise UsageError("other flags may not be combined with --rollback", "--rollback")
-    return UpdateCommand(parsed.args[0], service_change(parsed, is_update=True), rollback)
+    change = service_change(parsed, is_update=True)
+    return UpdateCommand(parsed.args[0], change, rollback, not parsed.is_set("no-resolve-image"))
 
 
 def _scale(parsed: Parsed) -> Command:
