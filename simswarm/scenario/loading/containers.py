@@ -57,6 +57,8 @@ class Refused(NamedTuple):
 
 def container_lints(stack: ReadStack, scenario: Scenario | None) -> Iterator[Problem]:
     """Return each setting of a stack that keeps a service from running on any of its nodes."""
+    if any(problem.is_error for problem in stack.problems):
+        return  # it isn't deployed
     for spec in stack.services:
         for key, message, hint in refused_settings(spec, scenario):
             path = stack.path(spec.name, *key.split("."))
@@ -124,7 +126,9 @@ def _example_task(spec: ServiceSpec) -> Task:
         desired_state=TaskState.RUNNING,
         slot=0 if isinstance(spec.mode, Global | GlobalJob) else 1,
         node_id=_ID,
-        endpoint=spec.endpoint and Endpoint(spec.endpoint, ports=spec.endpoint.ports),
+        endpoint=Endpoint(
+            spec.endpoint, ports=() if spec.endpoint is None else spec.endpoint.ports
+        ),
         service_labels=spec.labels,
         networks=tuple(Attachment(name, name, "") for name in networks),
     )
