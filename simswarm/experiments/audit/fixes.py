@@ -45,7 +45,7 @@ _NOT_TWICE = "it may hold state, so two of its tasks must not run side by side"
 _ADVICE = {
     "managers": "use three managers, or five, of which no zone or rack has the majority",
     "no-room": "add a node that may run it, or reserve less",
-    "never-starts": "give the cluster what the service asks for: simswarm check lists it",
+    "never-starts": "change the service or the cluster: simswarm check says what is wrong",
     "quorum": "pin each member to a node of its own; move its data there first",
     "update-stuck": "use order: stop-first, or leave room for one more task",
 }
