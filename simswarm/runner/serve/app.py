@@ -17,11 +17,13 @@ from starlette.routing import compile_path
 from starlette.types import Receive, Scope, Send
 
 from simswarm.docker.api.errors import ApiError, api_error, not_simulated
+from simswarm.docker.api.versions import answer_in_version, api_of, error_in_version, negotiate
 from simswarm.docker.errors import Refusal, rpc_error
 from simswarm.problems import ScenarioErrors
 from simswarm.runner.serve.api_faults import ToolRequest
 from simswarm.runner.serve.daemons import Engines
 from simswarm.runner.serve.endpoints import (
+    cluster_volumes,
     containers,
     events,
     execs,
@@ -36,7 +38,6 @@ from simswarm.runner.serve.endpoints import (
     system,
     volumes,
 )
-from simswarm.runner.serve.endpoints.system import API_VERSION, ENGINE_VERSION, MIN_API_VERSION
 from simswarm.runner.serve.exchange import Exchange, logged_body
 from simswarm.runner.serve.request import ApiRequest, Handler, Routes, json_response
 from simswarm.runner.serve.session import MAX
@@ -64,13 +65,9 @@ _MODULES = (
     images,
     volumes,
     steering,
+    cluster_volumes,
 )
 ROUTES: Routes = {route: handler for module in _MODULES for route, handler in module.ROUTES.items()}
-_HEADERS = [
-    (b"Api-Version", API_VERSION.encode()),
-    (b"Ostype", b"linux"),
-    (b"Server", f"Docker/{ENGINE_VERSION} (linux)".encode()),
-]
 _POLLED = re.compile(r"/(services(/.*)?|tasks|nodes|swarm|containers/json)")
 _NOT_SIMULATED = re.compile(
     r"/(auth|commit|session|grpc|build(/.*)?|(containers|images|plugins|volumes)/.+)"
@@ -153,18 +150,11 @@ class EngineApp:
         """Answer a request. `headers` grows as in dockerd, with each check that is passed."""
         version, path = split_version(http)
         handler, ref = self._route(http.method, path)
-        headers += _HEADERS
-        if version_numbers(version) > version_numbers(API_VERSION):
-            limit = f"Maximum supported API version is {API_VERSION}"
-            raise ApiError(400, f"client version {version} is too new. {limit}")
-        if version_numbers(version) < version_numbers(MIN_API_VERSION):
-            limit = f"Minimum supported API version is {MIN_API_VERSION}"
-            hint = "please upgrade your client to a newer version"
-            return PlainTextResponse(f"client version {version} is too old. {limit}, {hint}\n", 400)
+        engine = engines.hosts[node].config.description.engine_version
+        headers += _version_headers(engine)
+        api = negotiate(engine, version)
         headers.append((b"Docker-Experimental", b"false"))
-        request = ApiRequest(
-            http, engines.state, node, path, version_numbers(version), content, ref, engines
-        )
+        request = ApiRequest(http, engines.state, node, path, api, content, ref, engines)
         if is_steering(path):
             try:
                 result = await while_connected(http, handler(request))
@@ -177,7 +167,7 @@ class EngineApp:
                 raise request.no_answer()
             if not request.is_read:
                 engines.session.tick()
-            result = await handler(request)
+            result = await _in_version(handler, request)
         return result
 
     def _route(self, method: str, path: str) -> tuple[Handler, str]:
@@ -187,6 +177,25 @@ class EngineApp:
         if _NOT_SIMULATED.fullmatch(path):
             return _refuse, ""
         raise ApiError(404, "page not found")
+
+
+def _version_headers(engine: str) -> Headers:
+    api = api_of(engine)
+    return [
+        (b"Api-Version", f"1.{api.newest}".encode()),
+        (b"Ostype", b"linux"),
+        (b"Server", f"Docker/{api.release} (linux)".encode()),
+    ]
+
+
+async def _in_version(handler: Handler, request: ApiRequest) -> object:
+    """Call a handler, and give its answer or error the form of the request's versions."""
+    try:
+        return answer_in_version(await handler(request), request.path, request.api)
+    except Refusal as refusal:
+        raise error_in_version(api_error(refusal.error), request.api) from None
+    except ApiError as error:
+        raise error_in_version(error, request.api) from None
 
 
 async def respond(
@@ -236,6 +245,8 @@ async def _response(http: Request, handling: Awaitable[object]) -> Response:
 
 def _error_response(error: ApiError) -> Response:
     message = error.message.encode(errors="replace").decode()
+    if error.is_plain:
+        return PlainTextResponse(f"{message}\n", error.status)
     return json_response({"message": message}, error.status)
 
 
@@ -251,18 +262,13 @@ def is_steering(path: str) -> bool:
 
 
 def split_version(http: Request) -> tuple[str, str]:
-    """Return a request's API version, and the rest of its path."""
+    """Return a request's API version (empty if it names none), and the rest of its path."""
     found = _VERSIONED.fullmatch(http.scope["path"])
-    return (found[1], found[2]) if found else (API_VERSION, http.scope["path"])
+    return (found[1], found[2]) if found else ("", http.scope["path"])
 
 
 async def _refuse(request: ApiRequest) -> None:
     raise not_simulated(request.text)
-
-
-def version_numbers(version: str) -> tuple[int, ...]:
-    """Parse an API version."""
-    return tuple(map(int, version.split(".")))
 
 
 def _is_poll(request: ApiRequest) -> bool:

@@ -98,7 +98,7 @@ def _names_json(references: Sequence[str]) -> dict[str, list[str]]:
 
 def _summary_json(request: ApiRequest, image: Image, references: Sequence[str]) -> Json:
     names = _names_json(references)
-    if not references and request.api_version < (1, 43):
+    if not references and request.api.asked < 43:
         names = {"RepoDigests": ["<none>@<none>"], "RepoTags": ["<none>:<none>"]}
     return {
         "Containers": sum(one.image.id == image.id for one in _containers(request)),
@@ -106,13 +106,10 @@ def _summary_json(request: ApiRequest, image: Image, references: Sequence[str]) 
         "Id": image.id,
         "Labels": None,
         "ParentId": "",
-        **{
-            key: one or (None if request.api_version < (1, 43) else [])
-            for key, one in names.items()
-        },
+        **{key: one or (None if request.api.asked < 43 else []) for key, one in names.items()},
         "SharedSize": 0,
         "Size": 0,
-        **({"VirtualSize": 0} if request.api_version < (1, 44) else {}),
+        **({"VirtualSize": 0} if request.api.asked < 44 else {}),
     }
 
 
@@ -147,10 +144,10 @@ def _age_test(request: ApiRequest, filters: Filters) -> Callable[[Image], bool]:
 async def _list(request: ApiRequest) -> list[Json]:
     filters = request.filters(("before", "dangling", "label", "reference", "since", "until"))
     patterns, dangling = values_of(filters, "reference"), switch_of(filters, "dangling")
-    if request.api_version < (1, 41) and request.query("filter"):
+    if request.api.asked < 41 and request.query("filter"):
         patterns.append(request.query("filter"))
     images, has_age, found = _images(request), _age_test(request, filters), []
-    hidden = {"Containers": -1} if request.api_version < (1, 51) else {}
+    hidden = {"Containers": -1} if request.api.asked < 51 else {}
     hidden |= {} if request.flag("shared-size") else {"SharedSize": -1}
     for image in sorted(images.by_id.values(), key=lambda image: -image.pushed_at):
         references = images.references(image)
@@ -166,9 +163,9 @@ async def _list(request: ApiRequest) -> list[Json]:
 
 
 async def _inspect(request: ApiRequest) -> Json:
-    image, version = _images(request).find(request.ref), request.api_version
+    image, version = _images(request).find(request.ref), request.api.asked
     if image is None:
-        prefix = f"no such image: {request.ref}: " if version < (1, 42) else ""
+        prefix = f"no such image: {request.ref}: " if version < 42 else ""
         raise ApiError(404, f"{prefix}No such image: {tagged(request.ref)}")
     known = request.session.world.images.of(image.name)
     config = IMAGE_CONFIG | {"Entrypoint": known.entrypoint or None, "Cmd": known.command or None}
@@ -177,12 +174,12 @@ async def _inspect(request: ApiRequest) -> Json:
         **_names_json(_images(request).references(image)),
         **dict.fromkeys(("Parent", "Comment", "DockerVersion", "Author"), ""),
         "Created": request.timestamp(request.host.wall(image.pushed_at)),
-        **({"Container": "", "ContainerConfig": IMAGE_CONFIG} if version < (1, 45) else {}),
-        "Config": config if version < (1, 50) else {key: config[key] for key in _CONFIG_SINCE_1_50},
+        **({"Container": "", "ContainerConfig": IMAGE_CONFIG} if version < 45 else {}),
+        "Config": config if version < 50 else {key: config[key] for key in _CONFIG_SINCE_1_50},
         "Architecture": "amd64",
         "Os": "linux",
         "Size": 0,
-        **({"VirtualSize": 0} if version < (1, 44) else {}),
+        **({"VirtualSize": 0} if version < 44 else {}),
         "GraphDriver": {
             "Data": dict.fromkeys(("MergedDir", "UpperDir", "WorkDir"), ""),
             "Name": "overlay2",

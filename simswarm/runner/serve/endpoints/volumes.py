@@ -79,7 +79,7 @@ async def _create(request: ApiRequest) -> Response:
     name, labels = body.get("Name"), body.get("Labels")
     if not name:
         name = request.daemon.new_id()
-        if request.api_version >= (1, 42):
+        if request.api.asked >= 42:
             labels = {**(labels or {}), ANONYMOUS_LABEL: ""}
     if len(name) > 1 and not re.fullmatch(f"{_NAME}+", name):
         raise ApiError(
@@ -104,7 +104,7 @@ async def _remove(request: ApiRequest) -> Response:
 async def _prune(request: ApiRequest) -> Json:
     """Remove unused volumes; since API 1.42 only anonymous ones, unless the filter `all` is set."""
     filters = request.filters(("all", "label", "label!"), 400)
-    if request.api_version >= (1, 42) and not switch_of(filters, "all"):
+    if request.api.asked >= 42 and not switch_of(filters, "all"):
         filters = (*filters, ("label", ANONYMOUS_LABEL))
     names = [
         name
