@@ -8,7 +8,10 @@ import pytest
 import simswarm
 from simswarm import Cluster
 from simswarm.scenario.loading.load import check
+from simswarm.swarm.base.engine import ContainerConfig, ContainerOptions, Failed
 from simswarm.swarm.model.objects import STATE_NAMES
+from simswarm.worlds.sim.machine.checks.daemon import VERIFY, failure
+from simswarm.worlds.sim.machine.checks.machine import Machine
 
 DATA = Path(__file__).resolve().parents[2] / "data" / "container-checks"
 HOST_NOT_FIRST = (
@@ -64,6 +67,15 @@ def test_check_warns_of_the_services_that_a_real_engine_refuses():
     refused = {name for name, (state, *_) in real.items() if state != "complete"}
     warned = {message.split("'")[1] for message in warnings}
     assert warned & real.keys() == refused - {*of_the_machine, *of_the_image}
+
+
+@pytest.mark.parametrize(
+    ("score", "expected"),
+    [(-1000, None), (1001, Failed("Invalid value 1001, range for oom score adj is [-1000, 1000]"))],
+)
+def test_an_oom_score_must_be_in_the_range_of_the_kernel(score, expected):
+    config = ContainerConfig("a", "a", "t", "a", 1, options=ContainerOptions(oom_score_adj=score))
+    assert failure(VERIFY, config, Machine()) == expected
 
 
 def test_a_refused_update_is_rolled_back():

@@ -33,6 +33,7 @@ VERIFY: Sequence[Check] = (
     process.capabilities,
     process.isolation,
     process.limits,
+    process.oom_score,
 )
 CREATE: Sequence[Check] = (
     process.command,

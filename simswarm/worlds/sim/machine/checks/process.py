@@ -18,6 +18,7 @@ CPU = 10**9
 CPU_PERIOD, MIN_CPU_QUOTA = 100_000, 1000
 """In microseconds."""
 MAX_HOSTNAME = 64
+MAX_OOM_SCORE = 1000
 MAX_USER_ID = 2**31 - 1
 MAX_OPEN_FILES = 2**31 - 64
 """The largest value of `fs.nr_open`."""
@@ -97,6 +98,13 @@ def limits(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
     if 0 < cpus * CPU < config.nano_cpus:
         text = "Range of CPUs is from 0.01 to {0}.00, as there are only {0} CPUs available"
         yield refuse(f"{_LIMITS}.cpus", text, cpus)
+
+
+def oom_score(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
+    """Refuse an adjustment outside the kernel's range."""
+    if abs(score := config.options.oom_score_adj) > MAX_OOM_SCORE:
+        text = "Invalid value {}, range for oom score adj is [-1000, 1000]"
+        yield refuse("oom_score_adj", text, score)
 
 
 def command(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
