@@ -6,7 +6,6 @@ Global flags may stand anywhere on the command line: `simswarm run x.yaml --form
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Callable, Sequence
 from itertools import pairwise
 from pkgutil import resolve_name
@@ -17,9 +16,8 @@ from typer.core import TyperGroup
 from typer.main import get_command
 
 from simswarm.cli import exits
-from simswarm.cli.state import FORMATS, PIPELINE_FORMATS, Format, state
+from simswarm.cli.state import FORMATS, PIPELINE_FORMATS, Format, state, warn
 from simswarm.scenario.shipped import shipped_scenarios
-from simswarm.swarm.base.printable import printable
 
 COMMANDS = {
     "audit": "audit:audit",
@@ -179,14 +177,14 @@ def _acknowledge(words: Sequence[str]) -> None:
     for before, word in pairwise(words[words.index("run") :]):
         if before not in _TAKES_PATH and (os.path.isfile(word) or word in shipped_scenarios()):
             # not `say`: on a terminal it imports rich, which would double the wait
-            sys.stderr.write(printable(f"reading {word}") + "\n")
+            warn(f"reading {word}")
             return
 
 
 def run(words: Sequence[str]) -> int:
     """Run a command line and return its exit code."""
     if not __debug__:
-        sys.stderr.write("simswarm checks itself while it runs: start Python without -O\n")
+        warn("simswarm checks itself while it runs: start Python without -O")
         return exits.USAGE
     state.reset()
     first = global_flags_first(words)

@@ -16,7 +16,6 @@ from simswarm.cli.exits import (
     OK,
     UNDECIDED,
     InvalidUsage,
-    even_if_stdout_closes,
     guarded,
     sigterm_interrupts,
 )
@@ -79,7 +78,7 @@ def audit(
     data (a task starts without it), outage (until somebody acts) and blip (it heals by itself).
     """
     from simswarm.experiments.audit.auditor import Auditor
-    from simswarm.experiments.audit.subject import read_older, read_subject
+    from simswarm.experiments.audit.subject import read_subject
     from simswarm.experiments.executor import open_workers
 
     began, files, nodes = time.monotonic(), _files(stack), dict[str, str]()
@@ -92,7 +91,7 @@ def audit(
         files, on = (files, on) if files else ([on], None)
     variables = variable_settings(env, env_file)
     subject = read_subject(files, on, variables)
-    old = None if against is None else read_older(_files(against), files, on, variables)
+    old = None if against is None else read_subject(_files(against), on, variables, files)
     _check_outputs(
         subject, [*files, *_files(against), *(env_file or ()), *filter(None, [on])], fix, save
     )
@@ -105,8 +104,7 @@ def audit(
         with counted_runs() as progress:
             report = Auditor(pool, progress).audit(subject, old)
         _save_scenarios(report, folder)
-        with even_if_stdout_closes():
-            _show(report, folder, fail_on, time.monotonic() - began)
+        _show(report, folder, fail_on, time.monotonic() - began)
         if report.is_interrupted:
             raise typer.Exit(INTERRUPTED)
         if fix is not None:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import os
 import signal
 import sys
 import threading
@@ -19,9 +18,9 @@ from typing import TYPE_CHECKING, Any, NoReturn, ParamSpec
 
 import typer
 
+from simswarm.cli.state import PIPELINE_FORMATS, discard_output, put_json, put_outcomes, state, warn
 from simswarm.swarm.base.errors import PrivateFileWarning, describe_os_error
 from simswarm.swarm.base.extras import needed_by
-from simswarm.swarm.base.printable import printable
 
 if TYPE_CHECKING:
     from simswarm.problems import Problem
@@ -54,15 +53,11 @@ def guarded(command: Callable[P, None]) -> Callable[P, None]:
             # commands warn of private files themselves, before the run
             quiet = warnings.catch_warnings(action="ignore", category=PrivateFileWarning)
             with needed_by(f"simswarm {command.__name__}"), quiet:
-                _call_and_flush(command, *args, **kwargs)
+                command(*args, **kwargs)
         except typer.Exit:
             raise
         except KeyboardInterrupt:
             _end(INTERRUPTED, "interrupted")
-        except BrokenPipeError:
-            # the reader has closed the pipe, as `head` does
-            _abandon_stdout()
-            raise typer.Exit(OK) from None
         except Exception as error:
             _exit_with_error(error)
 
@@ -86,28 +81,7 @@ def sigterm_interrupts() -> Iterator[None]:
         signal.signal(signal.SIGTERM, before)
 
 
-@contextlib.contextmanager
-def even_if_stdout_closes() -> Iterator[None]:
-    """Go on after this block if the reader closes the pipe, so that the exit code stays true."""
-    try:
-        yield
-    except BrokenPipeError:
-        _abandon_stdout()
-
-
-def _call_and_flush(command: Callable[P, None], *args: P.args, **kwargs: P.kwargs) -> None:
-    """Call a command and flush stdout, so that errors in writing are noticed here and not when the
-    interpreter ends."""
-    try:
-        command(*args, **kwargs)
-    except typer.Exit:
-        sys.stdout.flush()
-        raise
-    sys.stdout.flush()
-
-
 def _exit_with_error(error: Exception) -> NoReturn:
-    from simswarm.cli.state import state
     from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unsupported
 
     match error:
@@ -132,11 +106,7 @@ def _abandon_unwritable_stdout() -> None:
     try:
         sys.stdout.flush()
     except OSError:
-        _abandon_stdout()
-
-
-def _abandon_stdout() -> None:
-    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        discard_output(sys.stdout)
 
 
 def _report_bug(error: Exception, saved: str, *, verbose: bool) -> NoReturn:
@@ -153,15 +123,13 @@ def _report_bug(error: Exception, saved: str, *, verbose: bool) -> NoReturn:
 
 def _end(code: int, text: str, problems: Sequence[Problem] = ()) -> NoReturn:
     """Print the error for people, and as JSON if that is requested; then exit."""
-    sys.stderr.write(printable(text.rstrip()) + "\n")
+    warn(text.rstrip())
     put_failure(code, text, problems)
     raise typer.Exit(code)
 
 
 def put_failure(code: int, text: str, problems: Sequence[Problem] = ()) -> None:
     """Print the result of a command that has failed, if a format for programs is requested."""
-    from simswarm.cli.state import PIPELINE_FORMATS, put_json, put_outcomes, state
-
     if state.format == "text" or state.answered:
         return
     if state.format in PIPELINE_FORMATS:

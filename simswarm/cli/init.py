@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import os
-import re
 import shlex
-import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -14,10 +12,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.exits import LIVE, InvalidUsage, guarded, put_failure
-from simswarm.cli.state import put, put_json, say, state
+from simswarm.cli.state import put, put_json, say, state, warn
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.swarm.base.printable import printable
 from simswarm.userfiles import make_subfolder, write_file
 
 if TYPE_CHECKING:
@@ -139,7 +136,7 @@ def read_running_swarm(context: str | None) -> Snapshot:
     try:
         return read_swarm(context)
     except Unavailable as error:
-        sys.stderr.write(f"error: {printable(error.message)}\n")
+        warn(f"error: {error.message}")
         put_failure(LIVE, error.message)
         raise typer.Exit(LIVE) from None
 
@@ -154,9 +151,11 @@ def _text(file: Path) -> str:
 
 
 def _named_stack(source: str) -> list[Path]:
+    from simswarm.scenario.loading.load import looks_like_scenario
+
     files = [Path(source)] if Path(source).exists() else list(map(Path, source.split(",")))
     for file in files:
-        if re.search("^simswarm:", _text(file), re.MULTILINE):
+        if looks_like_scenario(_text(file)):
             raise InvalidUsage(f"{file} is a scenario already: simswarm run {file}")
     return files
 

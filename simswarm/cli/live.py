@@ -414,6 +414,8 @@ class _Printer:
 
         if fnmatchcase(record.kind, self._kind) and fnmatchcase(record.node, self._node):
             put(record.line().decode())
+        if state.is_stdout_closed:
+            raise typer.Exit
 
 
 # ── run ──────────────────────────────────────────────────────────────────────────────────────

@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from simswarm.cli.state import PIPELINE_FORMATS, put, put_json, put_outcomes, say, state
-from simswarm.swarm.base.printable import printable
+from simswarm.cli.state import PIPELINE_FORMATS, put, put_json, put_outcomes, say, state, warn
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
@@ -52,7 +51,7 @@ def header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
 def warn_of_files(warnings: Iterable[str]) -> None:
     """Print warnings about the input files to stderr, also with `--quiet`."""
     for warning in warnings:
-        sys.stderr.write(printable(f"warning: {warning}") + "\n")
+        warn(f"warning: {warning}")
 
 
 def story(lines: Sequence[Line], stops: Container[int] = ()) -> None:

@@ -6,7 +6,7 @@ import json
 import os
 import sys
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, Literal, get_args
+from typing import TYPE_CHECKING, Any, Literal, TextIO, get_args
 
 from simswarm.swarm.base.printable import printable
 
@@ -37,6 +37,8 @@ class State:
         self.progress = True
         self.answered = False
         """True if the one JSON object of this call has been written."""
+        self.is_stdout_closed = False
+        """True once the reader has closed stdout. Commands that only print can stop then."""
 
     @property
     def console(self) -> Console:
@@ -63,14 +65,34 @@ def say(text: str = "", **style: Any) -> None:
         if sys.stderr.isatty() or "FORCE_COLOR" in os.environ:
             state.console.print(printable(text), markup=False, **style)
         else:  # loading rich takes longer than many commands
-            sys.stderr.write(printable(text) + "\n")
+            warn(text)
+
+
+def warn(text: str) -> None:
+    """Print a line to stderr, even with `--quiet`."""
+    _write_line(sys.stderr, text)
 
 
 def put(text: str) -> None:
     """Print a line of the result to stdout, without buffering, so that it keeps its place among the
     lines on stderr."""
-    sys.stdout.write(printable(text) + "\n")
-    sys.stdout.flush()
+    _write_line(sys.stdout, text)
+
+
+def _write_line(stream: TextIO, text: str) -> None:
+    """Write a line. If the reader has gone, as `head` does, the command goes on without it, so that
+    its files and its exit code are the same."""
+    try:
+        stream.write(printable(text) + "\n")
+        stream.flush()
+    except BrokenPipeError:
+        discard_output(stream)
+        state.is_stdout_closed |= stream is sys.stdout
+
+
+def discard_output(stream: TextIO) -> None:
+    """Send what is still to be written to a stream, and all that follows, to the null device."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
 
 
 def put_json(value: Any) -> None:

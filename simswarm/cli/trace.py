@@ -37,6 +37,8 @@ def trace(
         return
     for line, _ in found:
         put(line.decode(errors="replace"))
+        if state.is_stdout_closed:
+            return
 
 
 def _instant(text: str, flag: str) -> float:

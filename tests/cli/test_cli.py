@@ -423,6 +423,15 @@ def test_a_reader_that_has_had_enough_ends_nothing_badly(cli, here):
     assert "Traceback" not in done.stderr
 
 
+@pytest.mark.slow
+def test_a_failed_run_exits_with_1_if_nobody_reads_its_output(here):
+    (here / "fails.yaml").write_text("simswarm: 1\nuntil: 1s\nexpect: [{at_end: 'false'}]\n")
+    words = [sys.executable, "-m", "simswarm", "run", "fails.yaml"]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
+        process.stdout.close()
+    assert process.returncode == 1
+
+
 def test_optimised_python_is_refused():
     words = [sys.executable, "-O", "-m", "simswarm", "doctor"]
     done = subprocess.run(words, capture_output=True, text=True, check=False)

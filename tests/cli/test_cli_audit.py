@@ -97,7 +97,7 @@ def test_ctrl_c_prints_what_was_found_and_writes_no_fix(capsys, monkeypatch):
     results = []
 
     def result_of(job: Future):
-        if len(results) == 2:  # the calm swarm and the patch
+        if len(results) == 2:  # the baseline and the patch
             raise KeyboardInterrupt
         results.append(job.result())
         return results[-1]
@@ -111,8 +111,8 @@ def test_ctrl_c_prints_what_was_found_and_writes_no_fix(capsys, monkeypatch):
 
 @pytest.mark.slow
 def test_a_closed_pipe_changes_neither_the_exit_code_nor_the_files():
-    command = [sys.executable, "-m", "simswarm", *AUDIT, "--fix", "fixes.yml", "-q"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+    command = [sys.executable, "-m", "simswarm", *AUDIT, "--fix", "fixes.yml"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
         process.stdout.close()
     assert (process.returncode, Path("fixes.yml").exists()) == (1, True)
 

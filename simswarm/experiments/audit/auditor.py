@@ -14,21 +14,22 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from simswarm.experiments.audit.checks import duration, loss
+from simswarm.experiments.audit.checks import FOR_GOOD, duration, loss
 from simswarm.experiments.audit.experiments import (
+    MOST_ATTEMPTS,
     START_TIMES,
-    Bench,
-    Calm,
+    Baseline,
     Experiment,
     Patch,
     Release,
+    Setup,
 )
 from simswarm.experiments.audit.findings import Finding, Key, findings
-from simswarm.experiments.audit.fixes import UNSAFE, Changes, Remedy, changes, remedies
+from simswarm.experiments.audit.fixes import UNSAFE, Changes, Proposal, changes, proposals
 from simswarm.experiments.audit.observation import Observation, observe
 from simswarm.experiments.audit.profiles import left_out, profiles
 from simswarm.experiments.audit.report import Entry, Fix, Report, assumptions, effects
-from simswarm.experiments.audit.subject import Subject, read_older, read_subject
+from simswarm.experiments.audit.subject import Subject, read_subject
 from simswarm.experiments.executor import process_pool, result_of
 from simswarm.scenario.model.audit import Acceptance
 
@@ -44,7 +45,7 @@ _LACK_OF_ROOM = ("no-room", "update-stuck", "never-starts")
 class Examination:
     """The experiments on one version of a stack, as far as they have come."""
 
-    bench: Bench
+    setup: Setup
     observations: dict[Experiment, Observation] = field(default_factory=dict)
     never_running: list[Finding] = field(default_factory=list)
     """The findings about services that had to be left out, because they never run."""
@@ -55,7 +56,7 @@ class Examination:
     def add(self, observations: Mapping[Experiment, Observation]) -> None:
         """Add observations, and bring the findings up to date."""
         self.observations |= observations
-        found = [*self.never_running, *findings(self.bench, self.observations)]
+        found = [*self.never_running, *findings(self.setup, self.observations)]
         self.findings = {one.key: one for one in sorted(found, key=lambda one: one.order)}
 
 
@@ -74,20 +75,20 @@ class Auditor:
             ScenarioError: the swarm refuses a stack.
         """
         skipped = left_out(subject)
-        bench = _bench(subject.without(skipped))
-        first, old = Examination(bench), None
+        setup = _setup(subject.without(skipped))
+        first, old = Examination(setup), None
         fixes: dict[Key, Fix] = {}
         advice: dict[Key, str] = {}
         chosen = changes((), subject.version)
-        if not bench.profiles:
+        if not setup.profiles:
             first.unchecked.append("no service seems to run all the time (audit.one_shot)")
         is_interrupted = False
         try:
             self._examine(first, "experiments", varies=True)
             if against is not None:
-                before = Examination(_bench(against.without(left_out(against))))
+                before = Examination(_setup(against.without(left_out(against))))
                 old = self._examine(before, "the old stack").findings
-            fixes, advice, chosen = self._try_remedies(bench, first)
+            fixes, advice, chosen = self._try_proposals(setup, first)
         except KeyboardInterrupt:
             is_interrupted = True
         entries = [
@@ -102,11 +103,11 @@ class Auditor:
         ]
         return Report(
             subject.name,
-            bench.profiles,
+            setup.profiles,
             tuple(entries),
-            tuple(assumptions(bench, skipped)),
-            (*first.unchecked, *_doubts(first)),
-            effects(first.bench, first.observations),
+            tuple(assumptions(setup, skipped)),
+            (*first.unchecked, *_doubts(first), *_open_questions(first)),
+            effects(first.setup, first.observations),
             chosen,
             subject.version,
             self._done,
@@ -118,43 +119,45 @@ class Auditor:
     def _examine(self, exam: Examination, step: str, *, varies: bool = False) -> Examination:
         """Run all experiments. `varies`: also with other start-up times, where those matter."""
         self._step = step
-        if not self._observe_calm(exam):
+        if not self._observe_baseline(exam):
             return exam
-        self._run(exam, exam.bench.experiments())
+        self._run(exam, exam.setup.experiments())
         more: list[Experiment] = []
         if not (patched := exam.observations[Patch()]).doubt:
-            more += exam.bench.after_patch(patched)
+            more += exam.setup.after_patch(patched)
         losing = [one.service for one in exam.findings.values() if one.check == _LOSES_REQUESTS]
-        for name, profile in exam.bench.profiles.items():
+        for name, profile in exam.setup.profiles.items():
             if varies and name in losing and not profile.is_start_time_known:
                 more += [Release(name, "good", time) for time in START_TIMES]
         self._run(exam, more)
         return exam
 
-    def _observe_calm(self, exam: Examination) -> bool:
+    def _observe_baseline(self, exam: Examination) -> bool:
         """Leave out the services that never run, and observe the others; False if none is left."""
-        while exam.bench.profiles:
-            self._run(exam, [Calm()])
-            calm = exam.observations.pop(Calm())
-            if calm.has_begun:
-                exam.bench = replace(exam.bench, calm=calm)
+        while exam.setup.profiles:
+            self._run(exam, [Baseline()])
+            baseline = exam.observations.pop(Baseline())
+            if baseline.has_begun:
+                exam.setup = replace(exam.setup, baseline=baseline)
                 return True
-            failing = {name: one.shortage for name, one in calm.services.items() if one.shortage}
+            failing = {
+                name: one.shortage for name, one in baseline.services.items() if one.shortage
+            }
             if not failing:
-                exam.unchecked.append(f"the whole stack: {calm.doubt}")
+                exam.unchecked.append(f"the whole stack: {baseline.doubt}")
                 return False
-            exam.never_running += findings(exam.bench, {Calm(): calm})
-            hint = "" if exam.bench.subject.is_cluster_known else "; describe your nodes with --on"
+            exam.never_running += findings(exam.setup, {Baseline(): baseline})
+            hint = "" if exam.setup.subject.is_cluster_known else "; describe your nodes with --on"
             exam.unchecked += [
                 f"{name}, since it never runs: {why}{hint}" for name, why in failing.items()
             ]
-            exam.bench = _bench(exam.bench.subject.without(failing))
+            exam.setup = _setup(exam.setup.subject.without(failing))
         return False
 
     def _run(self, exam: Examination, experiments: Iterable[Experiment]) -> None:
         """Run experiments, and add their observations in the given order, even after Ctrl-C."""
         jobs = {
-            one: self._pool.submit(observe, exam.bench.job(one))
+            one: self._pool.submit(observe, exam.setup.job(one))
             for one in dict.fromkeys(experiments)
         }
         self._planned += len(jobs)
@@ -170,16 +173,16 @@ class Auditor:
 
     # ── fixes ────────────────────────────────────────────────────────────────────────────────
 
-    def _try_remedies(
-        self, whole: Bench, first: Examination
+    def _try_proposals(
+        self, whole: Setup, first: Examination
     ) -> tuple[dict[Key, Fix], dict[Key, str], Changes]:
-        """Try all remedies together, without those that do harm or don't help.
+        """Try all proposals together, without those that do harm or don't help.
 
         Returns:
             The fixes, advice for the other findings, and the changes that the fixes make up.
         """
         before, accepted = first.findings, whole.subject.settings.accept
-        proposed = remedies(replace(whole, calm=first.bench.calm), list(before.values()))
+        proposed = proposals(replace(whole, baseline=first.setup.baseline), list(before.values()))
         advice = {key: one.words for key, one in proposed.items() if not one.keys}
         chosen = {
             key: one
@@ -208,14 +211,14 @@ class Auditor:
             return fixes, advice, together
 
     def _try(
-        self, bench: Bench, keys: Mapping[str, Any], labels: Mapping[str, str], version: str | None
+        self, setup: Setup, keys: Mapping[str, Any], labels: Mapping[str, str], version: str | None
     ) -> Examination:
-        changed = _bench(bench.subject.overridden(keys, labels, version))
+        changed = _setup(setup.subject.overridden(keys, labels, version))
         return self._examine(Examination(changed), "trying the fixes")
 
 
-def _bench(subject: Subject) -> Bench:
-    return Bench(subject, profiles(subject))
+def _setup(subject: Subject) -> Setup:
+    return Setup(subject, profiles(subject))
 
 
 def _reason_to_accept(finding: Finding, accepted: Sequence[Acceptance]) -> str:
@@ -237,16 +240,36 @@ def _doubts(exam: Examination) -> Iterator[str]:
             yield f"{what}: {seen.doubt}"
 
 
-def _without_their_pins(chosen: Mapping[Key, Remedy], proposed: Mapping[Key, Remedy]) -> list[Key]:
-    """Return the remedies of services whose data needs a pin that wasn't chosen."""
+def _open_questions(exam: Examination) -> Iterator[str]:
+    """Describe what may be a weakness, although no check could say so."""
+    for name, profile in exam.setup.profiles.items():
+        attempts = profile.restart.max_attempts
+        if attempts > MOST_ATTEMPTS and not profile.restart.window:
+            yield f"{name} after {attempts} restarts: without a window, it isn't replaced then"
+        seen = exam.observations.get(Release(name, "good"))
+        if seen is None or seen.doubt or ("update-stuck", name) in exam.findings:
+            continue
+        effect, release = seen.services[name], f"a good release of {name}"
+        if effect.pending and not exam.setup.subject.is_cluster_known:
+            yield f"{release}: {effect.pending}; describe your nodes with --on"
+        elif effect.update != "completed":
+            yield f"{release}: the update ends as {effect.update}"
+        elif loss(effect) == FOR_GOOD:
+            yield f"{release}: it doesn't serve again"
+
+
+def _without_their_pins(
+    chosen: Mapping[Key, Proposal], proposed: Mapping[Key, Proposal]
+) -> list[Key]:
+    """Return the proposals of services whose data needs a pin that wasn't chosen."""
     unpinned = {key[1] for key, one in proposed.items() if one.pin and key not in chosen}
     return [key for key in chosen if key[1] in unpinned]
 
 
 def _withdrawn(
-    chosen: Mapping[Key, Remedy], first: Examination, trial: Examination
+    chosen: Mapping[Key, Proposal], first: Examination, trial: Examination
 ) -> Iterator[tuple[Key, str]]:
-    """Yield the remedies that have done harm, or else those that haven't helped, with advice."""
+    """Yield the proposals that have done harm, or else those that haven't helped, with advice."""
     before, after = first.findings, trial.findings
     lacking = [one for one in _side_effects(first, trial) if one.check in _LACK_OF_ROOM]
     hungry = {key: one for key, one in chosen.items() if one.needs_room}
@@ -255,12 +278,12 @@ def _withdrawn(
         for key in suspects or hungry:
             yield key, f"none: with {chosen[key].words}, {lacking[0].message}"
         return
-    calm = trial.bench.calm
-    for key, remedy in chosen.items():
-        if calm is None or key[1] not in calm.services:
-            yield key, f"none: with {remedy.words}, it never runs"
+    baseline = trial.setup.baseline
+    for key, proposal in chosen.items():
+        if baseline is None or key[1] not in baseline.services:
+            yield key, f"none: with {proposal.words}, it never runs"
         elif key in after and not _is_better(after[key], before[key]):
-            yield key, f"none: {remedy.words} was tried, and doesn't help"
+            yield key, f"none: {proposal.words} was tried, and doesn't help"
 
 
 def _is_better(after: Finding, before: Finding) -> bool:
@@ -269,7 +292,7 @@ def _is_better(after: Finding, before: Finding) -> bool:
 
 def _side_effects(first: Examination, trial: Examination) -> list[Finding]:
     """Return the findings that a trial has added or made worse."""
-    before, examined = first.findings, {None, *first.bench.profiles}
+    before, examined = first.findings, {None, *first.setup.profiles}
     return [
         one
         for key, one in trial.findings.items()
@@ -278,20 +301,22 @@ def _side_effects(first: Examination, trial: Examination) -> list[Finding]:
 
 
 def _fix(
-    key: Key, remedy: Remedy, first: Examination, trial: Examination, alone: Examination
+    key: Key, proposal: Proposal, first: Examination, trial: Examination, alone: Examination
 ) -> Fix:
-    """Return a remedy with its results: with all changes, and with the override `alone`."""
-    own = changes([(key[1] or "", remedy)], first.bench.subject.version)
+    """Return a proposal with its results: with all changes, and with the override `alone`."""
+    own = changes([(key[1] or "", proposal)], first.setup.subject.version)
     effects = [one for one in _side_effects(first, trial) if one.service == key[1]]
     costs = [one.message for one in effects if one.check not in _OF_PINS]
-    if remedy.pin is not None:
+    if proposal.pin is not None:
         costs = [_PINNED] * any(one.check in _OF_PINS for one in effects)
     left = trial.findings.get(key)
     if left is None and key[0] == "broken-release" and key[1]:
         seconds = loss(trial.observations[Release(key[1], "broken")].services[key[1]])
         costs += [f"{key[1]} is down for {duration(seconds)} until the rollback"] * (seconds > 0)
     meanwhile = alone.findings.get(key) if own.by_hand and own.override else None
-    return Fix(remedy.words, own, left, meanwhile, tuple(dict.fromkeys((*costs, *remedy.price))))
+    return Fix(
+        proposal.words, own, left, meanwhile, tuple(dict.fromkeys((*costs, *proposal.price)))
+    )
 
 
 def audit(
@@ -318,7 +343,7 @@ def audit(
     variables = {f'env["{name}"]': value for name, value in (env or {}).items()}
     where = None if on is None else Path(on)
     subject = read_subject(files, where, variables)
-    old = None if against is None else read_older([Path(against)], files, where, variables)
+    old = None if against is None else read_subject([Path(against)], where, variables, files)
     with process_pool(jobs, imports_main=False) as pool:
         report = Auditor(pool).audit(subject, old)
         if report.is_interrupted:

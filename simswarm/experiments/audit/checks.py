@@ -5,8 +5,8 @@
     blip      it heals by itself
 
 Invariants:
-    I1. A claim states what the experiment has shown.
-    I2. What depends on the number or size of nodes is claimed only if the cluster is known.
+    I1. A weakness is reported only as the experiment has shown it.
+    I2. What depends on the number or size of nodes is reported only if the cluster is known.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from simswarm.experiments.audit.experiments import (
     BROKEN_FOR,
     REBOOT,
     START_TIMES,
-    Bench,
-    Calm,
+    Baseline,
     Crash,
     Exits,
     Experiment,
     Patch,
     Release,
+    Setup,
 )
 from simswarm.experiments.audit.observation import FAULT, Effect, Observation
 from simswarm.experiments.audit.profiles import Profile
@@ -55,7 +55,7 @@ _MOVES = (
 )
 
 
-class Claim(NamedTuple):
+class Weakness(NamedTuple):
     """A weakness that one experiment shows."""
 
     check: Check
@@ -95,7 +95,7 @@ def loss(effect: Effect) -> float:
 class Checks:
     """Reads the observation of one experiment, with the others at hand."""
 
-    bench: Bench
+    setup: Setup
     observations: Observations
     experiment: Experiment
 
@@ -105,24 +105,24 @@ class Checks:
 
     @property
     def _is_cluster_known(self) -> bool:
-        return self.bench.subject.is_cluster_known
+        return self.setup.subject.is_cluster_known
 
-    def claims(self) -> Iterator[tuple[str | None, Claim]]:
-        """Yield each claim with its service; None stands for the whole swarm."""
+    def weaknesses(self) -> Iterator[tuple[str | None, Weakness]]:
+        """Yield each weakness with its service; None stands for the whole swarm."""
         experiment, seen = self.experiment, self._seen
-        if not seen.has_begun and experiment != Calm():
+        if not seen.has_begun and experiment != Baseline():
             return
         if isinstance(experiment, Crash) and not seen.leader:
             yield None, self._no_leader(experiment)
         for name, effect in seen.services.items():
-            profile = self.bench.profiles[name]
-            yield from ((name, claim) for claim in self._of_data(profile, effect))
-            if (claim := self._of_service(profile, effect)) is not None:
-                yield name, claim
+            profile = self.setup.profiles[name]
+            yield from ((name, weakness) for weakness in self._of_data(profile, effect))
+            if (weakness := self._of_service(profile, effect)) is not None:
+                yield name, weakness
 
-    def _of_service(self, profile: Profile, effect: Effect) -> Claim | None:
+    def _of_service(self, profile: Profile, effect: Effect) -> Weakness | None:
         match self.experiment:
-            case Calm() if not self._seen.has_begun and effect.shortage:
+            case Baseline() if not self._seen.has_begun and effect.shortage:
                 return self._never_runs(profile, effect)
             case Crash() as crash:
                 return self._after_crash(crash, profile, effect)
@@ -150,12 +150,12 @@ class Checks:
 
     # ── data ─────────────────────────────────────────────────────────────────────────────────
 
-    def _of_data(self, profile: Profile, effect: Effect) -> Iterator[Claim]:
+    def _of_data(self, profile: Profile, effect: Effect) -> Iterator[Weakness]:
         name, storage = profile.name, profile.storage
         is_deploy = self.experiment == Release(name, "good")
         if storage.lacks_volume and is_deploy and effect.update == "completed":
             unchanged = f"services['{name}'].update_state != 'completed'"
-            yield Claim(
+            yield Weakness(
                 "data-left-behind",
                 f"{name} has no volume for its data, so each new task starts empty",
                 "every deploy and restart creates a new container",
@@ -166,7 +166,7 @@ class Checks:
             yield self._lost_data(profile)
         has_files = storage.is_store and storage.is_writable and profile.may_hold_state
         if has_files and is_deploy and effect.most_tasks > profile.tasks == 1:
-            yield Claim(
+            yield Weakness(
                 "two-writers",
                 f"a deploy runs two tasks of {name} at once, which can damage its data",
                 "with start-first, the new task starts while the old one still writes",
@@ -174,47 +174,47 @@ class Checks:
                 expectation={"always": f"services['{name}'].healthy <= 1"},
             )
 
-    def _lost_data(self, profile: Profile) -> Claim:
+    def _lost_data(self, profile: Profile) -> Weakness:
         name, data = profile.name, profile.storage.local
         guesses: tuple[str, ...] = ()
-        if unnamed := [one for one in data if one.startswith("unnamed")]:
+        if unnamed := profile.storage.unnamed:
             message = f"each new task of {name} starts without its {unnamed[0]}"
             cause = "every deploy and restart creates a new volume"
         else:
-            message, cause = f"{name} starts without its data: {', '.join(data)}", _MOVES
+            message, cause = f"{name} starts without its data: {', '.join(map(str, data))}", _MOVES
             guesses = self._guessed_nodes(profile)
-            if any(one.startswith("folder") for one in data):
+            if any(one.kind == "folder" for one in data):
                 guesses += ("the folder is not on shared storage (audit.shared)",)
-        keeps_data = self.bench.keeps_data(self.experiment, name)
-        return Claim(
+        keeps_data = self.setup.keeps_data(self.experiment, name)
+        return Weakness(
             "data-left-behind", message, cause, ("volumes",), FOR_GOOD, guesses, keeps_data
         )
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
-    def _no_leader(self, crash: Crash) -> Claim:
-        managers = self.bench.subject.scenario.cluster.manager_names
+    def _no_leader(self, crash: Crash) -> Weakness:
+        managers = self.setup.subject.scenario.cluster.manager_names
         lost = sum(node in managers for node in crash.nodes)
-        return Claim(
+        return Weakness(
             "managers",
             f"the swarm accepts no command and replaces no task while {crash.words} is down",
             f"without {lost} of {plural(len(managers), 'manager')}, no majority is left",
             expectation={"name": "there is a quorum", "at_end": "raft.members_reachable > 0"},
         )
 
-    def _never_runs(self, profile: Profile, effect: Effect) -> Claim | None:
+    def _never_runs(self, profile: Profile, effect: Effect) -> Weakness | None:
         name = profile.name
         if not effect.pending:
-            too_slow = self._slow_start(profile, self.bench.start_up_time(name))
-            return too_slow or Claim("never-starts", f"{name} never runs whole", effect.shortage)
+            too_slow = self._slow_start(profile, self.setup.start_up_time(name))
+            return too_slow or Weakness("never-starts", f"{name} never runs whole", effect.shortage)
         if not self._is_cluster_known:
             return None
         message = f"{name} can't run all its tasks on this cluster"
         if profile.nodes:
-            return Claim("no-room", message, effect.pending, ("deploy", "resources"))
-        return Claim("never-starts", message, effect.pending, _CONSTRAINTS)
+            return Weakness("no-room", message, effect.pending, ("deploy", "resources"))
+        return Weakness("never-starts", message, effect.pending, _CONSTRAINTS)
 
-    def _after_crash(self, crash: Crash, profile: Profile, effect: Effect) -> Claim | None:
+    def _after_crash(self, crash: Crash, profile: Profile, effect: Effect) -> Weakness | None:
         name = profile.name
         if profile.quorum and effect.down:
             return self._lost_quorum(crash, profile, effect)
@@ -226,20 +226,20 @@ class Checks:
             message = f"{name} can't replace its tasks while {crash.words} is down"
             converged = {"converged": {"service": name, "after": FAULT}}
             keys = "deploy", "resources"
-            return Claim("no-room", message, effect.pending, keys, expectation=converged)
+            return Weakness("no-room", message, effect.pending, keys, expectation=converged)
         if effect.shortage and _may_not_restart(profile):
             return self._not_restarted(profile, effect, "is lost with its node")
         return self._down_until_replaced(crash, profile, loss(effect)) if effect.down else None
 
-    def _confined(self, crash: Crash, profile: Profile) -> Claim:
+    def _confined(self, crash: Crash, profile: Profile) -> Weakness:
         down, guesses = f"{profile.name} is down for as long as", self._guessed_nodes(profile)
         if len(profile.nodes) == 1:
             message = f"{down} its node is"
-            return Claim("single-node", message, _ONE_NODE, _CONSTRAINTS, guesses=guesses)
+            return Weakness("single-node", message, _ONE_NODE, _CONSTRAINTS, guesses=guesses)
         cause = f"only nodes of {crash.domain} may run it"
-        return Claim("single-zone", f"{down} {crash.domain} is", cause, _CONSTRAINTS)
+        return Weakness("single-zone", f"{down} {crash.domain} is", cause, _CONSTRAINTS)
 
-    def _down_until_replaced(self, crash: Crash, profile: Profile, seconds: float) -> Claim:
+    def _down_until_replaced(self, crash: Crash, profile: Profile, seconds: float) -> Weakness:
         name, check = profile.name, _check_of_replicas(crash, profile)
         message = f"{name} is down for {duration(seconds)} when {crash.words} fails"
         cause = "Swarm may place all its tasks there"
@@ -251,10 +251,10 @@ class Checks:
             message, cause = f"{name} is down for {times} when its node dies", _ONE_REPLICA
         elif check == "patching":
             cause = "a patch leaves all its tasks on that node, and Swarm doesn't spread them again"
-        return Claim(check, message, cause, _REPLICAS, seconds, _guessed_start(profile))
+        return Weakness(check, message, cause, _REPLICAS, seconds, _guessed_start(profile))
 
     def _downtime_without_election(self, name: str) -> float:
-        leader = self.bench.calm and self.bench.calm.leader
+        leader = self.setup.baseline and self.setup.baseline.leader
         times = (
             seen.services[name].down
             for one, seen in self.observations.items()
@@ -262,8 +262,8 @@ class Checks:
         )
         return max(times, default=0)
 
-    def _lost_quorum(self, crash: Crash, profile: Profile, effect: Effect) -> Claim | None:
-        members = [self.bench.profiles[name] for name in profile.quorum]
+    def _lost_quorum(self, crash: Crash, profile: Profile, effect: Effect) -> Weakness | None:
+        members = [self.setup.profiles[name] for name in profile.quorum]
         there = [one for one in members if set(one.nodes) & set(crash.nodes)]
         constraints = {one.spec.task.placement.constraints for one in there}
         if len(constraints) == len(there) > 1 and not self._is_cluster_known:
@@ -272,9 +272,11 @@ class Checks:
         length = "while" if seconds == FOR_GOOD else f"for {duration(seconds)} when"
         message = f"{_without_quorum(profile)} {length} {crash.words} is down"
         cause = "too many members can be there together" + " after a patch" * crash.is_after_patch
-        return Claim("quorum", message, cause, _CONSTRAINTS, seconds, self._guessed_nodes(profile))
+        return Weakness(
+            "quorum", message, cause, _CONSTRAINTS, seconds, self._guessed_nodes(profile)
+        )
 
-    def _after_patch(self, profile: Profile, effect: Effect) -> Claim | None:
+    def _after_patch(self, profile: Profile, effect: Effect) -> Weakness | None:
         if self._seen.doubt and effect.shortage and _may_not_restart(profile):
             return self._not_restarted(profile, effect, "is moved by a patch")
         if effect.is_down or not effect.down:
@@ -284,23 +286,23 @@ class Checks:
         if len(profile.nodes) == 1 or effect.down * SECOND >= REBOOT + effect.start_time:
             cause = _ONE_NODE if len(profile.nodes) == 1 else "no other node can take its task"
             off = (f"a patched node is off for {duration(REBOOT / SECOND)}",)
-            return Claim(
+            return Weakness(
                 "patching", message, cause, _CONSTRAINTS, effect.down, off, needs_node=True
             )
         if profile.route is None:
             return None
         cause = _ONE_REPLICA if profile.tasks == 1 else "a drain doesn't wait for the new tasks"
-        return Claim("patching", message, cause, _REPLICAS, effect.down, _guessed_start(profile))
+        return Weakness("patching", message, cause, _REPLICAS, effect.down, _guessed_start(profile))
 
     # ── containers ───────────────────────────────────────────────────────────────────────────
 
-    def _not_restarted(self, profile: Profile, effect: Effect, event: str) -> Claim:
+    def _not_restarted(self, profile: Profile, effect: Effect, event: str) -> Weakness:
         restart = profile.restart
         setting = f"max_attempts: {restart.max_attempts}; a move counts as an attempt too"
         if restart.condition == RestartCondition.NONE or self.experiment == Exits(profile.name):
             setting = f"condition: {restart.condition.name.lower().replace('_', '-')}"
         count = {"service": profile.name, "at_least": len(effect.nodes) + 1, "seen_by": "engines"}
-        return Claim(
+        return Weakness(
             "never-restarted",
             f"a task of {profile.name} that {event} is never replaced",
             f"its restart policy has {setting}",
@@ -309,11 +311,11 @@ class Checks:
             expectation={"running": count},
         )
 
-    def _slow_start(self, profile: Profile, listen: Duration) -> Claim | None:
+    def _slow_start(self, profile: Profile, listen: Duration) -> Weakness | None:
         limit, _ = first_health_result(profile.spec.task.container.health, None)
         if not profile.has_health_check or listen <= limit:
             return None
-        return Claim(
+        return Weakness(
             "slow-start",
             f"a task of {profile.name} never comes up if it needs over {duration(limit / SECOND)}",
             "its health check gives up then, and Swarm stops each new task as unhealthy",
@@ -324,7 +326,7 @@ class Checks:
 
     # ── releases ─────────────────────────────────────────────────────────────────────────────
 
-    def _after_broken_release(self, profile: Profile, effect: Effect) -> Claim | None:
+    def _after_broken_release(self, profile: Profile, effect: Effect) -> Weakness | None:
         seconds = loss(effect)
         if not seconds or (seconds != FOR_GOOD and profile.route is None):
             return None
@@ -334,22 +336,22 @@ class Checks:
         message = f"a broken release of {profile.name} {what} {length}"
         broken = f"the release never serves, and exits after {duration(BROKEN_FOR / SECOND)}"
         cause, guesses = _why_release_harms(profile, effect), (broken, *_guessed_check(profile))
-        return Claim("broken-release", message, cause, _UPDATE, seconds, guesses)
+        return Weakness("broken-release", message, cause, _UPDATE, seconds, guesses)
 
-    def _after_release(self, profile: Profile, effect: Effect) -> Claim | None:
+    def _after_release(self, profile: Profile, effect: Effect) -> Weakness | None:
         name, seconds = profile.name, loss(effect)
         is_sure = self._is_cluster_known or not profile.is_replicated or len(profile.nodes) == 1
         if effect.update == "updating" and effect.pending and is_sure:
             cause = f"the new task finds no place beside the old one: {effect.pending}"
             completes = {"update": {"service": name, "state": "completed", "after": FAULT}}
             message = f"a deploy of {name} never ends"
-            return Claim("update-stuck", message, cause, _UPDATE, expectation=completes)
+            return Weakness("update-stuck", message, cause, _UPDATE, expectation=completes)
         if effect.update != "completed" or not 0 < seconds < FOR_GOOD or profile.route is None:
             return None
         message = f"every deploy of {name} fails requests for {duration(seconds)}"
         start = (guess + self._with_other_start_times(name) for guess in _guessed_start(profile))
         cause, guesses = _why_requests_fail(profile, effect), (*start, *_guessed_check(profile))
-        return Claim("deploy-loses-requests", message, cause, _UPDATE, seconds, guesses)
+        return Weakness("deploy-loses-requests", message, cause, _UPDATE, seconds, guesses)
 
     def _with_other_start_times(self, name: str) -> str:
         varied = [self.observations.get(Release(name, "good", time)) for time in START_TIMES]

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Literal, TypeAlias
+from typing import Literal, NamedTuple, TypeAlias
 
 from simswarm.experiments.audit.observation import FAULT, Job, Observation
-from simswarm.experiments.audit.profiles import Profile, unavailable_nodes
+from simswarm.experiments.audit.profiles import Profile
 from simswarm.experiments.audit.subject import Subject
 from simswarm.runner.results.result import Json
 from simswarm.runner.sim_settings import simulated_image
@@ -33,13 +33,25 @@ START_TIMES = (SECOND, MINUTE)
 """The range in which a guessed start-up time is varied."""
 WINDOW: Duration = 2 * MINUTE
 """Failures that are further apart than this have nothing to do with each other."""
-_MOST_ATTEMPTS = 10
+MOST_ATTEMPTS = 50
+"""A restart policy with more attempts isn't tried."""
+_MOST_ATTEMPTS_WITH_WINDOW = 10
 _SEEDS_FOR_ROOM = (1, 2, 3)
 
 
 @dataclass(frozen=True)
-class Calm:
+class Baseline:
     """Nothing happens."""
+
+
+class Domain(NamedTuple):
+    """Nodes that can fail together."""
+
+    kind: Literal["zone", "rack"]
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}"
 
 
 @dataclass(frozen=True)
@@ -47,8 +59,8 @@ class Crash:
     """Nodes lose power, and stay off."""
 
     nodes: tuple[str, ...]
-    domain: str = ""
-    """The zone or rack that they make up, such as `zone a`."""
+    domain: Domain | None = None
+    """The zone or rack that they make up."""
     gathered: tuple[str, ...] = ()
     """Services that are moved there first, as the scheduler might have placed them."""
     is_after_patch: bool = False
@@ -57,7 +69,7 @@ class Crash:
     @property
     def words(self) -> str:
         """The node or the domain."""
-        return self.domain or self.nodes[0]
+        return str(self.domain or self.nodes[0])
 
 
 @dataclass(frozen=True)
@@ -77,29 +89,29 @@ class Release:
 
 @dataclass(frozen=True)
 class Exits:
-    """The task of one slot exits, some minutes apart if it does so several times."""
+    """The task of one slot exits. Several exits are further apart than the policy's `window`."""
 
     service: str
     code: int = 0
     times: int = 1
 
 
-Experiment: TypeAlias = Calm | Crash | Patch | Release | Exits
+Experiment: TypeAlias = Baseline | Crash | Patch | Release | Exits
 
 
 @dataclass(frozen=True)
-class Bench:
+class Setup:
     """The services that are audited, on their cluster."""
 
     subject: Subject
     profiles: Mapping[str, Profile]
-    calm: Observation | None = None
+    baseline: Observation | None = None
     """The swarm before any experiment; None until it was observed."""
 
     @property
     def nodes(self) -> list[str]:
         """The nodes that take tasks."""
-        absent = unavailable_nodes(self.subject)
+        absent = self.subject.unavailable_nodes
         machines = self.subject.scenario.cluster.machines
         return [one.name for one in machines if one.name not in absent]
 
@@ -114,7 +126,8 @@ class Bench:
             if profile.restart.condition != RestartCondition.ANY:
                 found.append(Exits(name))
             restart = profile.restart
-            if 0 < restart.max_attempts <= _MOST_ATTEMPTS and (restart.window or 0) <= WINDOW:
+            most = _MOST_ATTEMPTS_WITH_WINDOW if restart.window else MOST_ATTEMPTS
+            if 0 < restart.max_attempts <= most and (restart.window or 0) <= WINDOW:
                 found.append(Exits(name, 1, restart.max_attempts + 1))
         return list(dict.fromkeys((*found, *self._node_crashes(), *self._domain_crashes())))
 
@@ -128,13 +141,13 @@ class Bench:
                     yield Crash((node,), is_after_patch=True)
 
     def _placed(self, service: str) -> tuple[str, ...]:
-        assert self.calm is not None
-        return self.calm.services[service].nodes
+        assert self.baseline is not None
+        return self.baseline.services[service].nodes
 
     def _node_crashes(self) -> Iterator[Crash]:
         """Yield a crash of each node, but only one of those that are alike."""
-        assert self.calm is not None
-        leader, cluster = self.calm.leader, self.subject.scenario.cluster
+        assert self.baseline is not None
+        leader, cluster = self.baseline.leader, self.subject.scenario.cluster
         alike = {
             (
                 node == leader,
@@ -164,13 +177,13 @@ class Bench:
 
     def _domain_crashes(self) -> Iterator[Crash]:
         cluster = self.subject.scenario.cluster
-        domains: dict[tuple[str, ...], str] = {}
+        domains: dict[tuple[str, ...], Domain] = {}
         zones = {one.name: label(one.labels, "zone") for one in cluster.machines}
         for zone in dict.fromkeys(filter(None, zones.values())):
-            domains[tuple(node for node in zones if zones[node] == zone)] = f"zone {zone}"
+            domains[tuple(node for node in zones if zones[node] == zone)] = Domain("zone", zone)
         for rack, nodes in cluster.physical_network.racks.items():
             if all(set(nodes) != set(known) for known in domains):
-                domains[tuple(nodes)] = f"rack {rack}"
+                domains[tuple(nodes)] = Domain("rack", rack)
         for nodes, domain in domains.items():
             if not nodes or set(self.nodes) <= set(nodes):
                 continue
@@ -301,7 +314,7 @@ class Bench:
         start = {"id": FAULT, "at": format_duration(self._begin)}
         patch = {"patch": {"target": self.nodes, "down": format_duration(REBOOT)}}
         match experiment:
-            case Calm():
+            case Baseline():
                 yield {**start, "note": "nothing happens"}
             case Patch():
                 yield start | patch
@@ -319,7 +332,8 @@ class Bench:
                 slot = 1 if self.profiles[service].is_replicated else self._placed(service)[0]
                 exit = {"container": {"target": f"{service}.{slot}", "exit": code}}
                 yield start | exit
-                period = WINDOW + self._time_to_move([service])
+                window = self.profiles[service].restart.window or 0
+                period = window + self._time_to_move([service])
                 for number in range(1, times):
                     yield {"at": format_duration(self._begin + number * period), **exit}
             case Crash(nodes, is_after_patch=True):
@@ -345,11 +359,11 @@ class Bench:
         yield from ({"at": later, "update": {"service": name, "force": True}} for name in services)
 
     def _time_to_move(self, services: Sequence[str]) -> Duration:
-        assert self.calm is not None
-        calm = self.calm.services
+        assert self.baseline is not None
+        baseline = self.baseline.services
 
         def one_task(name: str) -> Duration:
             delay = (self.profiles[name].spec.update or UpdateConfig()).delay
-            return calm[name].start_time + delay * (self.profiles[name].tasks > 1) + 5 * SECOND
+            return baseline[name].start_time + delay * (self.profiles[name].tasks > 1) + 5 * SECOND
 
         return max(self.profiles[name].tasks * one_task(name) for name in services) + 5 * SECOND

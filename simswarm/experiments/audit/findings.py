@@ -10,8 +10,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import get_args
 
-from simswarm.experiments.audit.checks import SEVERITIES, Checks, Claim, Observations, Severity
-from simswarm.experiments.audit.experiments import Bench, Experiment
+from simswarm.experiments.audit.checks import SEVERITIES, Checks, Observations, Severity, Weakness
+from simswarm.experiments.audit.experiments import Experiment, Setup
 from simswarm.experiments.audit.observation import Observation
 from simswarm.experiments.audit.profiles import Profile
 from simswarm.problems import Place
@@ -37,6 +37,7 @@ class Finding:
     """The duration of the consequence; infinite if it doesn't end by itself."""
     place: Place
     guesses: tuple[str, ...]
+    experiment: Experiment
     scenario: str
     """The text of a scenario that fails because of it."""
     at: Instant
@@ -54,54 +55,57 @@ class Finding:
         return other is None or SEVERITIES.index(self.severity) < SEVERITIES.index(other.severity)
 
 
-def findings(bench: Bench, observations: Observations) -> list[Finding]:
+def findings(setup: Setup, observations: Observations) -> list[Finding]:
     """Return the findings that some observations show, the worst first."""
-    claims = [
-        (_order(claim, bench.profiles.get(name or "")), name, claim, experiment)
+    weaknesses = [
+        (_order(weakness, setup.profiles.get(name or "")), name, weakness, experiment)
         for experiment in observations
-        for name, claim in Checks(bench, observations, experiment).claims()
+        for name, weakness in Checks(setup, observations, experiment).weaknesses()
     ]
     worst: dict[Key, Finding] = {}
-    for order, name, claim, experiment in sorted(claims, key=lambda one: (one[0], one[1] or "")):
-        if (claim.check, name) not in worst:
+    for order, name, weakness, experiment in sorted(
+        weaknesses, key=lambda one: (one[0], one[1] or "")
+    ):
+        if (weakness.check, name) not in worst:
             seen = observations[experiment]
-            worst[claim.check, name] = Finding(
-                claim.severity,
-                claim.check,
+            worst[weakness.check, name] = Finding(
+                weakness.severity,
+                weakness.check,
                 name,
-                claim.message,
-                claim.cause,
-                claim.seconds,
-                bench.subject.place(name, *claim.keys),
-                claim.guesses,
-                _scenario(bench, experiment, seen, name, claim),
+                weakness.message,
+                weakness.cause,
+                weakness.seconds,
+                setup.subject.place(name, *weakness.keys),
+                weakness.guesses,
+                experiment,
+                _scenario(setup, experiment, seen, name, weakness),
                 seen.fault_at,
                 order,
             )
     return list(worst.values())
 
 
-def _order(claim: Claim, profile: Profile | None) -> tuple[float, ...]:
+def _order(weakness: Weakness, profile: Profile | None) -> tuple[float, ...]:
     """Go by severity; put databases first, then what customers reach; then go by the check."""
-    severity, kind = SEVERITIES.index(claim.severity), get_args(Check).index(claim.check)
+    severity, kind = SEVERITIES.index(weakness.severity), get_args(Check).index(weakness.check)
     if profile is None:
         return severity, False, False, False, kind
-    is_minor = claim.severity == "data" and not profile.storage.is_database
+    is_minor = weakness.severity == "data" and not profile.storage.is_database
     reach = not profile.serves_customers, profile.route is None
     # of equal findings, that of a service without state is easier to mend
-    return severity, is_minor, *reach, kind, profile.may_hold_state, -claim.seconds
+    return severity, is_minor, *reach, kind, profile.may_hold_state, -weakness.seconds
 
 
 def _scenario(
-    bench: Bench, experiment: Experiment, seen: Observation, service: str | None, claim: Claim
+    setup: Setup, experiment: Experiment, seen: Observation, service: str | None, weakness: Weakness
 ) -> str:
-    expectation = claim.expectation
+    expectation = weakness.expectation
     if expectation is None:
         assert service is not None
         has_failed_requests = seen.services[service].failing > 0
-        expectation = bench.serves(experiment) if has_failed_requests else None
-        expectation = expectation or bench.is_up(experiment, service)
-    heading = {"name": f"{claim.check}-{service or 'swarm'}"[:80], "title": claim.message}
+        expectation = setup.serves(experiment) if has_failed_requests else None
+        expectation = expectation or setup.is_up(experiment, service)
+    heading = {"name": f"{weakness.check}-{service or 'swarm'}"[:80], "title": weakness.message}
     end = {"until": format_duration(seen.end)} if seen.has_begun else {}
-    experiment_data = {"simswarm": 1, **heading, **bench.scenario(experiment), **heading}
+    experiment_data = {"simswarm": 1, **heading, **setup.scenario(experiment), **heading}
     return as_file({**experiment_data, "seed": seen.seed, **end, "expect": [expectation]})

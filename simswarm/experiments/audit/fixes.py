@@ -1,4 +1,4 @@
-"""Proposes a remedy for each finding, and puts the remedies together as an override file.
+"""Proposes a fix for each finding, and puts the proposals together as an override file.
 
 Invariants:
     I1. A service that may hold state gets neither more replicas nor `start-first`.
@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from itertools import product
 from typing import Any
 
-from simswarm.experiments.audit.experiments import BROKEN_FOR, WINDOW, Bench
+from simswarm.experiments.audit.experiments import BROKEN_FOR, WINDOW, Crash, Experiment, Setup
 from simswarm.experiments.audit.findings import Finding, Key
 from simswarm.experiments.audit.profiles import Profile
 from simswarm.runner.results.result import Json
@@ -69,7 +69,7 @@ class Pin:
 
 
 @dataclass(frozen=True)
-class Remedy:
+class Proposal:
     """A change that may end a finding, or advice if it has no keys."""
 
     words: str
@@ -84,27 +84,27 @@ class Remedy:
         return ("deploy", "replicas") in self.keys or "start-first" in self.keys.values()
 
 
-def remedies(bench: Bench, found: Sequence[Finding]) -> dict[Key, Remedy]:
-    """Return a remedy for each finding."""
+def proposals(setup: Setup, found: Sequence[Finding]) -> dict[Key, Proposal]:
+    """Return a proposal for each finding."""
     losing = [one.service for one in found if one.check == "data-left-behind" and one.service]
-    pins = {name: pin for pin in _pins(bench, losing) for name in pin.services}
+    pins = {name: pin for pin in _pins(setup, losing) for name in pin.services}
     result = {}
     for finding in found:
         if finding.check in _ADVICE:
-            result[finding.key] = Remedy(_ADVICE[finding.check])
+            result[finding.key] = Proposal(_ADVICE[finding.check])
             continue
-        profile = bench.profiles[finding.service or ""]
-        remedy = _remedy(bench, finding, profile, pins.get(profile.name))
-        is_at_risk = profile.name in losing or _has_untried_data(bench, profile)
-        if is_at_risk and profile.name not in pins and any(map(_restarts_tasks, remedy.keys)):
-            remedy = Remedy(f"{UNSAFE}: {remedy.words}")
-        result[finding.key] = remedy
+        profile = setup.profiles[finding.service or ""]
+        proposal = _proposal(setup, finding, profile, pins.get(profile.name))
+        is_at_risk = profile.name in losing or _has_untried_data(setup, profile)
+        if is_at_risk and profile.name not in pins and any(map(_restarts_tasks, proposal.keys)):
+            proposal = Proposal(f"{UNSAFE}: {proposal.words}")
+        result[finding.key] = proposal
     return result
 
 
-def _has_untried_data(bench: Bench, profile: Profile) -> bool:
+def _has_untried_data(setup: Setup, profile: Profile) -> bool:
     """True for a service that never ran, so that no experiment has shown where its data goes."""
-    is_untried = bench.calm is None or profile.name not in bench.calm.services
+    is_untried = setup.baseline is None or profile.name not in setup.baseline.services
     can_move = profile.is_replicated and len(profile.nodes) > 1
     return is_untried and can_move and bool(profile.storage.local)
 
@@ -113,7 +113,7 @@ def _restarts_tasks(path: tuple[str, ...]) -> bool:
     return path[0] == "healthcheck" or path[1] == "restart_policy"
 
 
-def _remedy(bench: Bench, finding: Finding, profile: Profile, pin: Pin | None) -> Remedy:
+def _proposal(setup: Setup, finding: Finding, profile: Profile, pin: Pin | None) -> Proposal:
     keys: Keys
     match finding.check:
         case "data-left-behind":
@@ -121,47 +121,55 @@ def _remedy(bench: Bench, finding: Finding, profile: Profile, pin: Pin | None) -
         case "broken-release" | "deploy-loses-requests":
             return _for_releases(profile, rolls_back=finding.check == "broken-release")
         case "two-writers":
-            return Remedy("order: stop-first", _STOP_FIRST)
+            return Proposal("order: stop-first", _STOP_FIRST)
         case "never-restarted":
             return _for_restarts(profile.restart)
         case "slow-start":
-            period: Duration = max(MINUTE, 3 * bench.start_up_time(profile.name))
+            period: Duration = max(MINUTE, 3 * setup.start_up_time(profile.name))
             keys = {("healthcheck", "start_period"): format_duration(period)}
             price = "its tasks restart once", "a task that never gets healthy is stopped later"
-            return Remedy(f"a start_period of {format_duration(period)}", keys, price)
-        case "single-zone" if finding.severity == "blip" and "zone" in finding.message:
+            return Proposal(f"a start_period of {format_duration(period)}", keys, price)
+        case "single-zone" if finding.severity == "blip" and _is_of_zone(finding.experiment):
             keys = {("deploy", "placement", "preferences"): [{"spread": "node.labels.zone"}]}
-            return Remedy("spread it over zones; that applies from its next deploy on", keys)
+            return Proposal("spread it over zones; that applies from its next deploy on", keys)
     return _for_placement(finding, profile)
 
 
-def _for_restarts(restart: RestartPolicy) -> Remedy:
+def _is_of_zone(experiment: Experiment) -> bool:
+    return (
+        isinstance(experiment, Crash)
+        and experiment.domain is not None
+        and experiment.domain.kind == "zone"
+    )
+
+
+def _for_restarts(restart: RestartPolicy) -> Proposal:
     policy = {}
     if restart.condition != RestartCondition.ANY:
         policy["condition"] = "any"
     if restart.max_attempts and restart.window is None:
         policy["window"] = format_duration(WINDOW)
     if not policy:
-        return Remedy("remove max_attempts")
+        return Proposal("remove max_attempts")
     keys: Keys = {("deploy", "restart_policy", key): value for key, value in policy.items()}
-    return Remedy(f"restart_policy: {flow(policy)}", keys, ("its tasks restart once",))
+    return Proposal(f"restart_policy: {flow(policy)}", keys, ("its tasks restart once",))
 
 
-def _for_placement(finding: Finding, profile: Profile) -> Remedy:
+def _for_placement(finding: Finding, profile: Profile) -> Proposal:
     if profile.may_hold_state:
         if finding.severity == "outage" and profile.storage.local:
-            return Remedy("none in this file: another node needs the data first")
+            return Proposal("none in this file: another node needs the data first")
         if profile.storage.is_writable or profile.storage.is_database:
-            return Remedy("none in this file: that takes a program which replicates its data")
-        return Remedy(f"none: {_NOT_TWICE}. If it has none, say state: none under applications")
+            return Proposal("none in this file: that takes a program which replicates its data")
+        return Proposal(f"none: {_NOT_TWICE}. If it has none, say state: none under applications")
     if finding.severity == "outage":
-        return Remedy("let more nodes satisfy its constraints, and run two replicas")
+        return Proposal("let more nodes satisfy its constraints, and run two replicas")
     if profile.tasks > 1 or not profile.is_replicated:
-        return Remedy("spread its tasks again after a patch: docker service update --force")
-    return Remedy("replicas: 2", {("deploy", "replicas"): 2}, ("one more task",))
+        return Proposal("spread its tasks again after a patch: docker service update --force")
+    return Proposal("replicas: 2", {("deploy", "replicas"): 2}, ("one more task",))
 
 
-def _for_data(profile: Profile, pin: Pin | None) -> Remedy:
+def _for_data(profile: Profile, pin: Pin | None) -> Proposal:
     if pin is not None:
         words = (
             "find the node that runs the task now (docker service ps), label that node alone, and "
@@ -174,18 +182,20 @@ def _for_data(profile: Profile, pin: Pin | None) -> Remedy:
         if (profile.spec.update or UpdateConfig()).order == UpdateOrder.START_FIRST:
             keys = {**keys, **_STOP_FIRST}
             price.append("order: stop-first, or two tasks would share the data during a deploy")
-        return Remedy(words, keys, tuple(price), pin)
-    if profile.storage.lacks_volume or any("unnamed" in one for one in profile.storage.local):
-        return Remedy("back up its data, then restore it into a named volume on a pinned node")
+        return Proposal(words, keys, tuple(price), pin)
+    if profile.storage.lacks_volume or profile.storage.unnamed:
+        return Proposal("back up its data, then restore it into a named volume on a pinned node")
     if profile.storage.is_store:
-        return Remedy("back up each task's data; then make each task a service, pinned to its node")
-    return Remedy("merge the copies of its data; then use shared storage, or pin all its tasks")
+        return Proposal(
+            "back up each task's data; then make each task a service, pinned to its node"
+        )
+    return Proposal("merge the copies of its data; then use shared storage, or pin all its tasks")
 
 
-def _pins(bench: Bench, losing: Sequence[str]) -> Iterator[Pin]:
+def _pins(setup: Setup, losing: Sequence[str]) -> Iterator[Pin]:
     """Yield a pin for each group of single tasks that share data."""
     groups: list[list[Profile]] = []
-    with_data = [one for one in bench.profiles.values() if one.storage.local and one.is_replicated]
+    with_data = [one for one in setup.profiles.values() if one.storage.local and one.is_replicated]
     for profile in with_data:
         sharing = [
             group
@@ -197,33 +207,32 @@ def _pins(bench: Bench, losing: Sequence[str]) -> Iterator[Pin]:
     taken: list[str] = []
     for group in groups:
         names = tuple(one.name for one in group if one.name in losing)
-        nodes = [node for node in bench.nodes if all(node in one.nodes for one in group)]
-        is_named = not any("unnamed" in data for one in group for data in one.storage.local)
-        is_named &= not any(one.storage.lacks_volume for one in group)
+        nodes = [node for node in setup.nodes if all(node in one.nodes for one in group)]
+        is_named = not any(one.storage.unnamed or one.storage.lacks_volume for one in group)
         if names and nodes and is_named and all(one.tasks == 1 for one in group):
-            assert bench.calm is not None
-            now = bench.calm.services[names[0]].nodes
+            assert setup.baseline is not None
+            now = setup.baseline.services[names[0]].nodes
             taken.append(min(nodes, key=lambda node: (taken.count(node), node not in now)))
-            label = re.sub(r"[^a-z0-9_-]", "-", f"{bench.subject.name}-{names[0]}-data".lower())
-            yield Pin(label, names, taken[-1], tuple(_readers(bench, group, taken[-1])))
+            label = re.sub(r"[^a-z0-9_-]", "-", f"{setup.subject.name}-{names[0]}-data".lower())
+            yield Pin(label, names, taken[-1], tuple(_readers(setup, group, taken[-1])))
 
 
-def _readers(bench: Bench, writers: Sequence[Profile], node: str) -> Iterator[str]:
+def _readers(setup: Setup, writers: Sequence[Profile], node: str) -> Iterator[str]:
     """Yield the services without data of their own that read that of others, and can join them."""
     data = {one for writer in writers for one in writer.storage.local}
-    for one in bench.profiles.values():
+    for one in setup.profiles.values():
         fits = node in one.nodes and one.is_replicated and nodes_needed(one.spec) == 1
         if fits and data & set(one.storage.read) and not one.storage.is_writable:
             yield one.name
 
 
-def _for_releases(profile: Profile, *, rolls_back: bool) -> Remedy:
+def _for_releases(profile: Profile, *, rolls_back: bool) -> Proposal:
     if profile.storage.is_writable or profile.storage.is_database:
         if rolls_back:
-            return Remedy(
+            return Proposal(
                 "none that is safe: a rollback may damage its data. Try each release on a copy"
             )
-        return Remedy(f"none: {_NOT_TWICE}")
+        return Proposal(f"none: {_NOT_TWICE}")
     update = profile.spec.update or UpdateConfig(parallelism=1)
     keys: dict[tuple[str, ...], Any] = {}
     words, price = [], []
@@ -250,10 +259,10 @@ def _for_releases(profile: Profile, *, rolls_back: bool) -> Remedy:
         words.append(f"the label {label}")
         price.append("Traefik leaves the choice of a task to Swarm")
     if keys:
-        return Remedy(", ".join(words), keys, tuple(price))
+        return Proposal(", ".join(words), keys, tuple(price))
     if profile.may_hold_state and profile.tasks == 1:
-        return Remedy(f"none: {_NOT_TWICE}")
-    return Remedy("none found; docs/how-to/deploy.md has further causes")
+        return Proposal(f"none: {_NOT_TWICE}")
+    return Proposal("none found; docs/how-to/deploy.md has further causes")
 
 
 def _virtual_ip_label(profile: Profile) -> str:
@@ -273,7 +282,7 @@ def _virtual_ip_label(profile: Profile) -> str:
 
 @dataclass(frozen=True)
 class Changes:
-    """The keys of some remedies, by who writes them."""
+    """The keys of some proposals, by who writes them."""
 
     override: Mapping[str, Json]
     """By service: the keys for the override file."""
@@ -294,24 +303,24 @@ class Changes:
         return _merged(self.override, self.by_hand)
 
 
-def changes(chosen: Iterable[tuple[str, Remedy]], version: str | None) -> Changes:
-    """Put remedies together, each with its service, for a stack of some `version`."""
+def changes(chosen: Iterable[tuple[str, Proposal]], version: str | None) -> Changes:
+    """Put proposals together, each with its service, for a stack of some `version`."""
     override: Json = {}
     by_hand: Json = {}
     needed = minor = _minor(version)
     pins: dict[Pin, None] = {}
-    for service, remedy in chosen:
-        for path, value in remedy.keys.items():
+    for service, proposal in chosen:
+        for path, value in proposal.keys.items():
             since = _SINCE.get(path[-1], 0)
             needed = max(needed, since)
             nested = _nested((service, *path), value)
-            if since > minor or (path[0] == "healthcheck" and _TEST in remedy.keys):
+            if since > minor or (path[0] == "healthcheck" and _TEST in proposal.keys):
                 by_hand = _merged(by_hand, nested)
             else:
                 override = _merged(override, nested)
-        if remedy.pin is not None:
-            pins[remedy.pin] = None
-            for reader, (path, value) in product(remedy.pin.readers, remedy.pin.keys.items()):
+        if proposal.pin is not None:
+            pins[proposal.pin] = None
+            for reader, (path, value) in product(proposal.pin.readers, proposal.pin.keys.items()):
                 override = _merged(override, _nested((reader, *path), value))
     return Changes(override, by_hand, f"3.{needed}" if needed > minor else version, tuple(pins))
 

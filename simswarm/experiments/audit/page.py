@@ -13,10 +13,9 @@ from simswarm.experiments.audit.report import Entry, Report
 from simswarm.experiments.audit.showing import group_lines, text
 from simswarm.experiments.executor import result_of
 from simswarm.report.viewer import Page, swarm_page
-from simswarm.report.viewer.page import content_policy
+from simswarm.report.viewer.page import content_policy, html_head, html_text
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_locked
-from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.time import Instant
 
 _STYLE = """
@@ -49,20 +48,13 @@ def audit_page(report: Report, folder: Path, pool: Executor) -> Page:
         _section(one, result_of(job)) for one, job in zip(report.entries, jobs, strict=True)
     ]
     whole = "\n".join(text(report, folder))
-    return Page(f"""<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta http-equiv="Content-Security-Policy" content="{content_policy(_SCRIPT, _STYLE)}">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>Audit of {_text(report.name)} · simswarm</title>
-<style>{_STYLE}</style>
-</head>
+    head = html_head(f"Audit of {report.name}", content_policy(_SCRIPT, _STYLE), _STYLE)
+    return Page(f"""{head}
 <body>
-<h1>Audit of {_text(report.name)}: {_text(report.counts())}</h1>
+<h1>Audit of {html_text(report.name)}: {html_text(report.counts())}</h1>
 {"".join(sections)}
 <h2>The whole report</h2>
-<pre>{_text(whole)}</pre>
+<pre>{html_text(whole)}</pre>
 <script>{_SCRIPT}</script>
 </body>
 </html>
@@ -80,12 +72,8 @@ def _section(entry: Entry, run: str) -> str:
     finding, lines = entry.finding, "\n".join(group_lines([entry]))
     label = "accepted" if entry.accepted else finding.severity
     return (
-        f'<details class="finding"><summary><b>{label}</b> {_text(finding.message)}</summary>'
-        f"<pre>{_text(lines)}</pre><template>"
+        f'<details class="finding"><summary><b>{label}</b> {html_text(finding.message)}</summary>'
+        f"<pre>{html_text(lines)}</pre><template>"
         f'<iframe title="the run" sandbox="allow-scripts" srcdoc="{escape(run)}"></iframe>'
         "</template></details>\n"
     )
-
-
-def _text(words: str) -> str:
-    return escape(printable(words))

@@ -74,6 +74,7 @@ class Profile:
     """The services of its quorum, with itself; empty if it has none."""
     has_health_check: bool
     is_start_time_known: bool
+    has_proxy_labels: bool
 
     @property
     def name(self) -> str:
@@ -102,6 +103,12 @@ class Profile:
         if self.route is None or not _is_proxied(self.route):
             return False
         return self.route.applications[self.route.path[0]]["resolve"] not in ("always", "once")
+
+    @property
+    def has_unknown_proxy(self) -> bool:
+        """True if its labels ask for a proxy that isn't in the stack."""
+        flow = self.route and self.route.flow
+        return self.has_proxy_labels and bool(flow and flow.get("via") == "vip")
 
     @property
     def serves_customers(self) -> bool:
@@ -147,7 +154,7 @@ def profiles(subject: Subject) -> dict[str, Profile]:
     """Return the profile of each service, by its name."""
     scenario, services = subject.scenario, Services(subject.scenario)
     routes, quorums = _routes(subject, services), _quorums(subject, services)
-    absent = unavailable_nodes(subject)
+    absent = subject.unavailable_nodes
     nodes = [node for node in nodes_of(scenario.cluster) if node.name not in absent]
     found = {}
     for service in services:
@@ -170,15 +177,9 @@ def profiles(subject: Subject) -> dict[str, Profile]:
             quorum=quorums.get(spec.name, ()),
             has_health_check=image.healthy is not None if health is None else not health.is_off,
             is_start_time_known=image.listen is not None,
+            has_proxy_labels=_has_proxy_labels(service),
         )
     return found
-
-
-def unavailable_nodes(subject: Subject) -> set[str]:
-    """Return the nodes that are drained, paused or down from the start."""
-    actions = (value for event in subject.node_states for value in event.values())
-    targets = (one["target"] for one in actions if isinstance(one, dict))
-    return {name for one in targets for name in ([one] if isinstance(one, str) else one)}
 
 
 def _runs(service: KnownService, programs: re.Pattern[str]) -> bool:
@@ -245,7 +246,10 @@ def _proxies(route: Route) -> tuple[str, ...]:
 
 
 def _is_proxied(route: Route | None) -> bool:
-    return route is not None and route.path[:-1] == _proxies(route) != ()
+    """Return True if a route leads through a proxy, and from there straight to its service."""
+    if route is None or not _proxies(route):
+        return False
+    return route.path[:-1] == _proxies(route)
 
 
 def _flows(subject: Subject, services: Services) -> Iterator[Flow]:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from simswarm.experiments.audit.checks import FOR_GOOD, SEVERITIES, Observations, Severity, loss
-from simswarm.experiments.audit.experiments import Bench, Crash, Experiment, Patch, Release
+from simswarm.experiments.audit.experiments import Crash, Experiment, Patch, Release, Setup
 from simswarm.experiments.audit.findings import Finding
 from simswarm.experiments.audit.fixes import Changes
 from simswarm.experiments.audit.profiles import Profile
@@ -29,7 +29,7 @@ class Cell(NamedTuple):
 
 @dataclass(frozen=True)
 class Fix:
-    """A remedy that was tried, together with the others."""
+    """A proposal that was tried, together with the others."""
 
     words: str
     changes: Changes
@@ -156,9 +156,9 @@ def _stack_file(services: Mapping[str, Json], version: str | None) -> Json:
     return ({} if version is None else {"version": version}) | {"services": dict(services)}
 
 
-def effects(bench: Bench, observations: Observations) -> dict[str, dict[str, Cell]]:
+def effects(setup: Setup, observations: Observations) -> dict[str, dict[str, Cell]]:
     """Return for each service the worst effect of each kind of experiment."""
-    found: dict[str, dict[str, Cell]] = {name: {} for name in bench.profiles}
+    found: dict[str, dict[str, Cell]] = {name: {} for name in setup.profiles}
     for experiment, seen in observations.items():
         column = _column(experiment)
         for name, effect in seen.services.items() if column and not seen.doubt else ():
@@ -170,7 +170,7 @@ def effects(bench: Bench, observations: Observations) -> dict[str, dict[str, Cel
 
 def _column(experiment: Experiment) -> str:
     match experiment:
-        case Crash(domain=""):
+        case Crash(domain=None):
             return COLUMNS[0]
         case Patch():
             return COLUMNS[1]
@@ -181,9 +181,9 @@ def _column(experiment: Experiment) -> str:
     return ""
 
 
-def assumptions(bench: Bench, left_out: Mapping[str, str]) -> Iterator[str]:
+def assumptions(setup: Setup, left_out: Mapping[str, str]) -> Iterator[str]:
     """Yield what an audit takes for granted, with the keys that correct it."""
-    subject, profiles = bench.subject, bench.profiles.values()
+    subject, profiles = setup.subject, setup.profiles.values()
     cluster = subject.scenario.cluster
     if not subject.is_cluster_known:
         size = f"{plural(cluster.managers, 'manager')} and {plural(cluster.workers, 'worker')}"
@@ -194,6 +194,11 @@ def assumptions(bench: Bench, left_out: Mapping[str, str]) -> Iterator[str]:
     if unreached := [one.name for one in profiles if one.route is None]:
         names = ", ".join(unreached)
         yield f"ranked last, since no call to them was found: {names} (applications.SERVICE.calls)"
+    if proxied := [one.name for one in profiles if one.has_unknown_proxy]:
+        yield (
+            f"the proxy of {', '.join(proxied)} uses the virtual IP. One that polls the managers, "
+            "as Traefik does by default, loses more requests: audit its stack file too"
+        )
     if left_out:
         listed = ", ".join(f"{name} ({why})" for name, why in left_out.items())
         yield f"not meant to run all the time, and left out: {listed}"

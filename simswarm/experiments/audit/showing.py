@@ -81,14 +81,16 @@ def group_lines(group: Sequence[Entry]) -> Iterator[str]:
         label = ""
     yield from _part("cause", first.finding.cause + ("" if first.is_new else " (not new)"))
     yield from _part("guess", _joined(guess for one in group for guess in one.finding.guesses))
-    by_remedy: dict[tuple[str, bool], list[Entry]] = {}
+    by_proposal: dict[tuple[str, bool], list[Entry]] = {}
     for entry in group:
         key = (entry.fix.words, entry.fix.holds) if entry.fix else (entry.advice, False)
-        by_remedy.setdefault(key, []).append(entry)
-    for (remedy, _), entries in by_remedy.items():
+        by_proposal.setdefault(key, []).append(entry)
+    for (proposal, _), entries in by_proposal.items():
         names = ", ".join(dict.fromkeys(entry.finding.service or "" for entry in entries))
         fixes = [entry.fix for entry in entries if entry.fix is not None]
-        yield from _part("fix", f"{names}: {remedy}" if remedy and len(by_remedy) > 1 else remedy)
+        yield from _part(
+            "fix", f"{names}: {proposal}" if proposal and len(by_proposal) > 1 else proposal
+        )
         yield from _part("tried", _joined(map(_result, fixes)))
         yield from _part("price", _joined(cost for fix in fixes for cost in fix.price))
 
@@ -209,12 +211,12 @@ def outcomes(report: Report, limit: Severity) -> Iterator[Outcome]:
         finding = entry.finding
         name = " of ".join(filter(None, finding.key))
         message = f"{finding.message}: {finding.cause}"
-        remedy = entry.fix.words if entry.fix else entry.advice
+        proposal = entry.fix.words if entry.fix else entry.advice
         if entry.accepted:
             yield Outcome(name, "skipped", f"accepted: {entry.accepted}", finding.place)
         else:
             status: Status = "failed" if entry.fails(limit) else "warning"
-            message = f"{finding.severity}: {message}" + (f"\nfix: {remedy}" if remedy else "")
+            message = f"{finding.severity}: {message}" + (f"\nfix: {proposal}" if proposal else "")
             yield Outcome(name, status, message, finding.place)
     for number, reason in enumerate(report.unchecked, 1):
         yield Outcome(f"not checked {number}", "undecided", reason)

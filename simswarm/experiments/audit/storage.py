@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from pathlib import PurePosixPath
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from simswarm.scenario.inference import DATA_FOLDER
 from simswarm.scenario.proxies import image_name
@@ -40,8 +40,21 @@ _SETUP = re.compile(r"^/(etc|var/log|docker-entrypoint)|/(conf|config|logs?)(/|$
 _SHARED_FOLDER = re.compile(r"(^|[/_-])(nfs|efs|cifs|gluster(fs)?|ceph(fs)?)($|[/_0-9-])")
 
 
+class Data(NamedTuple):
+    """A volume or folder on one node."""
+
+    kind: Literal["volume", "folder", "unnamed volume"]
+    name: str
+    """The volume's name, the folder's path, or the path of an unnamed volume in its container."""
+
+    def __str__(self) -> str:
+        if self.kind == "unnamed volume":
+            return f"unnamed volume at {self.name}"
+        return f"{self.kind} {as_written(self.name)}"
+
+
 class Storage(NamedTuple):
-    """The data of a service, in words such as `volume data`."""
+    """The data of a service."""
 
     is_database: bool
     is_store: bool
@@ -50,12 +63,17 @@ class Storage(NamedTuple):
     """True if it writes to any volume or folder."""
     lacks_volume: bool
     """True for a database whose data is in its container."""
-    local: tuple[str, ...]
+    local: tuple[Data, ...]
     """Its data that stays on a node."""
-    read: tuple[str, ...]
+    read: tuple[Data, ...]
     """The volumes and folders of its node that it only reads."""
     doubtful: tuple[str, ...]
     """The folders that it writes to, and that are taken to hold no data, or to be shared."""
+
+    @property
+    def unnamed(self) -> list[Data]:
+        """Its unnamed volumes, which no new task gets."""
+        return [one for one in self.local if one.kind == "unnamed volume"]
 
 
 def storage_of(service: KnownService, state: object, shared: Sequence[str]) -> Storage:
@@ -71,7 +89,7 @@ def storage_of(service: KnownService, state: object, shared: Sequence[str]) -> S
     stored = [one for one in writable if one.kind in ("volume", "cluster") or _folders([one])]
     is_database = _is_database(service)
     is_store = is_database or _STORE.fullmatch(image_name(service)) is not None
-    read = _words(
+    read = _on_node(
         [replace(one, read_only=False) for one in container.mounts if one.read_only], shared
     )
     if state == "none":
@@ -79,11 +97,11 @@ def storage_of(service: KnownService, state: object, shared: Sequence[str]) -> S
     for_data = [one for one in stored if _holds_data(one, is_store or state == "volume")]
     lacks_volume = _lacks_volume(service, for_data) if is_database else False
     lacks_volume |= state == "volume" and not stored
-    local = _words(for_data, shared)
+    local = _on_node(for_data, shared)
     doubtful = tuple(
         folder
         for folder in _folders(stored)
-        if _folder_words(folder) not in local and not _is_within(folder, shared)
+        if Data("folder", folder) not in local and not _is_within(folder, shared)
     )
     return Storage(is_database, is_store, bool(stored), lacks_volume, local, read, doubtful)
 
@@ -136,22 +154,18 @@ def _data_folder(program: str, container: ContainerSpec) -> tuple[PurePosixPath,
     return PurePosixPath(_OFFICIAL[program]), False
 
 
-def _words(mounts: Sequence[Mount], shared: Sequence[str]) -> tuple[str, ...]:
+def _on_node(mounts: Sequence[Mount], shared: Sequence[str]) -> tuple[Data, ...]:
     data = node_data(mounts)
     folders = (one for one in data.folders if not _SHARED_FOLDER.search(one))
     return (
-        *(f"volume {name}" for name in data.volumes if name not in shared),
-        *(_folder_words(one) for one in folders if not _is_within(one, shared)),
-        *(f"unnamed volume at {target}" for target in data.unnamed),
+        *(Data("volume", name) for name in data.volumes if name not in shared),
+        *(Data("folder", one) for one in folders if not _is_within(one, shared)),
+        *(Data("unnamed volume", target) for target in data.unnamed),
     )
 
 
 def _folders(mounts: Sequence[Mount]) -> tuple[str, ...]:
     return node_data(mounts).folders
-
-
-def _folder_words(folder: str) -> str:
-    return f"folder {as_written(folder)}"
 
 
 def as_written(folder: str) -> str:

@@ -19,16 +19,19 @@ from simswarm.experiments.plan.cluster import cluster_size, on_labels
 from simswarm.problems import Place, ScenarioErrors, did_you_mean
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import require_swarm
+from simswarm.scenario.grammar.targets import Group, Labelled, Named, targets, write_target
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.loading.assume import without_assumed
 from simswarm.scenario.loading.load import (
     Settings,
     default_name,
     load_data,
+    looks_like_scenario,
     read,
     require_valid,
 )
 from simswarm.scenario.loading.missing import missing_settings
+from simswarm.scenario.loading.node_traits import may_mean, nodes_of
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.stack_files import LOCKED, Source
 from simswarm.scenario.loading.write import as_file, flow
@@ -41,6 +44,7 @@ from simswarm.swarm.base.errors import ScenarioError
 _KEPT = {"simswarm", "cluster", "images", "applications", "traffic", "audit"}
 """The parts of a scenario that describe the swarm and its programs."""
 _NODE_STATES = ("drain", "pause_node", "crash")
+_FIXED_GROUPS = (Group.MANAGERS, Group.WORKERS, Group.ALL)
 _OF_MACHINES = re.compile(r"node\.(id|ip)\b", re.IGNORECASE)
 
 
@@ -80,6 +84,19 @@ class Subject:
     def settings(self) -> AuditSettings:
         """The scenario's `audit`."""
         return AuditSettings.model_validate(self.data.get("audit", {}))
+
+    @cached_property
+    def unavailable_nodes(self) -> frozenset[str]:
+        """The nodes that are drained, paused or down from the start."""
+        cluster = self.scenario.cluster
+        actions = (
+            event[verb] for event in self.node_states for verb in event.keys() & _NODE_STATES
+        )
+        chosen = [target for action in actions for target in targets(action["target"])]
+        racks = cluster.physical_network.racks
+        in_racks = (node for rack in racks if Named(rack) in chosen for node in racks[rack])
+        named = (one.name for one in nodes_of(cluster) if any(may_mean(t, one) for t in chosen))
+        return frozenset((*named, *in_racks))
 
     @property
     def version(self) -> str | None:
@@ -132,24 +149,29 @@ class Subject:
         return replace(self, data=data, stacks=stacks)
 
 
-def read_subject(files: Sequence[Path], on: Path | None, variables: Settings) -> Subject:
+def read_subject(
+    files: Sequence[Path], on: Path | None, variables: Settings, newer: Sequence[Path] = ()
+) -> Subject:
     """Read stack files or a scenario.
 
     Args:
         files: Stack files, which are merged, or one scenario.
         on: A scenario whose cluster, images, applications and traffic to use for the stack files.
         variables: The settings of `env`.
+        newer: If `files` are an older version of a stack, the files of the present one.
 
     Raises:
         ScenarioError: a file is wrong, or there is no service.
     """
+    if newer and is_scenario(newer[0]) and not is_scenario(files[0]):
+        on = newer[0]
     if is_scenario(files[0]):
         if on is not None or files[1:]:
             raise ScenarioError(f"{files[0]} is a scenario, which has its own stack and cluster")
         reading = require_valid(*read(files[0], variables))
         around, name = reading.scenario, reading.scenario.name
     else:
-        given = None if on is None else require_valid(*read(on, variables)).scenario
+        given = None if on is None else _read_around(on, newer or files, variables)
         reading = _read_stack(files, given, variables)
         around, name = given or reading.scenario, default_name(str(files[0]))
     require_swarm(around)
@@ -158,18 +180,17 @@ def read_subject(files: Sequence[Path], on: Path | None, variables: Settings) ->
     return _on_cluster(_subject(name, reading, around))
 
 
-def read_older(
-    files: Sequence[Path], newer: Sequence[Path], on: Path | None, variables: Settings
-) -> Subject:
-    """Read an older version of a stack, on the cluster of the newer one; errors as above."""
-    if is_scenario(newer[0]) and not is_scenario(files[0]):
-        on = newer[0]
-    return read_subject(files, on, variables)
+def _read_around(on: Path, files: Sequence[Path], variables: Settings) -> Scenario:
+    """Read the scenario of `--on`. Without a stack, it speaks of the services in `files`."""
+    keys = set(re.findall(r"^(\w+):", read_text(on)[0], re.MULTILINE))
+    if "stack" not in keys and keys & {"applications", "traffic"}:
+        variables = {**variables, "stack": [str(file.absolute()) for file in files]}
+    return require_valid(*read(on, variables)).scenario
 
 
 def is_scenario(file: Path) -> bool:
     """Return True for a scenario, and False for a stack file."""
-    return re.search("^simswarm:", read_text(file)[0], re.MULTILINE) is not None
+    return looks_like_scenario(read_text(file)[0])
 
 
 def _read_stack(files: Sequence[Path], on: Scenario | None, variables: Settings) -> Reading:
@@ -200,20 +221,29 @@ def _subject(name: str, reading: Reading, around: Scenario) -> Subject:
         data["env"] = env
     own = {spec.name for spec in scenario.services}
     others = {spec.name for stack in around.all_stacks for spec in stack.services}
-    node_states = [
-        event.model_dump(exclude_none=True, exclude_defaults=True, exclude={"id"})
-        for event in around.events
-        if event.at == 0 and event.verb in _NODE_STATES and event.undo_after is None
-    ]
     return Subject(
         {"simswarm": 1, "name": name, **_without(data, {*others, *around.applications} - own)},
         {stack.name: deepcopy(dict(stack.content)) for stack in scenario.stack},
         [one for stack in reading.stacks[: len(scenario.stack)] for one in stack.sources],
         is_cluster_known=not around.origin.assumes,
         guesses=(),
-        node_states=node_states,
+        node_states=tuple(_node_states(around)),
         warnings=(*scenario.origin.file_warnings, *_unknown_services(around, own | others)),
     )
+
+
+def _node_states(scenario: Scenario) -> Iterator[Json]:
+    for event in scenario.events:
+        if event.at != 0 or event.verb not in _NODE_STATES or event.undo_after is not None:
+            continue
+        keys = event.model_dump(exclude_none=True, exclude_defaults=True, exclude={"id"})
+        for target in targets(keys[event.verb]["target"]):
+            if not isinstance(target, Named | Labelled) and target not in _FIXED_GROUPS:
+                raise ScenarioError(
+                    f"an audit must know which nodes '{event.verb}: {write_target(target)}' at 0s "
+                    "means: name them, or use managers, workers or a label"
+                )
+        yield keys
 
 
 def _unknown_services(scenario: Scenario, known: Collection[str]) -> Iterator[str]:

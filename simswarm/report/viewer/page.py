@@ -87,18 +87,10 @@ def make_page(
     script, style, policy = _read("page.js"), _read("page.css"), content_policy()
     payload = json.dumps(data, separators=(",", ":"), allow_nan=False).replace("<", "\\u003c")
     title = " and ".join(heading.name for heading in headings)
-    return Page(f"""<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta http-equiv="Content-Security-Policy" content="{policy}">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>{_text(title)} · simswarm</title>
-<style>{style}</style>
-</head>
+    return Page(f"""{html_head(title, policy, style)}
 <body>
 <header>{"".join(map(_heading, headings))}</header>
-<noscript><p>Allow scripts to move through this run.</p>{_items(map(_text, plain))}</noscript>
+<noscript><p>Allow scripts to move through this run.</p>{_items(map(html_text, plain))}</noscript>
 <svg id="symbols" aria-hidden="true"><marker id="head" viewBox="0 0 8 8" refX="15" refY="4"
  markerUnits="userSpaceOnUse" markerWidth="8" markerHeight="8" orient="auto">
 <path d="M0 0L8 4L0 8z"/></marker></svg>
@@ -107,6 +99,19 @@ def make_page(
 </body>
 </html>
 """)
+
+
+def html_head(title: str, policy: str, style: str) -> str:
+    """Return the beginning of a page, up to the end of its head."""
+    return f"""<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="{policy}">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>{html_text(title)} · simswarm</title>
+<style>{style}</style>
+</head>"""
 
 
 def content_policy(script: str = "", style: str = "") -> str:
@@ -125,13 +130,13 @@ def _read(name: str) -> str:
 
 def _heading(heading: Heading) -> str:
     """Return a heading as HTML. Class `answer` marks the parts that predicting hides."""
-    parts = [f"<h1>{_text(heading.name)} <span>{_text(heading.title)}</span></h1>"]
-    verdict = f"{_badge(heading.verdict)} {_text(heading.summary)}"
-    details = [*map(_check, heading.checks), *map(_text, heading.notes)]
+    parts = [f"<h1>{html_text(heading.name)} <span>{html_text(heading.title)}</span></h1>"]
+    verdict = f"{_badge(heading.verdict)} {html_text(heading.summary)}"
+    details = [*map(_check, heading.checks), *map(html_text, heading.notes)]
     if heading.guesses:
         verdict += f' <span class="guessed">{plural(len(heading.guesses), "guessed input")}</span>'
         details += [
-            f'<b class="guessed">guess</b> <code>{_text(line)}</code>'
+            f'<b class="guessed">guess</b> <code>{html_text(line)}</code>'
             for line in guess_lines(heading.guesses)
         ]
     if details:
@@ -142,7 +147,7 @@ def _heading(heading: Heading) -> str:
     elif verdict.strip():
         parts.append(f'<p class="verdict answer">{verdict}</p>')
     facts = (
-        ("Repeat", "command", _text(heading.command)),
+        ("Repeat", "command", html_text(heading.command)),
         ("Not modelled", "limits", _prose("; ".join(heading.not_modelled))),
         ("Question", "question", _prose(heading.question)),
         ("Look for", "answer", _prose(heading.look_for)),
@@ -155,30 +160,33 @@ def _heading(heading: Heading) -> str:
     if heading.code:
         parts.append(
             '<details class="code"><summary>Repeat this run as a Python test</summary>'
-            f'<pre tabindex="0">{_text(heading.code)}</pre></details>'
+            f'<pre tabindex="0">{html_text(heading.code)}</pre></details>'
         )
     return f"<div>{''.join(parts)}<dl>{rows}</dl></div>"
 
 
 def _check(check: Check) -> str:
     link = "" if check.at is None else f' <a href="#t={check.at:.9f}">at {check.at:.1f} s</a>'
-    return f"{_badge(check.verdict)} {_text(check.text)}{link}"
+    return f"{_badge(check.verdict)} {html_text(check.text)}{link}"
 
 
 def _badge(verdict: str) -> str:
-    return f'<b class="badge {_text(verdict)}">{_text(verdict.upper())}</b>' if verdict else ""
+    return (
+        f'<b class="badge {html_text(verdict)}">{html_text(verdict.upper())}</b>' if verdict else ""
+    )
 
 
 def _items(items: Iterable[str]) -> str:
     return f"<ul>{''.join(f'<li>{item}</li>' for item in items)}</ul>"
 
 
-def _text(text: str) -> str:
+def html_text(text: str) -> str:
+    """Return a text in a form that is never read as markup."""
     return escape(printable(text))
 
 
 def _prose(text: str) -> str:
-    return re.sub("`([^`]+)`", r"<code>\1</code>", _text(text))
+    return re.sub("`([^`]+)`", r"<code>\1</code>", html_text(text))
 
 
 def _hash(source: str) -> str:

@@ -28,7 +28,7 @@ from simswarm.scenario.loading.missing import (
     lacks_log_driver,
 )
 from simswarm.scenario.loading.networks import network_lints, unknown_service
-from simswarm.scenario.loading.node_traits import choose_traits, nodes_of, with_traits
+from simswarm.scenario.loading.node_traits import choose_traits, may_mean, nodes_of, with_traits
 from simswarm.scenario.loading.placement import (
     placement_lints,
     setting_hint,
@@ -44,7 +44,7 @@ from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.model.traffic import OUTSIDE
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import format_duration
-from simswarm.swarm.base.values import label, replace
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.controlapi.validation import validate_service_spec
 from simswarm.swarm.model.constraints import node_matches
 from simswarm.swarm.model.objects import Node
@@ -317,7 +317,7 @@ def _event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Ite
             drains = settings.availability == Availability.DRAIN
             drained = [node for node in nodes if drains and node.name == name]
         case actions.Drain(target=wanted) | actions.Patch(target=wanted):
-            drained = [node for node in nodes if any(_may_mean(one, node) for one in wanted)]
+            drained = [node for node in nodes if any(may_mean(one, node) for one in wanted)]
     for stack in reading.stacks:
         for spec in stack.services:
             if updated and spec.name == updated and spec.task.container.health is None:
@@ -370,23 +370,6 @@ def _log_driver(
         message = f"no node has the log driver '{driver}' of '{spec.name}'"
         hint = f"in the scenario: cluster: {{log_drivers: ['{driver}']}}"
         yield document.problem("W205", message, path, did_you_mean(driver, known) or hint)
-
-
-def _may_mean(target: targets.Target, node: Node) -> bool:
-    """Return True if a target may turn out to mean a node."""
-    is_manager = node.role is NodeRole.MANAGER
-    match target:
-        case targets.Named(name):
-            return node.name == name
-        case targets.Group.WORKERS:
-            return not is_manager
-        case targets.Labelled(key, value, equal):
-            return (label(node.spec.labels, key) == value) == equal
-        case targets.Random(of=among):
-            return _may_mean(among, node)
-        case targets.Group.ALL | targets.Running():
-            return True
-    return is_manager
 
 
 def _may_run_on(scenario: Scenario, spec: ServiceSpec, nodes: list[Node]) -> bool:

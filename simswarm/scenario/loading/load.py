@@ -191,6 +191,11 @@ def _document(source: str | FilePath) -> Document:
     return Document(text, file)
 
 
+def looks_like_scenario(text: str) -> bool:
+    """Return True if a text has the top key of a scenario."""
+    return re.search("^simswarm:", text, re.MULTILINE) is not None
+
+
 def looks_like_stack(text: str) -> bool:
     """Return True if a text has the top keys of a stack file, and is no scenario."""
     return _is_stack(dict.fromkeys(re.findall(r"^(\w+):", text, re.MULTILINE)))

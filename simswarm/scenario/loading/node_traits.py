@@ -12,10 +12,11 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from simswarm.scenario.grammar import targets
 from simswarm.scenario.model import Cluster
 from simswarm.scenario.model.cluster import NodeSettings
 from simswarm.scenario.model.machines import ARCHITECTURES, SYSTEMS, Platform, is_hostname
-from simswarm.swarm.base.values import labels, replace
+from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.constraints import Constraint, Subject, node_matches, parse
 from simswarm.swarm.model.objects import Node, NodeDescription
 from simswarm.swarm.model.specs import NodeRole, NodeSpec, ServiceSpec, task_count
@@ -35,6 +36,23 @@ def nodes_of(cluster: Cluster) -> list[Node]:
         Node("", NodeSpec(one.name, one.labels), description=one.description, role=one.role)
         for one in cluster.machines
     ]
+
+
+def may_mean(target: targets.Target, node: Node) -> bool:
+    """Return True if a target may turn out to mean a node."""
+    is_manager = node.role is NodeRole.MANAGER
+    match target:
+        case targets.Named(name):
+            return node.name == name
+        case targets.Group.WORKERS:
+            return not is_manager
+        case targets.Labelled(key, value, equal):
+            return (label(node.spec.labels, key) == value) == equal
+        case targets.Random(of=among):
+            return may_mean(among, node)
+        case targets.Group.ALL | targets.Running():
+            return True
+    return is_manager
 
 
 def tasks_per_node(spec: ServiceSpec) -> int:
@@ -207,15 +225,15 @@ def _limits(services: Sequence[ServiceSpec]) -> Mapping[Constraint, int]:
     limits: dict[Constraint, int] = {}
     for spec in services:
         data, replicas = node_data(spec.task.container.mounts), task_count(spec.mode)
-        for label in _required_labels(spec):
-            if label.label.lower() in ("node.hostname", "node.id"):
-                limits[label] = 1
+        for required in _required_labels(spec):
+            if required.label.lower() in ("node.hostname", "node.id"):
+                limits[required] = 1
             elif replicas and (data.volumes or data.folders):
-                limits[label] = max(limits.get(label, 0), replicas)
+                limits[required] = max(limits.get(required, 0), replicas)
     for spec in services:  # a label has no limit if one of its services needs several nodes
         if nodes_needed(spec) > 1:
-            for label in _required_labels(spec):
-                limits.pop(label, None)
+            for required in _required_labels(spec):
+                limits.pop(required, None)
     return limits
 
 

@@ -61,7 +61,7 @@ def test_a_sound_stack_has_no_finding(tmp_path):
             ("outage", "never-restarted", "app"),
         ),
         (
-            worker(restart_policy={"max_attempts": 3}),
+            worker(restart_policy={"max_attempts": 11}),
             {"cluster": SMALL},
             ("outage", "never-restarted", "app"),
         ),
@@ -159,3 +159,11 @@ def test_what_an_old_version_does_not_allow_is_left_to_the_user(tmp_path):
     assert changes.override == {"web": {"deploy": {"update_config": rollback}}}
     assert changes.version == "3.4"
     assert set(changes.by_hand["web"]) == {"healthcheck", "deploy"}
+
+
+def test_what_no_experiment_could_show_is_not_passed(tmp_path):
+    app = worker(HEALTH, replicas=6, restart_policy={"max_attempts": 99}, update_config=CAREFUL)
+    app["deploy"]["placement"] = {"max_replicas_per_node": 1}
+    attempts, release = audited(tmp_path, {"app": app}).unchecked[-2:]
+    assert attempts.startswith("app after 99 restarts")
+    assert release.startswith("a good release of app: no suitable node")

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from simswarm.experiments.audit.experiments import Setup
 from simswarm.experiments.audit.profiles import left_out, profiles
+from simswarm.experiments.audit.report import assumptions
 from simswarm.experiments.audit.subject import read_subject
+from simswarm.swarm.base.errors import ScenarioError
 from tests.experiments.audit.audited import subject_of
 
 PORT = {"ports": ["80:80"]}
@@ -29,11 +32,8 @@ def test_in_doubt_a_service_may_hold_state(tmp_path, keys, expected):
 
 def test_the_user_can_say_that_there_is_no_state(tmp_path):
     services = {"app": {"image": "app:1", "volumes": ["data:/x"]}}
-    (tmp_path / "scenario.yaml").write_text(
-        "simswarm: 1\nstack: stack.yml\napplications: {app: {state: none}}\n"
-    )
-    subject_of(tmp_path, services)
-    profile = profiles(read_subject([tmp_path / "scenario.yaml"], None, {}))["app"]
+    subject = subject_of(tmp_path, services, applications={"app": {"state": "none"}})
+    profile = profiles(subject)["app"]
     assert (profile.may_hold_state, profile.storage.local) == (False, ())
 
 
@@ -52,7 +52,7 @@ def test_the_user_can_say_that_there_is_no_state(tmp_path):
 def test_only_data_on_one_node_can_stay_behind(tmp_path, mount, expected):
     services = {"app": {"image": "app:1", "volumes": [mount]}}
     subject = subject_of(tmp_path, services, audit={"shared": ["/storage"]})
-    assert profiles(subject)["app"].storage.local == expected
+    assert tuple(map(str, profiles(subject)["app"].storage.local)) == expected
 
 
 @pytest.mark.parametrize(
@@ -120,3 +120,21 @@ def test_a_constraint_on_a_nodes_id_holds_on_one_node(tmp_path):
     placement = {"constraints": ["node.id == ucd1c6zvm2yk"]}
     subject = subject_of(tmp_path, {"db": {"image": "db:1", "deploy": {"placement": placement}}})
     assert len(profiles(subject)["db"].nodes) == 1
+
+
+def test_drained_managers_take_no_task(tmp_path):
+    keys = {"cluster": {"managers": 3, "workers": 2}, "events": [{"at": "0s", "drain": "managers"}]}
+    subject = subject_of(tmp_path, {"app": {"image": "app:1"}}, **keys)
+    assert profiles(subject)["app"].nodes == ("w1", "w2")
+
+
+def test_nodes_that_are_chosen_in_the_run_are_refused(tmp_path):
+    with pytest.raises(ScenarioError, match="which nodes 'drain: leader' at 0s means"):
+        subject_of(tmp_path, {"app": {"image": "app:1"}}, events=[{"at": "0s", "drain": "leader"}])
+
+
+def test_a_proxy_in_another_stack_is_an_assumption(tmp_path):
+    app = {"image": "app:1", "deploy": {"labels": {"traefik.enable": "true"}}}
+    subject = subject_of(tmp_path, {"app": app})
+    assumed = assumptions(Setup(subject, profiles(subject)), {})
+    assert any(line.startswith("the proxy of app uses the virtual IP") for line in assumed)
