@@ -111,6 +111,7 @@ class Story:
             "raft.role": self._on_role,
             "process.crash": self._on_crash,
             "process.restart": self._on_restart,
+            "node.stopping": self._on_stopping,
             "node.state": self._on_node_state,
             "node.availability": self._on_availability,
             "node.locked": self._on_away,
@@ -343,6 +344,12 @@ class Story:
             self._say(record.t, crash_words(record))
         if node == self._leader:
             self._lose_leader(record.t)
+
+    def _on_stopping(self, record: TraceRecord) -> None:
+        if record.get("containers"):
+            self._say(record.t, f"{record.node}'s dockerd is told to stop, and ends its containers")
+            if record.node == self._leader:
+                self._lose_leader(record.t)
 
     def _on_restart(self, record: TraceRecord) -> None:
         # a manager counts as back when it reports its role

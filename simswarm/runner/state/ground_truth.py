@@ -78,6 +78,8 @@ class GroundTruth:
     existing_volumes: dict[str, list[str]] = field(default_factory=dict)
     """Volume → the nodes that had data of it before the scenario began."""
     paused: dict[str, None] = field(default_factory=dict)
+    stopping: dict[str, None] = field(default_factory=dict)
+    """The nodes that only wait for their containers to end before they shut down."""
     roles: dict[str, tuple[str, int]] = field(default_factory=dict)
     """Manager → (role, term), as it last reported them."""
     term: int = 0
@@ -105,8 +107,8 @@ class GroundTruth:
     """Image → the time at which its newest container was started."""
 
     def is_up(self, node: str) -> bool:
-        """True if a node's process runs and is not paused."""
-        return node not in self.down and node not in self.paused
+        """True if a node's process runs, and is neither paused nor about to end."""
+        return node not in self.down and node not in self.paused and node not in self.stopping
 
     def count(self, service: str, image: str | None) -> int:
         """Count the healthy containers of a service; with `image`, only those that run it."""
@@ -163,6 +165,9 @@ class GroundTruth:
                 self.roles.pop(record.node, None)
             case "node.manager" if record.get("members") == ():
                 self.lost_disks.pop(record.node, None)  # it has created a swarm
+            case "node.stopping":
+                self.stopping[record.node] = None
+                self.roles.pop(record.node, None)
             case "node.left":
                 self.left[record.node] = None
                 self._forget_gossip(record.node)
@@ -304,6 +309,7 @@ class GroundTruth:
             self.damaged_disks[record.node] = self.lost_disks[record.node] = None
             self.disk_lost_at[record.node] = record.t
         self.paused.pop(record.node, None)
+        self.stopping.pop(record.node, None)
         if record.node in self.roles:
             self.roles[record.node] = ("", self.roles[record.node][1])
         if record.get("containers") is not None:

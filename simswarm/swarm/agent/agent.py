@@ -199,6 +199,11 @@ class Agent:
         """True if no task is left, not even one that is being removed."""
         return self._worker.is_idle
 
+    @property
+    def has_left(self) -> bool:
+        """True if no task is left after `leave`, on the engine or on the disk."""
+        return self.is_idle and not self.unwritten
+
     def shutdown(self) -> None:
         """Ignore all further inputs; containers keep running."""
         self._stopped = True

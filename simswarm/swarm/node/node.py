@@ -93,7 +93,8 @@ class Node:
         self._events = EngineEvents(self._out)
         self.lifecycle = SwarmLifecycle(config, self._out, entropy, self._events)
         self._stepping = False
-        self._stopping = False
+        self.is_stopping = False
+        """True from the order to shut down."""
         self._halted = False
         self.has_refused_disk = False
         """True if the node has halted because it can't read its disk."""
@@ -155,8 +156,9 @@ class Node:
             return []
         self._stepping = True
         _HANDLERS[type(input)](self, input)
-        self.lifecycle.on_step_end()
-        if self._stopping and not self._halted and (self.agent is None or not self.agent.unwritten):
+        if not self.is_stopping:
+            self.lifecycle.on_step_end()
+        elif not self._halted and (self.agent is None or self.agent.has_left):
             self._halt("shutdown")
         self._stepping = False
         return out.drain()
@@ -191,6 +193,8 @@ class Node:
                 self._refuse(source, message)
             else:
                 lifecycle.manager.deliver(source, identity, message, delivery.frame)
+        elif self.is_stopping:
+            return
         elif kind in _TO_AGENT:
             if lifecycle.agent is not None:
                 lifecycle.agent.deliver(source, cast("ToAgent", message))
@@ -232,6 +236,8 @@ class Node:
         if owner in AGENT_OWNERS:
             if lifecycle.agent is not None:
                 lifecycle.agent.timer(key)
+        elif self.is_stopping:
+            return
         elif owner == ENROLMENT_OWNER:
             lifecycle.enrolment.on_timer(key.name)
         elif owner in (LIFECYCLE_OWNER, MEMBERSHIP_OWNER):
@@ -290,6 +296,8 @@ class Node:
 
     def _call(self, call: Call) -> None:
         tag = codec.tag_of(call.frame)
+        if self.is_stopping:
+            return  # The client's connection breaks when the node halts.
         if tag in OWN_CALLS:
             self.lifecycle.call(call)
         elif tag in _FOLLOW_EVENTS:
@@ -299,7 +307,7 @@ class Node:
                 self.lifecycle.call(call)
             except StorageCorrupt as damage:
                 self._halt_on_corrupt_disk(damage)
-        elif self.manager is not None and not self._stopping:
+        elif self.manager is not None:
             self.manager.call(call)
         else:
             self._out.reply(call.id, CallFailed("unavailable", self.lifecycle.refusal))
@@ -309,12 +317,9 @@ class Node:
             self.manager.call_cancelled(cancelled.id)
 
     def _shutdown(self, shutdown: Shutdown) -> None:
-        self._stopping = True
-        self.lifecycle.stop_gossip()
-        if self.manager is not None:
-            self.manager.shutdown()
-        if self.agent is not None:
-            self.agent.shutdown()
+        if not self.is_stopping:
+            self.is_stopping = True
+            self.lifecycle.shut_down()
 
     def _halt(self, reason: str) -> None:
         self._halted = True

@@ -362,6 +362,21 @@ class SwarmLifecycle:
             self._removes_tasks_first = False
             self._out.set_timer(_ALONE, 0)
 
+    def shut_down(self) -> None:
+        """Stop the manager and gossip, and begin to remove all containers without a report.
+
+        The managers learn of that when the node is back: its tasks fail with "No such container".
+        Source: swarmkit agent/agent.go (Leave); moby daemon/daemon.go (Shutdown).
+        """
+        running = [] if self.agent is None else list(self.agent.running_tasks())
+        self._out.observe("node.stopping", containers=len(running))
+        if self.agent is not None:
+            self.agent.leave()
+        if self.manager is not None:
+            self.manager.shutdown()
+            self.manager = None
+        self.stop_gossip()
+
     def stop_gossip(self) -> None:
         """Leave the gossip group, if this node is in it."""
         if self.networks is not None:

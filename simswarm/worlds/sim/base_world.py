@@ -134,7 +134,7 @@ class BaseWorld(Generic[AnyMachine]):
         return False
 
     def is_stopping(self, name: str) -> bool:
-        """True while a real node that was asked to shut down still runs."""
+        """True while a node that was asked to shut down still runs."""
         return False
 
     def _use(self, config: NodeConfig) -> None:

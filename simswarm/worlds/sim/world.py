@@ -211,6 +211,10 @@ class World(BaseWorld[Host]):
         """Ask a node to stop gracefully."""
         self.host(name).give(Shutdown())
 
+    def is_stopping(self, name: str) -> bool:
+        node = self.host(name).node
+        return isinstance(node, Node) and node.is_stopping
+
     def is_registered(self, name: str) -> bool:
         """True if a node has a session with a manager."""
         node = self.host(name).node

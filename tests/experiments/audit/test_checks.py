@@ -162,8 +162,8 @@ def test_what_an_old_version_does_not_allow_is_left_to_the_user(tmp_path):
 
 
 def test_what_no_experiment_could_show_is_not_passed(tmp_path):
-    app = worker(HEALTH, replicas=6, restart_policy={"max_attempts": 99}, update_config=CAREFUL)
-    app["deploy"]["placement"] = {"max_replicas_per_node": 1}
+    app = worker(HEALTH, replicas=3, restart_policy={"max_attempts": 99}, update_config=CAREFUL)
+    app["deploy"]["placement"] = {"max_replicas_per_node": 1, "constraints": ["node.role==worker"]}
     attempts, release = audited(tmp_path, {"app": app}).unchecked[-2:]
     assert attempts.startswith("app after 99 restarts")
     assert release.startswith("a good release of app: no suitable node")

@@ -356,7 +356,7 @@ def test_failed_log_write_stops_a_manager():
     assert swarm.replies == {}
 
 
-def test_shutdown_leaves_containers_and_halts():
+def test_shutdown_halts():
     swarm = Swarm(managers=1, workers=1)
     swarm.run(5 * SECOND)
     for name in ("w1", "m1"):
@@ -371,8 +371,8 @@ def test_shutdown_waits_for_what_is_recorded():
     task = AssignTask(a_task("t1"))
     deliver(node, "m1", SessionMessage("s1", ModelNode("n1", NodeSpec(name="w1")), ()))
     effects = deliver(node, "m1", Assignments("s1", AssignmentsKind.COMPLETE, "", "1", (task,)))
-    (write,) = [effect for effect in effects if isinstance(effect, Write)]
-    assert give(node, Shutdown()) == []
-    assert give(node, Written(write.token + 1, None, write.owner)) == []
+    (first,) = [effect for effect in effects if isinstance(effect, Write)]
+    (write,) = [effect for effect in give(node, Shutdown()) if isinstance(effect, Write)]
+    assert give(node, Written(first.token, None, first.owner)) == []
     assert give(node, Written(write.token, None, write.owner)) == [Halt("shutdown")]
     assert give(node, Shutdown()) == []

@@ -223,21 +223,25 @@ class Translator:
         path = f"/networks/{INGRESS.name}"
         while not (old := answers.read_network(await self._api.get(path, scope="swarm"))).subnets:
             await asyncio.sleep(RETRY_SECONDS)
+        await self._wait_until_built(old.id)  # or it could appear after the removal
         await self._remove("network", old.id)
         # The engine deletes its own part of the network later, and until then the name is taken.
         while any(item["Name"] == INGRESS.name for item in await self._api.get("/networks")):
             await asyncio.sleep(RETRY_SECONDS)
         ingress = replace(INGRESS, addresses=AddressPlan(subnets=old.subnets))
         created = await self._api.post("/networks/create", network_body(ingress))
-        path = f"/networks/{created['Id']}"  # The engine may have two of that name for a while.
         # A node gets its address on a new ingress network only with its next change.
         for node in await self._api.get("/nodes"):
             while not await self._touch(node["ID"]):
                 await asyncio.sleep(RETRY_SECONDS)
         # The engine's agent starts no task while it waits to build the network.
+        await self._wait_until_built(created["Id"])
+
+    async def _wait_until_built(self, ingress: str) -> None:
+        """Wait until the engine has its own part of the ingress network with this id."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(INGRESS_SECONDS):
-                while not (await self._api.get(path)).get("Containers"):
+                while not (await self._api.get(f"/networks/{ingress}")).get("Containers"):
                     await asyncio.sleep(RETRY_SECONDS)
 
     async def _touch(self, node_id: str) -> bool:
