@@ -151,14 +151,16 @@ def plan_hosts(scenario: Scenario, options: LiveOptions) -> HostPlan:
 
 def _start_hosts(folder: StateFolder, scenario: Scenario, options: LiveOptions, say: Say) -> None:
     with needed_by("simswarm live"):
-        from simswarm.worlds.live.hosts.start import check_engines, prepare_machines, start_hosts
+        from simswarm.worlds.live.hosts import start
 
     plan = plan_hosts(scenario, options)
-    check_engines(plan, say)
+    start.check_engines(plan, say)
+    if "engine" not in scenario.cluster.model_fields_set:
+        plan = start.with_available_release(plan, say)
     record = folder.create("docker", plan, options.kind)
-    plan = prepare_machines(record.label, plan, say)
+    plan = start.prepare_machines(record.label, plan, say)
     folder.save(replace(record, hosts=plan))
-    start_hosts(record.label, plan, say)
+    start.start_hosts(record.label, plan, say)
 
 
 @contextmanager

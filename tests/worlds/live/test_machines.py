@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from docker.errors import APIError
 
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
@@ -170,6 +171,20 @@ def test_only_old_images_of_the_same_release_are_superseded() -> None:
     client = SimpleNamespace(images=lambda name: listed, remove_image=removed.append)
     image._remove_superseded(SimpleNamespace(client=client), "simswarm-host:bookworm-new")
     assert removed == ["simswarm-host:bookworm-old"]
+
+
+def test_a_machine_without_a_registry_uses_the_newest_base_that_it_has(monkeypatch) -> None:
+    def pull(name: str) -> None:
+        raise APIError("no registry")
+
+    present = {"debian:bookworm", "debian:trixie-slim"}
+    monkeypatch.setattr(image, "has_image", lambda client, name: name in present)
+    machine = SimpleNamespace(client=SimpleNamespace(pull=pull), record=SimpleNamespace(name="a"))
+    assert image.available_release(machine, "forky", print) == "trixie"
+    assert image.available_release(machine, "bookworm", print) == "bookworm"
+    present.clear()
+    with pytest.raises(Unavailable, match="has no image debian:forky"):
+        image.available_release(machine, "forky", print)
 
 
 def test_only_the_first_interrupt_is_raised() -> None:

@@ -22,6 +22,7 @@ from docker import errors
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.worlds.live.docker import engine_errors, has_image
 from simswarm.worlds.live.hosts.machine import Machine
+from simswarm.worlds.live.hosts.plan import RELEASES
 
 REPOSITORY = "simswarm-host"
 HERE = Path(__file__).parent
@@ -89,11 +90,33 @@ def _pip_certificates() -> bytes:
     return Path(path).read_bytes() if path else b""
 
 
+def available_release(machine: Machine, wanted: str, say: Callable[[str], None]) -> str:
+    """Return a release whose base a machine has or can pull: the wanted one, or else the newest.
+
+    Raises:
+        Unavailable: there is none.
+    """
+    with engine_errors():
+        try:
+            _base_image(machine, wanted, say)
+        except Unavailable:
+            present = [release for release in RELEASES if _present_base(machine, release)]
+            if not present:
+                raise
+            say(f"{machine.record.name} can't pull debian:{wanted}, and uses {present[0]}")
+            return present[0]
+    return wanted
+
+
+def _present_base(machine: Machine, release: str) -> str | None:
+    names = f"debian:{release}", f"debian:{release}-slim"
+    return next((name for name in names if has_image(machine.client, name)), None)
+
+
 def _base_image(machine: Machine, release: str, say: Callable[[str], None]) -> str:
+    if present := _present_base(machine, release):
+        return present
     base = f"debian:{release}"
-    for name in (base, f"{base}-slim"):
-        if has_image(machine.client, name):
-            return name
     say(f"pulling {base}")
     try:
         machine.client.pull(base)

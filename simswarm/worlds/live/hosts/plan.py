@@ -8,6 +8,8 @@ from simswarm.swarm.model.versions import OLDEST, Version, version
 
 FIRST_PORT = 14801
 """With several machines, the first host's tunnel is published on this UDP port, and so on."""
+RELEASES = ("forky", "trixie", "bookworm")
+"""The releases of Debian that hosts can run, the newest first."""
 
 
 def release_for(engine: str) -> str:

@@ -15,7 +15,7 @@ from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.hosts.addresses import find_address
 from simswarm.worlds.live.hosts.fitness import Lack, engine_lacks, kernel_lacks
-from simswarm.worlds.live.hosts.image import built_images, host_image
+from simswarm.worlds.live.hosts.image import available_release, built_images, host_image
 from simswarm.worlds.live.hosts.machine import Machine
 from simswarm.worlds.live.hosts.plan import HostPlan, MachineRecord
 
@@ -64,6 +64,16 @@ def check_engines(plan: HostPlan, say: Say) -> None:
         with Machine(record) as machine:
             _report(record, engine_lacks(machine, len(plan.hosts_on(record))), say)
             say(f"live on {record.name}: {machine.describe()}")
+
+
+def with_available_release(plan: HostPlan, say: Say) -> HostPlan:
+    """Return the plan with an older Docker if the first machine can't get the planned one.
+
+    Raises:
+        Unavailable: the machine doesn't answer, or can get none.
+    """
+    with Machine(plan.machines[0]) as machine:
+        return replace(plan, release=available_release(machine, plan.release, say))
 
 
 def prepare_machines(label: str, plan: HostPlan, say: Say) -> HostPlan:
