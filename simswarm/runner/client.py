@@ -13,7 +13,7 @@ Not here: what a command asks for (`docker/client/`).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
@@ -23,14 +23,18 @@ from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.docker.client.commands.stack import DeployCommand
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.client.repeats import is_undecided, took_effect
+from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.compose.model import Config
+from simswarm.docker.errors import Refusal
 from simswarm.docker.flags import UsageError
+from simswarm.docker.wording import reworded
+from simswarm.runner.images import EngineImages, digest_lookup
 from simswarm.runner.state.events import Deployment, stack_deployment
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.model import actions
+from simswarm.scenario.model import Scenario, actions
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
-from simswarm.swarm.base.values import Value
+from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.objects import Network
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.pki.tokens import without_secrets
@@ -42,6 +46,7 @@ RESPONSE_TIMEOUT: Duration = 60 * SECOND
 OUT_OF_SEQUENCE = "update out of sequence"
 MAX_CONFLICT_ATTEMPTS = 20
 FOREVER: Duration = 1_000_000 * HOUR
+_NO_DAEMON = "Cannot connect to the Docker daemon at {}. Is the docker daemon running?"
 NO_SUCH_FILE = "no such file or directory"
 
 
@@ -90,7 +95,9 @@ class _Attempt(NamedTuple):
 class Clients:
     """Runs docker commands in the simulated swarm, any number at the same time."""
 
-    def __init__(self, world: World, view: ClusterView) -> None:
+    def __init__(self, world: World, view: ClusterView, adapt: Callable[[Value], Value]) -> None:
+        """`adapt` returns the request to send in place of a client's."""
+        self.adapt = adapt
         self._world = world
         self._view = view
         self.open = 0
@@ -119,8 +126,7 @@ class Clients:
         if self._view.truth.is_up(attempt.target):
             error = f"error during connect: {attempt.target} does not answer"
         else:
-            where = f"the Docker daemon at {attempt.target}"
-            error = f"Cannot connect to {where}. Is the docker daemon running?"
+            error = _NO_DAEMON.format(attempt.target)
         self._end(attempt, Done("", error))
 
     def _continue(self, attempt: _Attempt, step: Value | None) -> None:
@@ -128,11 +134,11 @@ class Clients:
             self._end(attempt, step)
         elif step is not None:
             on_reply = partial(self._on_reply, attempt)
-            self._world.call(attempt.target, step, on_reply, RESPONSE_TIMEOUT)
+            self._world.call(attempt.target, self.adapt(step), on_reply, RESPONSE_TIMEOUT)
 
     def _end(self, attempt: _Attempt, done: Done) -> None:
         """Record an attempt that has ended; retry if the request allows it for this error."""
-        request = attempt.request
+        request, said = attempt.request, reworded(done.error, self._view.versions)
         self._world.observe(
             attempt.target,
             "call",
@@ -141,7 +147,7 @@ class Clients:
             method=without_secrets(request.method),
             target=attempt.target,
             result=without_secrets(done.output),
-            error=without_secrets(done.error) or None,
+            error=without_secrets(said) or None,
             duration=(self._world.now - attempt.started_at) / 1e9,
         )
         request.undecided |= is_undecided(done.error)
@@ -150,8 +156,8 @@ class Clients:
             and request.took_effect is not None
             and request.took_effect(done.error)
         ):
-            done = Done(done.output, "")
-        results, error = self._view.action_results, without_secrets(done.error)
+            done, said = Done(done.output, ""), ""
+        results, error = self._view.action_results, without_secrets(said)
         acted = done.output or request.undecided
         results.record_command(request.event, "" if acted else error)
         if request.deploys is not None:
@@ -169,7 +175,7 @@ class Clients:
             return
         self.open -= 1
         if request.on_done is not None:
-            request.on_done(done)
+            request.on_done(replace(done, error=said))
 
 
 class ScenarioContext:
@@ -180,10 +186,11 @@ class ScenarioContext:
         world: World,
         view: ClusterView,
         action: actions.Docker,
-        variables: Mapping[str, str],
+        scenario: Scenario,
     ) -> None:
         self._world, self._view, self._action = world, view, action
-        self._variables = variables
+        self._variables = scenario.variables
+        self.registry = digest_lookup(world, scenario)
 
     @property
     def now(self) -> Instant:
@@ -191,15 +198,35 @@ class ScenarioContext:
         return self._world.wall_origin + self._world.t
 
     @property
+    def versions(self) -> ClientChoice:
+        """The scenario's versions of the client and of the engine."""
+        return self._view.versions
+
+    @property
     def has_swarm(self) -> bool:
-        """True if the scenario's swarm has been initialised."""
-        return self._view.committed.cluster is not None
+        """True if the scenario's swarm has been initialised, and still has a manager."""
+        view = self._view
+        is_deserted = all(name in view.truth.left for name in view.members)
+        return view.committed.cluster is not None and not is_deserted
 
     @property
     def local_networks(self) -> LocalNetworks:
         """The networks of the node that `--host` names, or else of the first node."""
-        host = parse(self._action.command).host or next(iter(self._view.nodes))
-        return self._view.local_networks.setdefault(host, {})
+        return self._view.local_networks.setdefault(self._host, {})
+
+    @property
+    def local_images(self) -> EngineImages:
+        """The images of the node that `--host` names, or else of the first node."""
+        host = self._host
+        if host not in self._view.nodes:
+            raise Refusal(f"error during connect: no such host: {host}")
+        if not self._view.truth.is_up(host):
+            raise Refusal(_NO_DAEMON.format(host))
+        return EngineImages(self._world.hosts[host].engine)
+
+    @property
+    def _host(self) -> str:
+        return parse(self._action.command).host or next(iter(self._view.nodes))
 
     def network_copies(self) -> Sequence[Network]:
         """Return the swarm's networks that the node that is asked has."""
@@ -238,9 +265,9 @@ class ScenarioContext:
 
 
 def docker_request(
-    world: World, view: ClusterView, action: actions.Docker, variables: Mapping[str, str]
+    world: World, view: ClusterView, action: actions.Docker, scenario: Scenario
 ) -> ClientRequest:
-    """Return the request of a docker command line. `variables`: the environment of the client.
+    """Return the request of a docker command line.
 
     Raises:
         UsageError: docker's client refuses the command line.
@@ -248,7 +275,7 @@ def docker_request(
     line = parse(action.command)
     return ClientRequest(
         action.command.removeprefix("docker ").strip(),
-        partial(line.command.start, ScenarioContext(world, view, action, variables)),
+        partial(line.command.start, ScenarioContext(world, view, action, scenario)),
         host=line.host,
         retry=action.retry,
         client="docker",

@@ -22,6 +22,7 @@ from simswarm.check.gossip import GossipMonitor
 from simswarm.check.invariant import Invariant, Violation
 from simswarm.check.monitor import Monitor
 from simswarm.runner.client import Clients
+from simswarm.runner.copied_swarm import CopiedSwarm
 from simswarm.runner.event_executor import EventExecutor
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.checks import build_checkers
@@ -36,6 +37,7 @@ from simswarm.runner.traffic import TrafficRunner
 from simswarm.scenario.grammar.variables import RESOLVES
 from simswarm.scenario.inference import infer
 from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -68,12 +70,14 @@ class Simulation:
         self._injections = 0
         self.monitor = Monitor(self._uptime, self._on_violation)
         view = self.view = ClusterView(world, scenario.cluster.manager_names, self.monitor)
+        view.versions = client_choice(scenario.cluster)
         view.applications = self.inferred.applications
         view.flows = dict(zip(flow_names(scenario.traffic), self.inferred.flows, strict=True))
         self.monitor.stream.on_first(self.on_committed)
         self.monitor.on_new_swarm = self._forget_swarm
         entropy = Entropy(seed).fork("scenario")
-        self.clients = Clients(world, view)
+        self.copy = CopiedSwarm(world, view, scenario)
+        self.clients = Clients(world, view, self.copy.adapt)
         self.actions = EventExecutor(world, view, self.clients, scenario, entropy)
         self.actions.patches.unknown_routes = self.unknown_routes
         self.timeline = Timeline(

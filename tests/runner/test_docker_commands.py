@@ -71,13 +71,13 @@ def test_secrets_and_configs_by_hand(shop):
     assert shop.docker("secret inspect -f '{{.ID}} {{.Spec.Labels}}' one") == f"{id} map[a:b]"
     assert shop.docker(f"secret rm {id[:6]}") == id[:6]
     assert refused(shop, "secret create two ./nosuch") == (
-        'Error reading content from "./nosuch": open ./nosuch: no such file or directory'
+        "error reading from ./nosuch: open ./nosuch: no such file or directory"
     )
-    assert "data must be larger than 0" in refused(shop, "secret create two -")
+    assert "STDIN: data is empty" in refused(shop, "secret create two -")
     shop.docker("config create two -", stdin="hello")
     assert shop.docker("config inspect --pretty two").endswith("Data:\nhello")
     assert refused(shop, "config inspect nosuch") == (
-        "Status: Error: No such config: nosuch, Code: 1"
+        "Error response from daemon: config nosuch not found"
     )
 
 
@@ -118,7 +118,7 @@ def test_a_service_gets_the_variables_of_a_file(shop, tmp_path):
     shop.docker(f"{create} web.env nginx")
     form = "{{json .Spec.TaskTemplate.ContainerSpec.Env}}"
     assert shop.docker(f"service inspect -f '{form}' db") == '["MODE=prod","LEVEL=2"]'
-    words = "poorly formatted environment: variable 'A B' contains whitespaces"
+    words = "invalid env file (bad.env): variable 'A B' contains whitespaces"
     assert refused(shop, f"{create} bad.env nginx") == words
     missing = "open none.env: no such file or directory"
     assert refused(shop, f"{create} none.env nginx") == missing
@@ -248,7 +248,7 @@ def test_a_service_can_be_given_a_start_interval():
     swarm.advance("5500ms")  # 2 s to pull, 0.5 s to start
     assert swarm.docker("service ls --format '{{.Replicas}}'") == "1/1"
     with pytest.raises(UsageError, match="needs Docker Engine 25"):
-        Cluster(1, 0).docker("service create --health-start-interval 2s nginx")
+        Cluster(1, 0, engine="24").docker("service create --health-start-interval 2s nginx")
 
 
 def test_a_node_can_join_drained():

@@ -37,6 +37,7 @@ from simswarm.scenario.loading.stack_files import LOCKED, Source
 from simswarm.scenario.loading.write import as_file, flow
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
+from simswarm.scenario.model.copy import Copy
 from simswarm.scenario.text.files import read_text
 from simswarm.scenario.text.settings import assign
 from simswarm.swarm.base.errors import ScenarioError
@@ -221,13 +222,17 @@ def _subject(name: str, reading: Reading, around: Scenario) -> Subject:
         data["env"] = env
     own = {spec.name for spec in scenario.services}
     others = {spec.name for stack in around.all_stacks for spec in stack.services}
+    node_states = list(_node_states(around))
+    if around.copy_of is not None:
+        node_states += _states_in_copy(around.copy_of)
+        data |= _measurements(around.copy_of, own)
     return Subject(
         {"simswarm": 1, "name": name, **_without(data, {*others, *around.applications} - own)},
         {stack.name: deepcopy(dict(stack.content)) for stack in scenario.stack},
         [one for stack in reading.stacks[: len(scenario.stack)] for one in stack.sources],
         is_cluster_known=not around.origin.assumes,
         guesses=(),
-        node_states=tuple(_node_states(around)),
+        node_states=node_states,
         warnings=(*scenario.origin.file_warnings, *_unknown_services(around, own | others)),
     )
 
@@ -244,6 +249,23 @@ def _node_states(scenario: Scenario) -> Iterator[Json]:
                     "means: name them, or use managers, workers or a label"
                 )
         yield keys
+
+
+def _states_in_copy(copy: Copy) -> Iterator[Json]:
+    for name, node in copy.nodes.items():
+        verbs = {"drain": ["drain"], "pause": ["pause_node"]}.get(node.availability, [])
+        for verb in (*verbs, *(["crash"] if node.down else [])):
+            yield {"at": "0s", verb: {"target": name}}
+
+
+def _measurements(copy: Copy, services: Collection[str]) -> Json:
+    """Return a `copy` without the nodes of tasks, which experiments and fixes choose themselves."""
+    known = {
+        name: one.model_dump(exclude={"tasks"}, exclude_none=True)
+        for name, one in copy.services.items()
+        if name in services
+    }
+    return {"copy": {"services": known}} if known else {}
 
 
 def _unknown_services(scenario: Scenario, known: Collection[str]) -> Iterator[str]:
@@ -302,7 +324,7 @@ def _files(stacks: Mapping[str, Json]) -> Iterator[Json]:
 
 
 def _without(data: Json, services: Collection[str]) -> Json:
-    """Leave some services out of a scenario's `applications` and `traffic`."""
+    """Leave some services out of a scenario's `copy`, `applications` and `traffic`."""
 
     def application(keys: Json) -> Json:
         keys = dict(keys)
@@ -312,6 +334,11 @@ def _without(data: Json, services: Collection[str]) -> Json:
             keys["needs"] = {to: how for to, how in keys["needs"].items() if to not in services}
         return keys
 
+    if "copy" in data:
+        known = data["copy"]["services"].items()
+        data = data | {
+            "copy": {"services": {key: one for key, one in known if key not in services}}
+        }
     applications = data.get("applications", {}).items()
     return data | {
         "applications": {key: application(one) for key, one in applications if key not in services},

@@ -40,7 +40,7 @@ from simswarm.runner.live.outlooks import Outlooks
 from simswarm.runner.live.specs import services_of
 from simswarm.runner.live.support import live_differences
 from simswarm.runner.results.guesses import image_entries, image_key
-from simswarm.runner.results.result import Json
+from simswarm.runner.results.result import GOSSIP_OF_28, Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.scenario.guesses import Guess
@@ -284,6 +284,8 @@ class RealTimeRunner(ScenarioRunner):
         found = super()._warnings()
         if self._live.record.engine == "docker":  # Real networks and ports do have an effect.
             found = [text for text in found if text != NO_EFFECT]
+        if self._live.record.kind == "docker":  # Its gossip is its own.
+            found = [text for text in found if text != GOSSIP_OF_28]
         running = self._live.record.engine_version
         if running and (note := version_note(self.scenario.cluster.engine, running)):
             found.append(note)

@@ -19,6 +19,7 @@ from simswarm.docker.client import UsageError, parse
 from simswarm.docker.client.commands.service import CreateCommand, has_start_interval
 from simswarm.docker.client.commands.stack import DeployCommand
 from simswarm.docker.compose.stacks import scoped
+from simswarm.docker.wording import reworded
 from simswarm.problems import Place, Problem, did_you_mean
 from simswarm.scenario.grammar import variables
 from simswarm.scenario.grammar.cel import Condition
@@ -35,6 +36,7 @@ from simswarm.scenario.grammar.moments import (
 )
 from simswarm.scenario.inference import flow_targets, infer
 from simswarm.scenario.loading.applications import application_errors
+from simswarm.scenario.loading.copy import copy_errors
 from simswarm.scenario.loading.networks import topology_errors
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
@@ -149,7 +151,8 @@ def reference_problems(reading: Reading) -> list[Problem]:
     checker.expectations()
     checker.sweep()
     nodes = names_of(reading.scenario).nodes
-    return checker.problems + topology_errors(reading, nodes) + application_errors(reading)
+    found = checker.problems + topology_errors(reading, nodes) + application_errors(reading)
+    return [*found, *copy_errors(reading)]
 
 
 class _Checker:
@@ -231,7 +234,7 @@ class _Checker:
                 flag = "--health-start-interval"
                 raise UsageError(f"{flag} needs Docker Engine 25, cluster.engine is {engine}", flag)
         except UsageError as error:
-            message = error.message_of(client_choice(self._reading.scenario.cluster).name)
+            message = reworded(error.message, client_choice(self._reading.scenario.cluster))
             self._report("E150", message, self._reading.place_of(error.word, path))
         except Unsupported:
             return  # not an error: supported.py

@@ -13,12 +13,14 @@ import asyncio
 
 from simswarm.swarm.base.engine import EngineCommand
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.model.versions import DEFAULT_RULES, Rules
 from simswarm.worlds.live.system import SystemEntropy
 from simswarm.worlds.sim.distributions import Fixed
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.containers import EngineSink
 from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
+from simswarm.worlds.sim.machine.registry import Registry
 
 AT_ONCE = ImageBehaviour(
     pull=Fixed(0), create=Fixed(0), start=Fixed(0), stop=Fixed(0), listen=Fixed(0)
@@ -28,14 +30,17 @@ AT_ONCE = ImageBehaviour(
 class SimulatedEngine:
     """A simulated engine whose time follows the event loop's."""
 
-    def __init__(self, images: Images | None = None) -> None:
+    def __init__(self, images: Images | None = None, rules: Rules = DEFAULT_RULES) -> None:
         """By default all images exist, and their containers start, listen and stop at once."""
         self._images = images or Images(AT_ONCE)
+        self._rules = rules
         self._env = SimEnvironment()
         self._alarm: asyncio.TimerHandle | None = None
 
     async def open(self, sink: EngineSink) -> None:
-        self._engine = Engine(self._env, self._images, SystemEntropy(), sink)
+        self._engine = Engine(
+            self._env, Registry(self._images), SystemEntropy(), sink, rules=self._rules
+        )
         self._advance()
 
     def allow_privileges(self, *, allowed: bool) -> None:

@@ -51,6 +51,7 @@ from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
 from simswarm.worlds.sim.network.links import Link
 from simswarm.worlds.sim.network.network import Network
 from simswarm.worlds.sim.network.profiles import Profile, lan
+from simswarm.worlds.sim.network.raft_transport import RaftTransport
 from simswarm.worlds.sim.network.tap import MessageTap
 from simswarm.worlds.sim.object_pool import ObjectPool
 from simswarm.worlds.sim.recorder import Level, Recorder
@@ -87,11 +88,13 @@ class World(BaseWorld[Host]):
         env, entropy = SimEnvironment(), Entropy(seed)
         self.object_pool = ObjectPool()
         """Switch it on to save memory in a large swarm."""
+        self._runs_swarm = boot is None
         boot = boot or partial(Node.boot, share=self.object_pool.share)
         shared = self._shared = WorldServices(env, entropy, boot)
         self.observers: list[Observer] = shared.observers
         """Append to this list before the first boot."""
         self.images = shared.images
+        self.registry = shared.registry
         self.folders: Mapping[str, tuple[str, ...]] = {}
         """The folders of the machines that list theirs. Set it before adding machines."""
         self._new_program: Callable[[str, Container], Program] | None = None
@@ -157,6 +160,8 @@ class World(BaseWorld[Host]):
             raise InvalidSpec(f"the address of {name} must be its name in simulations")
         host = Host(self._shared, config, self.profile, clock or ClockModel(), zone)
         host.service_time = service_time
+        if self._runs_swarm:
+            host.port.queue_for_peer = RaftTransport(self.env, self._shared.network, host).take
         host.engine.folders = Folders.of(name, self.folders)
         if identity:
             host.disk.place(IDENTITY_FILE, identity)
@@ -353,7 +358,7 @@ class World(BaseWorld[Host]):
         of the monotonic clock, in parts per billion (0: correct).
         """
         host = self.host(name)
-        host.clock.jump(skew + jump)
+        host.clock.jump(skew + jump, self.env.now)
         if drift is not None:
             host.set_drift(drift)
         self._fault(name, "clock.fault", skew=skew, drift=drift, jump=jump)

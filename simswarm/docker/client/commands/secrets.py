@@ -48,14 +48,27 @@ class CreateSecretOrConfigCommand(Value, frozen=True):
     @conversation
     def start(self, context: CommandContext) -> Script[str]:
         """Read the file and send what it holds."""
-        try:
-            data = context.read(self.file) if self.file else b""
-        except NotFound as error:
-            before = f'Error reading content from "{self.file}": ' if self.kind == "secret" else ""
-            raise Refusal(before + error.message) from None
+        data = b"" if self.driver else self._read(context)
         spec = SecretOrConfigSpec(self.name, data, self.labels, self.driver, self.templating)
         created = yield from ask(CreateSecretOrConfig(self.kind, spec), SecretOrConfigResult)
         return created.item.id
+
+    def _read(self, context: CommandContext) -> bytes:
+        is_strict = context.versions.is_at_least(28, 1)
+        old = f'Error reading content from "{self.file}": '
+        before = old if self.kind == "secret" else ""
+        if is_strict:
+            source = "STDIN" if self.file == STDIN else self.file
+            before = f"{old if self.kind == 'config' else ''}error reading from {source}: "
+        try:
+            data = context.read(self.file) if self.file else b""
+        except NotFound as error:
+            raise Refusal(before + error.message) from None
+        if is_strict and not self.file:
+            raise Refusal(f"{self.kind} file is required")
+        if is_strict and not data:
+            raise Refusal(f"{before}data is empty")
+        return data
 
 
 Json = Mapping[str, Any]
@@ -151,7 +164,11 @@ def group(kind: SecretOrConfigKind) -> Group:
         known = yield from secrets_and_configs(kind)
         describe = described_secret if kind == "secret" else described_config
         return format_inspect(
-            kind, parsed, lambda name: secret_or_config_json(pick(kind, known, name)), describe
+            kind,
+            parsed,
+            context.versions,
+            lambda name: secret_or_config_json(pick(kind, known, name)),
+            describe,
         )
 
     flags = [Flag("label", shorthand="l", check=values.label), Flag("template-driver")]

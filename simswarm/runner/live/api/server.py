@@ -22,14 +22,15 @@ from starlette.types import Receive, Scope, Send
 from simswarm.docker.api.bodies import decode, parse_json
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.service_specs import service_spec
+from simswarm.docker.api.versions import answer_in_version, negotiate
 from simswarm.runner.live.api.forwarding import Forwarded, engine_info
 from simswarm.runner.live.api.node_request import ROUTES, NodeRequest, swarm_info
 from simswarm.runner.live.api.sockets import api_socket
 from simswarm.runner.live.containers import prepare_services
-from simswarm.runner.serve.app import Headers, read_body, respond, split_version, version_numbers
+from simswarm.runner.serve.app import Headers, read_body, respond, split_version
 from simswarm.runner.serve.daemons import ApiState
 from simswarm.runner.serve.endpoints.networks import network_spec
-from simswarm.runner.serve.server import Listener
+from simswarm.runner.serve.listener import Listener, http_config
 from simswarm.swarm.agent.container import container_mounts
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.model.networks import MTU_OPTION, OVERLAY
@@ -63,18 +64,16 @@ class LiveApi:
 
     async def serve(self) -> None:
         """Serve until the swarm's folder is deleted, or a host is lost."""
-        sockets = []
+        config = http_config(self)
         for path in self._nodes:
             remove_file(Path(path))
-            sockets.append(socket.create_server(path, family=socket.AF_UNIX))
-        serving = asyncio.create_task(Listener(self).serve(sockets))
+        for listening in [socket.create_server(at, family=socket.AF_UNIX) for at in self._nodes]:
+            await Listener.start(listening, config)
         hosts = self._fleet.hosts.values()
         while Path("swarm.json").exists() and not any(host.lost for host in hosts):
             for host in hosts:
                 host.news.clear()
-            await asyncio.wait([serving], timeout=1)
-            if serving.done():
-                serving.result()  # It ends only with an error, which this raises.
+            await asyncio.sleep(1)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await respond(Request(scope, receive), send, self._handle)
@@ -97,13 +96,14 @@ class LiveApi:
             if method == http.method and (found := pattern.match(split_version(http)[1])):
                 content = await read_body(http) if content is None else content
                 ref = found.groupdict().get("ref", "")
-                return await handler(self._node_request(http, name, content, ref))
+                request = self._node_request(http, name, content, ref)
+                return answer_in_version(await handler(request), request.path, request.api)
         return Forwarded(host, http)
 
     def _node_request(self, http: Request, name: str, content: bytes, ref: str) -> NodeRequest:
         version, path = split_version(http)
-        numbers, turns = version_numbers(version), self._turns[name]
-        return NodeRequest(http, self._state, name, path, numbers, content, ref, self._fleet, turns)
+        api, turns = negotiate(self._world.record.engine_version, version), self._turns[name]
+        return NodeRequest(http, self._state, name, path, api, content, ref, self._fleet, turns)
 
     async def _prepare_service(self, content: bytes) -> None:
         spec = service_spec(decode(parse_json(content.decode(errors="replace")), "ServiceSpec"))

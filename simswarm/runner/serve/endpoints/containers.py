@@ -10,6 +10,7 @@ import asyncio
 import re
 import time
 from collections.abc import AsyncGenerator, Coroutine, Mapping
+from contextlib import suppress
 
 from starlette.responses import Response
 
@@ -25,9 +26,10 @@ from simswarm.runner.serve.endpoints.container_views import (
     summary_json,
     usage_json,
 )
-from simswarm.runner.serve.endpoints.images import image_id, images_json, is_in_registry
+from simswarm.runner.serve.endpoints.images import image_to_run
 from simswarm.runner.serve.endpoints.network_views import connect, find_network, summary_of
 from simswarm.runner.serve.endpoints.networks import check_attachable
+from simswarm.runner.serve.endpoints.pruning import has_labels, until_of
 from simswarm.runner.serve.request import (
     RETURN_TIME,
     ApiRequest,
@@ -37,10 +39,9 @@ from simswarm.runner.serve.request import (
 )
 from simswarm.runner.serve.streams import POLL_SECONDS, Stream, json_line
 from simswarm.scenario.model import Event
-from simswarm.swarm.base.engine import ContainerConfig, ContainerOptions
+from simswarm.swarm.base.engine import ContainerConfig, ContainerMount, ContainerOptions
 from simswarm.swarm.base.values import labels
-from simswarm.swarm.model.image_names import is_image_name
-from simswarm.worlds.sim.machine.containers import CANNOT_START, KILLED, Container
+from simswarm.worlds.sim.machine.containers import CANNOT_START, KILLED, Container, OutputLine
 from simswarm.worlds.sim.machine.shell import Shell, UnknownCommand
 
 ENGINE_FAILED = 128
@@ -68,6 +69,10 @@ def _filters(request: ApiRequest) -> Mapping[str, Test]:
     def created(ref: str) -> int:
         return find_container(request, ref).created
 
+    def image_id(name: str) -> str:
+        image = request.host.engine.images.find(name)
+        return name if image is None else image.id
+
     return {
         "id": lambda item, value: item["Id"].startswith(value),
         "name": lambda item, value: (
@@ -79,7 +84,7 @@ def _filters(request: ApiRequest) -> Mapping[str, Test]:
         "exited": lambda item, value: str(state(item).exit_code) == value,
         "health": lambda item, value: health_of(state(item)) == value,
         "is-task": lambda item, value: bool(state(item).config.task) == (value in ("true", "1")),
-        "ancestor": lambda item, value: item["ImageID"] in (value, image_id(value)),
+        "ancestor": lambda item, value: item["ImageID"] == image_id(value),
         "before": lambda item, value: created(item["Id"]) < created(value),
         "since": lambda item, value: created(item["Id"]) > created(value),
         "volume": lambda item, value: any(value in mount.values() for mount in item["Mounts"]),
@@ -98,6 +103,12 @@ async def _list(request: ApiRequest) -> object:
             raise not_simulated(f"the filter '{key}' for containers")
         if key in _FILTER_WORDS and value not in _FILTER_WORDS[key][0].split():
             raise ApiError(400, _FILTER_WORDS[key][1].format(value))
+        if key == "exited" and not re.fullmatch("[-+]?[0-9]+", value):
+            reason = f'strconv.Atoi: parsing "{value}": invalid syntax'
+            prefix = f"invalid filter 'exited={value}': " * (request.api.newest >= 42)
+            raise ApiError(400 if prefix else 500, prefix + reason)
+        if key in ("before", "since"):
+            find_container(request, value)
     shows_all = request.flag("all") or limit or "status" in dict(filters)
     shown = [
         summary_json(request, container)
@@ -146,6 +157,21 @@ async def _stats(request: ApiRequest) -> Response:
     return Stream(samples(), "application/json")
 
 
+def _mounts(host_config: Json) -> tuple[ContainerMount, ...]:
+    """Convert `Mounts`, and `Binds` such as `data:/var/data:ro`."""
+    mounts = [
+        ContainerMount(
+            one.get("Type", ""), one.get("Source", ""), one.get("Target", ""), "ReadOnly" in one
+        )
+        for one in host_config.get("Mounts") or ()
+    ]
+    for bind in host_config.get("Binds") or ():
+        source, target, mode = (*bind.split(":", 2), "")[:3] if ":" in bind else ("", bind, "")
+        kind = "bind" if source.startswith("/") else "volume"
+        mounts.append(ContainerMount(kind, source, target, "ro" in mode.split(",")))
+    return tuple(mounts)
+
+
 async def _create(request: ApiRequest) -> Response:
     body, daemon = request.body("ContainerConfig"), request.daemon
     id, image, host_config = daemon.new_id(), body["Image"], body["HostConfig"]
@@ -153,13 +179,14 @@ async def _create(request: ApiRequest) -> Response:
     if not re.fullmatch(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+", name):
         allowed = "only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed"
         raise ApiError(400, f"Invalid container name ({name}), {allowed}")
-    is_present = any(item["Id"] == image_id(image) for item in images_json(request))
-    if not is_image_name(image) or not (is_present or is_in_registry(request, image)):
-        raise ApiError(404, f"No such image: {image}")
+    version = image_to_run(request, image)
     mode = host_config.get("NetworkMode", "default")
     network = await find_network(request, "bridge" if mode == "default" else mode, to_attach=True)
-    if any(other.state.config.name == name for other in daemon.containers.values()):
-        raise ApiError(409, f'Conflict. The container name "/{name}" is already in use.')
+    for other in daemon.containers.values():
+        if other.state.config.name == name:
+            text = f'The container name "/{name}" is already in use by container "{other.state.id}"'
+            hint = "You have to remove (or rename) that container to be able to reuse that name"
+            raise ApiError(409, f"Conflict. {text}. {hint}.")
     config = ContainerConfig(
         name,
         image,
@@ -171,15 +198,16 @@ async def _create(request: ApiRequest) -> Response:
         env=tuple(body["Env"]),
         hostname=body["Hostname"],
         labels=labels(body["Labels"]),
-        options=ContainerOptions(tty=body["Tty"]),
+        mounts=_mounts(host_config),
+        options=ContainerOptions(tty=body["Tty"], open_stdin=body["OpenStdin"]),
     )
     world = request.session.world
-    behaviour = world.images.of(image)
-    state = Container(id, behaviour.complete(config), behaviour)
-    container = LocalContainer(state, world.now, {}, mode, host_config["AutoRemove"])
-    container.settings = host_config
+    behaviour = world.images.of(version.name)
+    state = Container(id, behaviour.complete(config), behaviour, version)
+    container = LocalContainer(state, request.now, {}, mode, host_config["AutoRemove"])
+    container.settings, container.stdin_once = host_config, body["StdinOnce"]
     connect(request, container, network, body["NetworkingConfig"]["EndpointsConfig"].get(mode, {}))
-    daemon.containers[id], daemon.images[image] = container, None
+    daemon.containers[id] = container
     daemon.report("create", state, request.wall)
     return json_response({"Id": id, "Warnings": []}, 201)
 
@@ -193,7 +221,7 @@ async def _start(request: ApiRequest) -> Response:
         return Response(status_code=304)
     if old.config.task:
         raise not_simulated("starting the container of a task by hand")
-    container.state = Container(old.id, old.config, old.behaviour)
+    container.state = Container(old.id, old.config, old.behaviour, old.image)
     try:
         for network in networks:
             check_attachable(network)
@@ -204,7 +232,9 @@ async def _start(request: ApiRequest) -> Response:
         if container.auto_remove:
             _destroy(request, container)
         raise
-    container.state.start(request.session.world.now)
+    container.state.start(request.now)
+    if _copies_input(old.config):
+        container.state.output = []
     for network in networks:
         request.daemon.connect(container, summary_of(network), request.wall)
     request.daemon.report("start", container.state, request.wall)
@@ -224,14 +254,45 @@ async def _run(request: ApiRequest, container: LocalContainer) -> None:
     process = Shell.of(state.id, state.config).run(state.config.command + state.config.args)
     try:
         while state.running:
-            await session.sleep(state.resume(process, session.world.now))
+            await session.sleep(state.resume(process, request.now))
     except StopIteration as end:
         await _exit(request, container, end.value)
     except UnknownCommand:
         pass  # it runs until it is stopped
 
 
-async def _exit(request: ApiRequest, container: LocalContainer, code: int) -> None:
+def _copies_input(config: ContainerConfig) -> bool:
+    return (
+        not config.task and config.options.open_stdin and config.command + config.args == ("cat",)
+    )
+
+
+async def feed(request: ApiRequest, container: LocalContainer, stdin: asyncio.StreamReader) -> None:
+    """Pass a client's input to a container that runs `cat`. Other programs ignore theirs."""
+    config = container.state.config
+    if not _copies_input(config):
+        return
+    while container.state.started is None and container.state.id in request.daemon.containers:
+        await asyncio.sleep(POLL_SECONDS)  # clients attach first
+    state = container.state
+    with suppress(ConnectionError, ValueError):  # the latter for a line that is too long
+        while (line := await stdin.readline()) and state.running:
+            text = line.decode(errors="replace").removesuffix("\n")
+            state.output = state.output or []
+            state.output.append(OutputLine(request.now, text))
+    if container.stdin_once and not config.options.tty:
+        await _exit(request, container, 0)
+
+
+async def _exit(
+    request: ApiRequest,
+    container: LocalContainer,
+    code: int,
+    *,
+    signal: int = 0,
+    is_stop: bool = False,
+) -> None:
+    """End a container, by itself or by a signal."""
     state, config = container.state, container.state.config
     if not state.running:
         return
@@ -240,9 +301,10 @@ async def _exit(request: ApiRequest, container: LocalContainer, code: int) -> No
         request.session.inject(Event.model_validate({"at": "0s", "container": action}))
         await request.session.spend(RETURN_TIME)
         return
-    state.end(code, request.session.world.now)
-    request.daemon.report("die", state, request.wall)
-    request.daemon.disconnect(container, list(container.connected), request.wall)
+    if signal:
+        request.daemon.report("kill", state, request.wall, signal=str(signal))
+    state.end(code, request.now)
+    request.daemon.report_exit(container, request.wall, request.api, is_stop=is_stop)
     if container.auto_remove:
         _destroy(request, container)
 
@@ -250,6 +312,8 @@ async def _exit(request: ApiRequest, container: LocalContainer, code: int) -> No
 def _destroy(request: ApiRequest, container: LocalContainer) -> None:
     if request.daemon.containers.pop(container.state.id, None) is not None:
         request.daemon.report("destroy", container.state, request.wall)
+        if container.auto_remove:
+            request.daemon.remove_anonymous_volumes(container.state, request.wall)
 
 
 async def _kill(request: ApiRequest) -> Response:
@@ -257,7 +321,8 @@ async def _kill(request: ApiRequest) -> Response:
     container = find_running(request, request.ref, prefix)
     signal = request.query("signal").upper().removeprefix("SIG")
     if signal in _EXIT_BY_SIGNAL:
-        await _exit(request, container, _EXIT_BY_SIGNAL[signal])
+        code = _EXIT_BY_SIGNAL[signal]
+        await _exit(request, container, code, signal=9 if code == KILLED else 15)
     elif signal not in _IGNORED_SIGNALS:
         raise not_simulated(f"the signal '{signal}'")
     return Response(status_code=204)
@@ -266,7 +331,7 @@ async def _kill(request: ApiRequest) -> Response:
 async def _stop(request: ApiRequest) -> Response:
     container = find_container(request, request.ref)
     status = 204 if container.state.running else 304
-    await _exit(request, container, 0)
+    await _exit(request, container, 0, signal=15, is_stop=True)
     return Response(status_code=status)
 
 
@@ -274,24 +339,52 @@ async def _restart(request: ApiRequest) -> Response:
     """Restart a container. A task's container is only stopped, and Swarm replaces it."""
     container = find_container(request, request.ref)
     auto_remove, container.auto_remove = container.auto_remove, False
-    await _exit(request, container, 0)
+    await _exit(request, container, 0, signal=15, is_stop=True)
     container.auto_remove = auto_remove
-    return Response(status_code=204) if container.state.config.task else await _start(request)
+    if not container.state.config.task:
+        await _start(request)
+        request.daemon.report("restart", container.state, request.wall)
+    return Response(status_code=204)
+
+
+def _is_running_text(request: ApiRequest, state: Container) -> str:
+    if request.api.newest < 44:
+        hint = "Stop the container before attempting removal or force remove"
+        return f"You cannot remove a running container {state.id}. {hint}"
+    name = request.ref if request.api.newest >= 50 else f"/{state.config.name}"
+    hint = "stop the container before removing or force remove"
+    return f'cannot remove container "{name}": container is running: {hint}'
 
 
 async def _remove(request: ApiRequest) -> Response:
     container = find_container(request, request.ref)
     if container.state.running and not request.flag("force"):
-        hint = "Stop the container before attempting removal or force remove"
-        raise ApiError(409, f"You cannot remove a running container {container.state.id}. {hint}")
-    await _exit(request, container, KILLED)
+        raise ApiError(409, _is_running_text(request, container.state))
+    await _exit(request, container, KILLED, signal=9)
     _destroy(request, container)
+    if request.flag("v"):
+        request.daemon.remove_anonymous_volumes(container.state, request.wall)
     return Response(status_code=204)
+
+
+async def _prune(request: ApiRequest) -> Json:
+    filters, deleted = request.filters(("label", "label!", "until")), []
+    until = until_of(request, filters)
+    for id, container in list(request.daemon.containers.items()):
+        state, created = container.state, request.shown(request.host.wall(container.created))
+        is_old = until is None or created <= until
+        if not state.running and is_old and has_labels(dict(state.config.labels), filters):
+            _destroy(request, container)
+            deleted.append(id)
+    request.daemon.report_object("container", "prune", "", request.wall, {"reclaimed": "0"})
+    return {"ContainersDeleted": deleted or None, "SpaceReclaimed": 0}
 
 
 async def _wait(request: ApiRequest) -> Response:
     container, condition = find_container(request, request.ref), request.query("condition")
     last_exit = container.state.ended
+    if request.api.newest >= 42 and condition not in ("", "not-running", "next-exit", "removed"):
+        raise ApiError(400, f'invalid condition: "{condition}"')
 
     def is_over() -> bool:
         if container.state.id not in request.daemon.containers:
@@ -304,7 +397,8 @@ async def _wait(request: ApiRequest) -> Response:
         with request.session.streaming():
             while not is_over():
                 await asyncio.sleep(POLL_SECONDS)
-        yield json_line({"Error": None, "StatusCode": container.state.exit_code or 0})
+        error = {"Error": None} if request.api.newest < 42 else {}
+        yield json_line({**error, "StatusCode": container.state.exit_code or 0})
 
     return Stream(result(), "application/json")
 
@@ -312,6 +406,7 @@ async def _wait(request: ApiRequest) -> Response:
 ROUTES: Routes = {
     "GET /containers/json": _list,
     "POST /containers/create": _create,
+    "POST /containers/prune": _prune,
     "GET /containers/{ref}/json": _inspect,
     "GET /containers/{ref}/top": _top,
     "GET /containers/{ref}/stats": _stats,

@@ -14,10 +14,10 @@ from simswarm.docker.api.bodies import decode
 from simswarm.docker.api.errors import ApiError, api_error
 from simswarm.docker.api.object_json import Json, omit_empty
 from simswarm.docker.api.service_json import port_json, service_json, task_json
-from simswarm.docker.api.service_specs import drop_newer_fields, service_spec, with_defaults
+from simswarm.docker.api.service_specs import as_accepted, service_spec, with_defaults
 from simswarm.docker.client.filters import SERVICES, TASKS, Test, select
+from simswarm.docker.client.pinning import NOT_PINNED
 from simswarm.docker.errors import Refusal, rpc_error
-from simswarm.runner.serve.endpoints.images import image_digest, is_in_registry
 from simswarm.runner.serve.endpoints.network_views import (
     PREDEFINED,
     attached_network_json,
@@ -45,11 +45,6 @@ _TASK_FILTERS = {key: TASKS[key] for key in ("id", "name", "label", "desired-sta
 _LOCAL_NETWORK = (
     "The network {} cannot be used with services. Only networks scoped to the swarm can be used, "
     "such as those created with the overlay driver."
-)
-_NOT_PINNED = (
-    "image {0} could not be accessed on a registry to record\nits digest. Each node will access "
-    "{0} independently,\npossibly leading to different nodes running different\n"
-    "versions of the image.\n"
 )
 
 
@@ -81,7 +76,7 @@ def _json(request: SwarmRequest, service: Service, tasks: Sequence[Task] | None 
 
 async def _list(request: SwarmRequest) -> object:
     filters = request.filters(_SERVICE_FILTERS, 400)
-    with_status = request.api_version >= (1, 41) and request.strict_flag("status")
+    with_status = request.api.asked >= 41 and request.strict_flag("status")
     services = (await request.ask(control.ListServices(), control.ServiceList)).services
     tasks: dict[str, list[Task]] = {}
     if with_status:
@@ -119,16 +114,17 @@ async def _network_id(request: SwarmRequest, ref: str) -> str:
 async def _prepare(request: SwarmRequest, body: Json) -> tuple[ServiceSpec, list[str]]:
     """Resolve a spec's networks and, for old clients, its image. Return it with warnings."""
     request.require_manager()
-    drop_newer_fields(body, request.api_version)
+    body |= as_accepted(body, request.api)
     task, warnings = body["TaskTemplate"], []
     for reference in task.get("Networks", body.get("Networks", ())):
         reference["Target"] = await _network_id(request, reference["Target"])
     image = task.get("ContainerSpec", {}).get("Image", "")
-    if request.api_version < (1, 30) and is_image_name(image) and "@" not in image:
-        if isinstance(request, ApiRequest) and is_in_registry(request, image):
-            task["ContainerSpec"]["Image"] = f"{tagged(image)}@{image_digest(image)}"
+    if request.api.asked < 30 and is_image_name(image) and "@" not in image:
+        registry = request.session.world.registry if isinstance(request, ApiRequest) else None
+        if registry is not None and (digest := registry.digest_of(image)):
+            task["ContainerSpec"]["Image"] = f"{tagged(image)}@{digest}"
         else:
-            warnings.append(_NOT_PINNED.format(image))
+            warnings.append(NOT_PINNED.format(image))
     return service_spec(body), warnings
 
 
@@ -157,7 +153,8 @@ async def _create(request: SwarmRequest) -> Response:
     spec, warnings = await _prepare(request, body)
     created = await request.ask(control.CreateService(spec, name_it=True), control.ServiceResult)
     await _remember(request, created.service, body)
-    return json_response(omit_empty(ID=created.service.id, Warnings=warnings), 201)
+    told = {"Warnings": warnings or None} if warnings or request.api.newest >= 44 else {}
+    return json_response({"ID": created.service.id, **told}, 201)
 
 
 async def _update(request: SwarmRequest) -> Json:
@@ -184,6 +181,10 @@ async def _update(request: SwarmRequest) -> Json:
     updated = await request.ask(update, control.ServiceResult)
     if not update.rollback:
         await _remember(request, updated.service, body)
+    if isinstance(request, ApiRequest):
+        unseen = request.session.runner.simulation.copy.warnings
+        warnings += [f"simswarm: {text}" for text in unseen]
+        unseen.clear()
     return {"Warnings": warnings or None}
 
 
@@ -221,6 +222,8 @@ def _task_json(request: SwarmRequest, task: Task, spec: Json | None, networks: J
         attachment["Network"] = networks.get(attachment["Network"]["ID"], attachment["Network"])
     if ports := [port_json(port) for port in host_ports(task) for _ in ("IPv4", "IPv6")]:
         shown["Status"]["PortStatus"] = {"Ports": ports}
+    volumes = [omit_empty(ID=one.id, Source=one.source, Target=one.target) for one in task.volumes]
+    shown["Volumes"] = volumes or None
     return shown
 
 

@@ -18,8 +18,8 @@ Invariants:
 Source: moby daemon/cluster/executor/container, daemon/daemon.go (restore: without live-restore,
 which Swarm refuses, running containers are shut down when the daemon returns); timings of Docker
 20.10.24 (see the model card).
-Not here: images (`images.py`), one container (`containers.py`), health checks (`health.py`),
-reading logs (`logreaders.py`), plugins (`plugins.py`).
+Not here: images (`images.py`, `node_images.py`), one container (`containers.py`), health checks
+(`health.py`), reading logs (`logreaders.py`), plugins (`plugins.py`).
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ from typing import Literal
 from simswarm.swarm.base.engine import (
     CallSecretDriver,
     CallVolumePlugin,
+    ContainerAwaitsHealth,
     ContainerConfig,
     ContainerDied,
     ContainerUnhealthy,
@@ -64,19 +65,13 @@ from simswarm.worlds.sim.machine.containers import (
 )
 from simswarm.worlds.sim.machine.folders import NO_SOURCE, Folders
 from simswarm.worlds.sim.machine.health import HealthMonitor
-from simswarm.worlds.sim.machine.images import (
-    CannotCreate,
-    CannotStart,
-    Images,
-    Missing,
-    NeverHealthy,
-)
+from simswarm.worlds.sim.machine.images import CannotCreate, CannotStart, NeverHealthy
 from simswarm.worlds.sim.machine.logreaders import LogReaders
+from simswarm.worlds.sim.machine.node_images import LOOKUP_TIME, NodeImages
 from simswarm.worlds.sim.machine.plugins import Plugins, ask
+from simswarm.worlds.sim.machine.registry import Registry
 from simswarm.worlds.sim.machine.shell import Process, Shell, UnknownCommand, health_check_passes
 
-LOOKUP_TIME: Duration = 20 * MILLISECOND
-"""Time to look up an image or to list the containers."""
 REMOVE_TIME: Duration = 200 * MILLISECOND
 """Source: Docker 20.10.24, shortest times recorded between events."""
 DRAIN_POLL: Duration = 20 * MILLISECOND
@@ -124,14 +119,15 @@ class Engine:
     def __init__(
         self,
         env: SimEnvironment,
-        images: Images,
+        registry: Registry,
         entropy: Entropy,
         sink: EngineSink,
         plugins: Plugins | None = None,
         rules: Rules = DEFAULT_RULES,
     ) -> None:
         self._env = env
-        self._images = images
+        self._images = registry.images
+        self.images = NodeImages(registry)
         self._entropy = entropy
         self._sink = sink
         self._rules = rules
@@ -142,27 +138,18 @@ class Engine:
         self._readers = LogReaders(env, self.containers, sink)
         self._plugins = plugins or Plugins()
         self._by_name: dict[str, Container] = {}
-        self._present: dict[str, None] = {}
-        self._pulling: dict[str, Instant] = {}
         self._queues: dict[str, list[_Operation]] = {}
         """Queues by task; the first operation in each is running."""
         self._operations: dict[int, _Operation] = {}
         self._created_count = 0
-        self._pulls = 0
         self._fate: Fate = "run"
         """For containers that ran on after the last crash."""
         self._available_at: Instant | None = 0
         """The time from which the engine answers (again); None: it is down and reports nothing."""
 
-    @property
-    def pulled_images(self) -> tuple[str, ...]:
-        """The names of the images on this node."""
-        return tuple(self._present)
-
-    def health_of(self, name: str) -> bool | None:
-        """Return the health of the container with this name; None if it has no health check."""
-        container = self._by_name.get(name)
-        return None if container is None else container.healthy
+    def container_named(self, name: str) -> Container:
+        """Return the container with this name."""
+        return self._by_name[name]
 
     # ── commands ─────────────────────────────────────────────────────────────────────────────
 
@@ -252,25 +239,13 @@ class Engine:
 
     # ── commands, step by step ───────────────────────────────────────────────────────────────
 
-    def _pull(self, image: str) -> Script:
-        pull = self._images.of(image).pull
-        now = self._env.now
-        if image in self._present or isinstance(pull, Missing):
-            yield LOOKUP_TIME
-        else:
-            ready = self._pulling.get(image, 0)
-            if ready <= now:
-                self._pulls += 1
-                ready = now + self._draw(pull, f"pull/{self._pulls}")
-                self._pulling[image] = ready
-            yield ready - now
-        if image not in self._present and isinstance(self._images.of(image).pull, Missing):
-            return Failed(f"No such image: {image}", missing=True)
-        self._present[image] = None
-        return Done()
+    def _pull(self, name: str) -> Script:
+        is_there = yield from self.images.pull_for_task(name, self._env.now, self._draw)
+        return Done() if is_there else Failed(f"No such image: {name}", missing=True)
 
     def _create(self, config: ContainerConfig) -> Script:
-        create = self._images.of(config.image).create
+        image = self.images.find(config.image)
+        create = self._images.of_container(config, (image and image.name) or config.image).create
         if isinstance(create, CannotCreate):
             yield LOOKUP_TIME
         else:
@@ -278,9 +253,9 @@ class Engine:
         existing = self._by_name.get(config.name)
         if existing is not None:  # Created before a crash, which lost the outcome.
             return Done(container=existing.id)
-        if config.image not in self._present:
+        if (image := self.images.find(config.image)) is None:
             return Failed(f"No such image: {config.image}", missing=True)
-        behaviour = self._images.of(config.image)
+        behaviour = self._images.of_container(config, image.name)
         if isinstance(behaviour.create, CannotCreate):
             return Failed(NO_SOURCE.format("/missing"))
         binds = (mount.source for mount in config.mounts if mount.kind == "bind")
@@ -289,7 +264,7 @@ class Engine:
         self._created_count += 1
         id = blake2b(f"{config.name}/{self._created_count}".encode(), digest_size=32).hexdigest()
         config = behaviour.complete(config)
-        self.containers[id] = self._by_name[config.name] = Container(id, config, behaviour)
+        self.containers[id] = self._by_name[config.name] = Container(id, config, behaviour, image)
         self._sink.engine_acted("create", config, None)
         return Done(container=id)
 
@@ -324,7 +299,7 @@ class Engine:
             yield LOOKUP_TIME
             return _no_such(id)
         if not container.ran:
-            container.behaviour = self._images.of(container.config.image)
+            container.behaviour = self._images.of_container(container.config, container.image.name)
         start = container.behaviour.start
         if container.ran or isinstance(start, CannotStart):
             yield LOOKUP_TIME
@@ -334,7 +309,7 @@ class Engine:
             if isinstance(start, CannotStart):
                 container.fail_to_start(CANNOT_START)
                 return Failed(_CANNOT_START_TEXT, exit_code=CANNOT_START)
-            if self._images.runs_commands and container.start_error:
+            if self._images.follows_command(container.config) and container.start_error:
                 container.fail_to_start(CANNOT_START)
                 return Failed(container.start_error, exit_code=CANNOT_START)
             self._on_started(container)
@@ -342,6 +317,7 @@ class Engine:
             return _exited(container)
         if operation.cancelled or container.healthy is not False:
             return _running(container)
+        self._sink.engine_event(ContainerAwaitsHealth(id, container.config.task, pid=1))
         return None  # The health check will end it.
 
     def _stop(self, operation: _Operation, id: str, grace: Duration) -> Script:
@@ -392,7 +368,7 @@ class Engine:
         if container.behaviour.listen is not None:
             listen = self._draw(container.behaviour.listen, f"{config.task}/listen")
             self._env.call_in(listen, self._on_listening, container)
-        if self._images.runs_commands:
+        if self._images.follows_command(config):
             process = Shell.of(container.id, config).run(config.command + config.args)
             self._resume((container, process))
         else:
@@ -411,7 +387,7 @@ class Engine:
     def _time_until_ready(self, container: Container, listen: Duration | None) -> Duration | None:
         """Return the time from the start until a container would pass a probe; None: never."""
         config, healthy, passes = container.config, container.behaviour.healthy, None
-        if self._images.runs_commands and config.health is not None:
+        if self._images.follows_command(config) and config.health is not None:
             passes = health_check_passes(Shell.of(container.id, config), config.health.test)
         if passes is False or isinstance(healthy, NeverHealthy):
             return None
@@ -528,7 +504,7 @@ class Engine:
         self._queues.clear()
         self._operations.clear()
         self._readers.clear()
-        self._pulling.clear()
+        self.images.crash(wipe=wipe)
         self._available_at, self._fate = None, fate
         for container in self.containers.values():
             if container.running and fate == "die":
@@ -537,7 +513,6 @@ class Engine:
         if wipe:
             self.containers.clear()
             self._by_name.clear()
-            self._present.clear()
 
     def boot(self) -> None:
         """Start the engine again. If it has to stop containers first, it answers after that."""
