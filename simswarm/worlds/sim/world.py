@@ -162,7 +162,7 @@ class World(BaseWorld[Host]):
         host.service_time = service_time
         if self._runs_swarm:
             host.port.queue_for_peer = RaftTransport(self.env, self._shared.network, host).take
-        host.engine.folders = Folders.of(name, self.folders)
+        host.engine.machine.folders = Folders.of(name, self.folders)
         if identity:
             host.disk.place(IDENTITY_FILE, identity)
         if self._new_program is not None:
