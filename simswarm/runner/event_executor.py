@@ -199,7 +199,7 @@ class EventExecutor:
         nodes, remarks = (
             ((), []) if targets is None else self._resolve_targets(event, targets, field)
         )
-        request = operator_request(action, nodes, self._registry)
+        request = operator_request(action, nodes, self._registry, self._view)
         idle = targets is not None and not nodes
         self._record(event, nodes, request.method, remarks, idle=idle)
         if idle:
