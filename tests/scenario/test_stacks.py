@@ -530,7 +530,7 @@ def test_only_the_client_28_sends_the_subpath_of_a_volume(client, subpath):
 
 
 def test_a_volume_is_not_said_to_have_no_effect():
-    stack = "{services: {db: {image: 'db:1', volumes: ['v:/v']}}, volumes: {v: {}}}"
+    stack = "{services: {db: {image: 'db:1', volumes: ['data:/v']}}, volumes: {data: {}}}"
     assert check(f"simswarm: 1\nstack: {stack}") == []
 
 

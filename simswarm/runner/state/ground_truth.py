@@ -205,11 +205,7 @@ class GroundTruth:
                 self.stopping[record.node] = None
                 self.roles.pop(record.node, None)
             case "node.left":
-                self.failed.pop(record.node, None)
-                self.left[record.node] = None
-                self._forget_gossip(record.node)
-                # a manager that left still counts for the Raft group
-                self.lost_disks[record.node] = None
+                self._on_left(record.node)
             case "node.state" if record.get("from") is None:  # a new node object
                 self.left.pop(record.get("subject", ""), None)
             case "raft.member":
@@ -250,6 +246,12 @@ class GroundTruth:
             case _:
                 return
         self.revision += 1
+
+    def _on_left(self, node: str) -> None:
+        self.failed.pop(node, None)
+        self.left[node] = None
+        self._forget_gossip(node)
+        self.lost_disks[node] = None  # a manager that left still counts for the Raft group
 
     def _on_call(self, record: TraceRecord) -> None:
         fields = {"command": "method", "output": "result", "error": "error"}

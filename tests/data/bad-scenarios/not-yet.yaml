@@ -25,6 +25,6 @@ events:
   - {at: 2s, join: w9}
   - {at: 3s, docker: service logs --follow web}
   - {at: 4s, docker: container ls}
-  - {at: 5s, docker: --host m3 system info}
+  - {at: 5s, docker: --host m3 system df}
 expect:
   - availability: {service: web, failed_requests: 0}

@@ -163,7 +163,8 @@ def test_damaged_disk_keeps_the_node_from_doing_anything(damage):
     assert observed.kind == "node.failed"
     assert dict(observed.fields)["message"].startswith(("identity:", "tasks:"))
     assert node.lifecycle.info.state == "error"
-    assert give(node, Shutdown()) == [Halt("shutdown")]
+    stopping, halt = give(node, Shutdown())
+    assert (stopping.kind, halt) == ("node.stopping", Halt("shutdown"))
 
 
 def test_role_is_what_the_certificate_says(formed):

@@ -1,4 +1,4 @@
-"""What an engine refuses before a container runs, compared with real engines."""
+"""The checks that an engine makes before a container runs, compared with real engines."""
 
 import json
 from pathlib import Path

@@ -113,9 +113,9 @@ class RealTimeWorld(BaseWorld[AnyMachine]):
         self.host_faults = RepeatedNotes()
         """All faults that this machine has caused since the swarm was up."""
         self.images = Images()
+        """The images as the scenario describes them."""
         self.registry = Registry(self.images)
         """Only tells the behaviour of images: nothing is pulled or pushed in a live run."""
-        """The images as the scenario describes them."""
         self.resources = contextlib.ExitStack()
         """Closed with this world."""
         self._without_power: set[str] = set()

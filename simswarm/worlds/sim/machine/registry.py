@@ -124,4 +124,4 @@ class Registry:
 def _host(name: str) -> str:
     first, slash, _ = repository(name).partition("/")
     is_host = slash and ("." in first or ":" in first or first == "localhost")
-    return first if is_host else "registry-1.docker.io"
+    return first if is_host else "registry.invalid"
