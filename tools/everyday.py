@@ -22,7 +22,7 @@ from tools.origin import ROOT, written_by
 from tools.validation import RUNS, play, row, run_folders, scenario_file, table, validated
 
 SCENARIOS = ("one-manager", "engine-restarts", "engines-upgraded", "stack-removed")
-"""Files in `scenarios/fidelity`."""
+"""Files in `scenarios/fidelity`. Their expectations hold on a real swarm."""
 HEAD = """# Everyday operations on Engine 28
 
 Each scenario was run {runs} times on Docker's own swarm, and simulated with {seeds} seeds.

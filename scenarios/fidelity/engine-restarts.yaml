@@ -5,7 +5,7 @@ name: engine-restarts
 title: A worker's engine restarts in good order, and then the only manager's
 cluster: {managers: 1, workers: 2, engine: "28"}
 images:
-  lab/web:v1: {pull: 0s, listen: 0s, sigterm: finish}
+  lab/web:v1: {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, sigterm: finish}
 events:
   - {at: 1s, docker: network create -d overlay front}
   - {at: 2s, docker: service create --name web --replicas 3 --network front lab/web:v1}

@@ -1,4 +1,4 @@
-"""The Docker Engine API (1.41) of a simulated swarm: `simswarm serve`.
+"""The Docker Engine API of a simulated swarm: `simswarm serve`.
 
     sockets ──> app ──> exchange ──> endpoints ──> request ──> session ──> the simulation
     server.py   checks,  faults of    Docker's JSON  one node's   time, and

@@ -351,9 +351,10 @@ def _new_service(reading: Reading, spec: ServiceSpec, path: Path) -> Iterator[Pr
         validate_service_spec(replace(spec, name=spec.name or "unnamed", task=task))
     except SimswarmError as error:
         yield problem("W215", f"the swarm refuses this service: {error.message}", path)
+    else:
+        for _, message, hint in refused_settings(spec, reading.scenario):
+            yield problem("W225", message, path, hint)
     yield from _log_driver(reading.scenario, spec, reading.document, path)
-    for _, message, hint in refused_settings(spec, reading.scenario):
-        yield problem("W225", message, path, hint)
     for text, hint in unsatisfied_constraints(reading.scenario, spec):
         yield problem("W205", f"no node satisfies the constraint '{text}'", path, hint)
 
