@@ -18,7 +18,9 @@ from simswarm.docker.client.pinning import DigestLookup
 from simswarm.docker.client.spec_changes import without_none
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.state.events import stack_deployment
+from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import actions, service_actions
+from simswarm.swarm.model.objects import Network
 from simswarm.swarm.model.specs import (
     Availability,
     FailureAction,
@@ -46,13 +48,19 @@ OperatorAction = (
 
 
 def operator_request(
-    action: OperatorAction, nodes: Sequence[str], registry: DigestLookup | None
+    action: OperatorAction, nodes: Sequence[str], registry: DigestLookup | None, view: ClusterView
 ) -> ClientRequest:
     """Return the command that an action stands for; `nodes`: its resolved targets."""
     names = " ".join(nodes)
+
+    def copies() -> Sequence[Network]:
+        return view.network_copies(view.some_manager())
+
     match action:
         case actions.Deploy(name=name, stack=stack):
-            make = partial(deploy, stack.config, name, prune=action.prune, registry=registry)
+            make = partial(
+                deploy, stack.config, name, prune=action.prune, copies=copies, registry=registry
+            )
             deploys = stack_deployment(name, stack.config)
             line = f"stack deploy {name or stack.name}".rstrip()
             return ClientRequest(line, make, retry_on_conflict=True, deploys=deploys)

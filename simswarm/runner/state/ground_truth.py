@@ -95,6 +95,8 @@ class GroundTruth:
     existing_volumes: dict[str, list[str]] = field(default_factory=dict)
     """Volume → the nodes that had data of it before the scenario began."""
     paused: dict[str, None] = field(default_factory=dict)
+    stopping: dict[str, None] = field(default_factory=dict)
+    """The nodes that only wait for their containers to end before they shut down."""
     roles: dict[str, tuple[str, int]] = field(default_factory=dict)
     """Manager → (role, term), as it last reported them."""
     term: int = 0
@@ -124,8 +126,8 @@ class GroundTruth:
     """Image → the time at which its newest container was started."""
 
     def is_up(self, node: str) -> bool:
-        """True if a node's process runs and is not paused."""
-        return node not in self.down and node not in self.paused
+        """True if a node's process runs, and is neither paused nor about to end."""
+        return node not in self.down and node not in self.paused and node not in self.stopping
 
     def is_away(self, node: str) -> bool:
         """True if a node can't run tasks, because it is down or has failed."""
@@ -199,12 +201,11 @@ class GroundTruth:
                 self.damaged_disks.pop(record.node, None)
             case "node.failed":
                 self.failed[record.node] = None
+            case "node.stopping":
+                self.stopping[record.node] = None
+                self.roles.pop(record.node, None)
             case "node.left":
-                self.failed.pop(record.node, None)
-                self.left[record.node] = None
-                self._forget_gossip(record.node)
-                # a manager that left still counts for the Raft group
-                self.lost_disks[record.node] = None
+                self._on_left(record.node)
             case "node.state" if record.get("from") is None:  # a new node object
                 self.left.pop(record.get("subject", ""), None)
             case "raft.member":
@@ -245,6 +246,12 @@ class GroundTruth:
             case _:
                 return
         self.revision += 1
+
+    def _on_left(self, node: str) -> None:
+        self.failed.pop(node, None)
+        self.left[node] = None
+        self._forget_gossip(node)
+        self.lost_disks[node] = None  # a manager that left still counts for the Raft group
 
     def _on_call(self, record: TraceRecord) -> None:
         fields = {"command": "method", "output": "result", "error": "error"}
@@ -357,6 +364,7 @@ class GroundTruth:
             self.damaged_disks[record.node] = self.lost_disks[record.node] = None
             self.disk_lost_at[record.node] = record.t
         self.paused.pop(record.node, None)
+        self.stopping.pop(record.node, None)
         if record.node in self.roles:
             self.roles[record.node] = ("", self.roles[record.node][1])
         if record.get("containers") is not None:

@@ -31,6 +31,7 @@ from simswarm.problems import (
 from simswarm.scenario.grammar.moments import event_id
 from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.assume import with_assumed, without_assumed
+from simswarm.scenario.loading.containers import container_lints
 from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import reference_problems
@@ -191,6 +192,11 @@ def _document(source: str | FilePath) -> Document:
     return Document(text, file)
 
 
+def looks_like_scenario(text: str) -> bool:
+    """Return True if a text has the top key of a scenario."""
+    return re.search("^simswarm:", text, re.MULTILINE) is not None
+
+
 def looks_like_stack(text: str) -> bool:
     """Return True if a text has the top keys of a stack file, and is no scenario."""
     return _is_stack(dict.fromkeys(re.findall(r"^(\w+):", text, re.MULTILINE)))
@@ -221,6 +227,7 @@ def _check_stack(
     return [
         *problems,
         *service_lints(stack),
+        *container_lints(stack, None),
         *external_lints((stack,), None),
     ]
 

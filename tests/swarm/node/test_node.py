@@ -163,7 +163,8 @@ def test_damaged_disk_keeps_the_node_from_doing_anything(damage):
     assert observed.kind == "node.failed"
     assert dict(observed.fields)["message"].startswith(("identity:", "tasks:"))
     assert node.lifecycle.info.state == "error"
-    assert give(node, Shutdown()) == [Halt("shutdown")]
+    stopping, halt = give(node, Shutdown())
+    assert (stopping.kind, halt) == ("node.stopping", Halt("shutdown"))
 
 
 def test_role_is_what_the_certificate_says(formed):
@@ -357,7 +358,7 @@ def test_failed_log_write_stops_a_manager():
     assert swarm.replies == {}
 
 
-def test_shutdown_leaves_containers_and_halts():
+def test_shutdown_halts():
     swarm = Swarm(managers=1, workers=1)
     swarm.run(5 * SECOND)
     for name in ("w1", "m1"):
@@ -372,8 +373,8 @@ def test_shutdown_waits_for_what_is_recorded():
     task = AssignTask(a_task("t1"))
     deliver(node, "m1", SessionMessage("s1", ModelNode("n1", NodeSpec(name="w1")), ()))
     effects = deliver(node, "m1", Assignments("s1", AssignmentsKind.COMPLETE, "", "1", (task,)))
-    (write,) = [effect for effect in effects if isinstance(effect, Write)]
-    assert give(node, Shutdown()) == []
-    assert give(node, Written(write.token + 1, None, write.owner)) == []
+    (first,) = [effect for effect in effects if isinstance(effect, Write)]
+    (write,) = [effect for effect in give(node, Shutdown()) if isinstance(effect, Write)]
+    assert give(node, Written(first.token, None, first.owner)) == []
     assert give(node, Written(write.token, None, write.owner)) == [Halt("shutdown")]
     assert give(node, Shutdown()) == []

@@ -41,11 +41,10 @@ from simswarm.runner.serve.streams import POLL_SECONDS, Stream, json_line
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.engine import ContainerConfig, ContainerMount, ContainerOptions
 from simswarm.swarm.base.values import labels
-from simswarm.worlds.sim.machine.containers import CANNOT_START, KILLED, Container, OutputLine
+from simswarm.worlds.sim.machine.checks.refusal import CANNOT_START, ENGINE_FAILED
+from simswarm.worlds.sim.machine.containers import KILLED, Container, OutputLine
 from simswarm.worlds.sim.machine.shell import Shell, UnknownCommand
 
-ENGINE_FAILED = 128
-"""The exit code of a container that the engine couldn't set up."""
 _EXIT_BY_SIGNAL = {"": KILLED, "9": KILLED, "KILL": KILLED, "15": 0, "TERM": 0}
 _IGNORED_SIGNALS = ("1", "HUP", "10", "USR1", "12", "USR2", "18", "CONT", "28", "WINCH")
 """A container's first process ignores them, or reloads its settings."""
@@ -226,7 +225,7 @@ async def _start(request: ApiRequest) -> Response:
         for network in networks:
             check_attachable(network)
         if old.start_error:
-            raise ApiError(400, old.start_error)
+            raise ApiError(400, old.start_error.text(request.host.engine.machine.engine))
     except ApiError as error:
         container.state.fail_to_start(CANNOT_START if error.status == 400 else ENGINE_FAILED)
         if container.auto_remove:
