@@ -103,7 +103,7 @@ def test_a_service_shows_its_own_addresses_and_ports(swarm):
     ("line", "text"),
     [
         ("network create -d overlay ov2", "network with name ov2 already exists"),
-        ("network create -d overlay --subnet bogus x", "Invalid subnet bogus : invalid CIDR addre"),
+        ("network create -d overlay --subnet bogus x", "invalid subnet bogus: invalid CIDR block"),
         ("network create -d nosuch x", 'plugin "nosuch" not found'),
         ("network create -d overlay --ingress x", "code = AlreadyExists desc = ingress network"),
         ("network rm ov2", "code = FailedPrecondition desc = network .{25} is in use by service"),
