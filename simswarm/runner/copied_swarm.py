@@ -145,6 +145,7 @@ class CopiedSwarm:
             case control.CreateService(spec):
                 return replace(request, spec=self._with_nodes(spec))
             case control.UpdateService(id, _, spec):
+                self._note_mended_failure(spec)
                 return replace(request, spec=self._with_nodes(self._with_stored_values(id, spec)))
             case control.CreateSecretOrConfig(kind, spec):
                 self._contents[kind, spec.name] = spec.data
@@ -153,6 +154,16 @@ class CopiedSwarm:
                 if self._is_same_content(f"the {kind} {spec.name}", stored, spec.data):
                     return replace(request, spec=replace(spec, data=b""))
         return request
+
+    def _note_mended_failure(self, spec: ServiceSpec) -> None:
+        known, container = self._world.images.services.get(spec.name), spec.task.container
+        if known is None or known.runs(container.image, container.command + container.args):
+            return
+        if known.without_failures() != known.behaviour:
+            self.warnings.append(
+                f"{spec.name} fails at every start in the real swarm; the copy only guesses that "
+                "its new image or command mends that"
+            )
 
     def _places(self, service: str) -> tuple[tuple[int, str], ...]:
         """Return the slots and node ids of a service's first tasks, once."""

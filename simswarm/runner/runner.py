@@ -47,6 +47,7 @@ from simswarm.runner.results.result import (
     state_json,
     traffic_json,
     view_json,
+    volume_driver_notes,
 )
 from simswarm.runner.results.run import Run
 from simswarm.runner.sim_settings import network_profile, simulated_image
@@ -435,7 +436,7 @@ class ScenarioRunner:
             self.expectations = [self._failure("begin", self.begin_failure), *abandoned]
         else:
             self.expectations = self.simulation.expectations.finish(self.end)
-        refused = "; ".join(self._refused_stacks())
+        refused = "; ".join(self.refused_stacks())
         if refused and all(result.verdict != "fail" for result in self.expectations):
             self.expectations.append(self._failure("deployed", refused))
         if stopped := self.simulation.actions.patches.failures:
@@ -499,7 +500,7 @@ class ScenarioRunner:
             "bundle": None,
         }
 
-    def _refused_stacks(self) -> list[str]:
+    def refused_stacks(self) -> list[str]:
         """Describe the scenario's own stacks that the swarm has refused until the end."""
         own = [tuple(spec.name for spec in stack.services) for stack in self.scenario.stack]
         return [
@@ -517,11 +518,10 @@ class ScenarioRunner:
     def _warnings(self) -> list[str]:
         found = [*self.scenario.warnings, *self.simulation.actions.warnings]
         found += self.simulation.actions.patches.warnings
-        found += [
-            *dict.fromkeys(self.simulation.copy.warnings),
-            *self.simulation.traffic.warnings(),
-        ]
-        found += gossip_notes(self.scenario)
+        found += dict.fromkeys(self.simulation.copy.warnings)
+        found += [*self.simulation.traffic.warnings(), *gossip_notes(self.scenario)]
+        services = self.simulation.view.committed.services.values()
+        found += volume_driver_notes(facts.service.spec for facts in services)
         found += unused_image_notes(self.scenario).values()
         for event in [] if self.begin_failure else self.simulation.timeline.unfired():
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"

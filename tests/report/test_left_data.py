@@ -128,3 +128,9 @@ def test_a_container_that_never_started_leaves_no_data():
 )
 def test_what_stays_on_a_node(mount, data):
     assert node_data([mount]) == data
+
+
+def test_a_run_says_that_it_takes_a_volume_driver_for_granted():
+    stack = "{services: {a: {image: 'a:1', volumes: ['data:/d']}}, volumes: {data: {driver: ebs}}}"
+    (note,) = simswarm.run(f"simswarm: 1\nstack: {stack}\nuntil: 5s").result["warnings"]
+    assert note.startswith("the volume driver ebs is taken to be on every node")

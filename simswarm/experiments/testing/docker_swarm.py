@@ -217,7 +217,7 @@ class DockerSwarm:
         """Return the reasons why a test of this swarm must fail, whatever it asserts.
 
         These are exceptions in the server, violated invariants, planned events that have failed,
-        and faults of the API that no request has met.
+        stacks that the swarm has refused, and faults of the API that no request has met.
         """
         found = list(self._bugs)
         found += [
@@ -228,6 +228,7 @@ class DockerSwarm:
         found += [
             f"a planned event has failed: {one}" for one in self._failures()[self._failures_seen :]
         ]
+        found += self._session.runner.refused_stacks()
         faults = (one.fault for one in self._server.engines.faults.active if not one.hits)
         return found + [
             f"no request has met the fault '{fault.kind}' for {fault.method} {fault.path}; "

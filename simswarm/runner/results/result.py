@@ -8,7 +8,7 @@ Not here: how verdicts are reached (`runner/expectations/`), the file it is kept
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, TypeAlias
 
 import msgspec
@@ -24,8 +24,9 @@ from simswarm.scenario.guesses import Guess
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.edition import ENGINE as ENGINE
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.values import label
 from simswarm.swarm.model.objects import STATE_NAMES
-from simswarm.swarm.model.specs import mode_word
+from simswarm.swarm.model.specs import ServiceSpec, mode_word
 from simswarm.swarm.model.versions import is_at_least
 
 Json: TypeAlias = dict[str, Any]
@@ -227,6 +228,17 @@ def gossip_notes(scenario: Scenario) -> list[str]:
     """Say that gossip follows Engine 28 if the scenario has gossip and a later engine."""
     cluster = scenario.cluster
     return [GOSSIP_OF_28] if cluster.gossip and is_at_least(cluster.engine, (29,)) else []
+
+
+def volume_driver_notes(services: Iterable[ServiceSpec]) -> list[str]:
+    """Name the volume plugins that services use, since every simulated node has them."""
+    mounts = (mount for spec in services for mount in spec.task.container.mounts)
+    drivers = (label(mount.options, "driver") for mount in mounts if mount.kind == "volume")
+    return [
+        f"the volume driver {driver} is taken to be on every node; without it, tasks stay pending"
+        for driver in dict.fromkeys(drivers)
+        if driver not in (None, "", "local")
+    ]
 
 
 def model_json(scenario: Scenario, guesses: Sequence[Guess]) -> Json:

@@ -79,7 +79,8 @@ class CopiedNode(FrozenModel):
 
 class CopiedService(FrozenModel):
     """A service of the real swarm. The keys after `tasks` are those of `images`, which take
-    precedence. Failures last until the service gets another image or command."""
+    precedence. Failures, except of `create`, last until the service gets another image or
+    command."""
 
     tasks: Tasks | None = None
     """The node of each task that runs, by slot. `begin: converged` waits only for these."""

@@ -103,3 +103,13 @@ def test_a_scenario_is_served_from_a_short_path_that_is_removed(tmp_path, monkey
 def test_the_end_of_a_with_block_reports_problems():
     with pytest.raises(AssertionError, match="no request has met"), DockerSwarm() as swarm:
         swarm.fail("error")
+
+
+def test_a_stack_that_the_swarm_refuses_is_a_problem(tmp_path):
+    stack = "{services: {a: {image: 'a:1', networks: [n]}}, networks: {n: {external: true}}}"
+    (tmp_path / "s.yaml").write_text(f"simswarm: 1\ncluster: {{managers: 1}}\nstack: {stack}")
+    with (
+        pytest.raises(AssertionError, match="not deployed"),
+        DockerSwarm(tmp_path / "s.yaml") as on,
+    ):
+        on.advance("5s")

@@ -94,3 +94,16 @@ def test_only_a_changed_value_restarts_tasks_and_all_keep_their_nodes(tmp_path, 
 
     assert deployed("old.yml") == sorted((t["Slot"], hosts[t["NodeID"]]) for t in snapshot.tasks)
     assert len(deployed("new.yml")) == 4
+
+
+@pytest.mark.parametrize(("step", "verdict"), [("start", "pass"), ("create", "fail")])
+def test_a_new_image_is_guessed_to_mend_a_start_but_not_a_rejection(step, verdict):
+    done = simswarm.run(f"""simswarm: 1
+cluster: {{managers: 1, workers: 0}}
+stack: {{services: {{a: {{image: 'a:1'}}}}}}
+copy: {{services: {{a: {{tasks: [], {step}: fail}}}}}}
+events: [{{at: 10s, update: {{service: a, image: 'a:2'}}}}]
+expect: [{{at_end: services.a.running == 1}}]
+until: 40s""")
+    assert done.verdict == verdict
+    assert any("only guesses" in note for note in done.result["warnings"]) == (step == "start")

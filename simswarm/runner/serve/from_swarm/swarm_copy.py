@@ -34,7 +34,8 @@ SCENARIO_FILE, STACK_FILE = "scenario.yaml", "stack.yml"
 _SERVICES_HEAD = """\
   # tasks: the nodes of the tasks that run, by slot. The other keys are those of `images`.
   # Times that aren't written, such as those to pull and to stop, are guesses. A failure lasts until
-  # the service gets another image or command; if your deploy mends it otherwise, remove it here.
+  # the service gets another image or command, and `create: fail` for good. If your deploy mends
+  # it, remove it here.
   services:
 """
 

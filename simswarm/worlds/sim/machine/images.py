@@ -104,11 +104,13 @@ class KnownService(Value, frozen=True):
         return tagged(image) == tagged(self.image) and program == self.program
 
     def without_failures(self) -> ImageBehaviour:
-        """Return the behaviour to expect of the service's next release."""
+        """Return the behaviour to expect of the service's next release.
+
+        A container that can't be created has a wrong setting, which no image mends.
+        """
         known, usual = self.behaviour, ImageBehaviour()
         return replace(
             known,
-            create=usual.create,
             start=usual.start if isinstance(known.start, CannotStart) else known.start,
             healthy=None if isinstance(known.healthy, NeverHealthy) else known.healthy,
             exit=None if known.exit is None or known.exit.code else known.exit,
