@@ -35,6 +35,12 @@ REPORTED_AS = {
 """The architecture that a node reports, by the name that images have for it."""
 
 
+def image_architecture(reported: str) -> str:
+    """Return the name that images have for a node's architecture, without its variant."""
+    names = (name for name, architecture in REPORTED_AS.items() if architecture == reported)
+    return next(names, reported).partition("/")[0]
+
+
 class Platform(Value, frozen=True):
     """An operating system and an architecture, as a node reports them."""
 

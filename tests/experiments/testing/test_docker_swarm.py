@@ -77,6 +77,14 @@ def test_failed_steering_raises(docker_swarm):
     assert docker_swarm.requests == []
 
 
+def test_the_registry_can_be_changed(docker_swarm):
+    docker_swarm.inject({"docker": "service create --name web app:1"})
+    assert docker_swarm.inject({"push": {"app:1": {}}}) == []
+    assert docker_swarm.inject({"registry": {"down": True}}) == []
+    with pytest.raises(SteeringFailed, match="connection refused"):
+        docker_swarm.inject({"docker": "pull app:1"})
+
+
 def test_an_asynchronous_test_can_steer_and_ask(docker_swarm):
     async def ask():
         path = os.environ["DOCKER_HOST"].removeprefix("unix://")

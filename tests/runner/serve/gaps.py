@@ -3,6 +3,7 @@
 import json
 import re
 import string
+import time
 
 
 def ids(topic, *numbers):
@@ -28,6 +29,11 @@ def is_free(id, place):
 
 def wait(span):
     return lambda player: player.server.advance(span)
+
+
+def let_logs_age(player):
+    """Wait in real time, as timestamps do: `--since 1s` is cut to whole seconds."""
+    time.sleep(2)
 
 
 def inject(**event):
@@ -218,6 +224,7 @@ BEFORE = {
         *(keep_only("services", KEPT), create("services", "lg"), create("services", "lgtty")),
         *(wait("9s"), learn_from("logs-and-containers-047")),
     ],
+    "logs-and-containers-009": [let_logs_age],
     "logs-and-containers-044": [wait("5s")],
     "errors-api-001": [
         keep_only("services", KEPT),

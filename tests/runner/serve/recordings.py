@@ -72,7 +72,7 @@ def frames(data):
 
 def printed(text):
     """Return the lines of a client's output without ids, times, padding and progress bars."""
-    text = re.sub(r"(Less than a|About an?|\d+) (second|minute|hour)s?", "<span>", masked(text))
+    text = re.sub(r"(?i)(less than a|about an?|\d+) (second|minute|hour)s?", "<span>", masked(text))
     text = re.sub(
         r'"Index": \d+|20\.10(\.24\+dfsg1|\.24)?|\x1b\[\d*\w|\S*[\w+/]{40}\S*|\S+==?\n', "", text
     )

@@ -8,7 +8,7 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run
-from tests.runner.serve.served import served
+from tests.runner.serve.served import client_of, served
 
 STACKS = sorted(Path(__file__).with_name("stacks").glob("*.yml"))
 
@@ -62,6 +62,23 @@ def test_create_shows_progress_and_exec_sees_secrets(server, sh, client):
     assert "non-zero exit (137)" in sh("docker service ps --no-trunc web")
     sh("docker service rm web && docker secret rm pw")
     server.advance("30s")
+
+
+def test_docker_py_follows_a_pull(server):
+    with closing(docker.APIClient(server.host())) as api:
+        parts = list(api.pull("followed:1", stream=True, decode=True))
+    assert parts[-1] == {"status": "Status: Downloaded newer image for followed:1"}
+
+
+@pytest.mark.simswarm(
+    managers=1, workers=2, nodes={"m1": {"platform": "arm64"}, "w1": {"platform": "arm/v7"}}
+)
+def test_a_resolved_image_runs_on_every_platform(docker_swarm, client):
+    server = client_of(docker_swarm)
+    assert server.shell(client, "docker service create -d --mode global app").returncode == 0
+    server.converge()
+    assert [task["Status"]["State"] for task in server.get("/tasks")] == ["running"] * 3
+    assert server.get("/version")["Arch"] == "arm64"
 
 
 def test_run_needs_an_attachable_network(server, sh, client):

@@ -22,8 +22,9 @@ from simswarm.docker.api.object_json import Json
 from simswarm.docker.client.filters import Filters
 from simswarm.runner.serve.endpoints.pruning import has_labels, switch_of, until_of, values_of
 from simswarm.runner.serve.request import NEVER, ApiRequest, Routes
-from simswarm.runner.serve.streams import json_line
+from simswarm.runner.serve.streams import Chunks, Stream, json_line
 from simswarm.scenario.model import Event
+from simswarm.scenario.model.machines import image_architecture
 from simswarm.swarm.base.errors import FailedPrecondition, NotFound, Unavailable
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.model.image_names import is_image_name, repository, tagged
@@ -176,8 +177,8 @@ async def _inspect(request: ApiRequest) -> Json:
         "Created": request.timestamp(request.host.wall(image.pushed_at)),
         **({"Container": "", "ContainerConfig": IMAGE_CONFIG} if version < 45 else {}),
         "Config": config if version < 50 else {key: config[key] for key in _CONFIG_SINCE_1_50},
-        "Architecture": "amd64",
-        "Os": "linux",
+        "Architecture": image_architecture(request.host.config.description.architecture),
+        "Os": request.host.config.description.os,
         "Size": 0,
         **({"VirtualSize": 0} if version < 44 else {}),
         "GraphDriver": {
@@ -215,7 +216,22 @@ async def _pull(request: ApiRequest) -> Response:
     version = tagged(name).removeprefix(repository(name))[1:]
     parts = [{"status": f"Pulling from {repository(name)}", "id": version}]
     parts += [{"status": line} for line in lines]
-    return Response(b"".join(map(json_line, parts)), media_type="application/json")
+
+    async def progress() -> Chunks:  # docker-py reads an answer that isn't chunked as one object
+        for part in parts:
+            yield json_line(part)
+
+    return Stream(progress(), "application/json")
+
+
+def _platforms_json(request: ApiRequest) -> list[Json]:
+    """List the platforms of an image: it is built for those of all nodes.
+
+    Clients copy them into a service's placement, where they exclude all other nodes.
+    """
+    machines = [host.config.description for host in request.engines.hosts.values()]
+    found = {(one.os, image_architecture(one.architecture)) for one in machines}
+    return [{"architecture": architecture, "os": system} for system, architecture in sorted(found)]
 
 
 async def _distribution(request: ApiRequest) -> Json:
@@ -228,7 +244,7 @@ async def _distribution(request: ApiRequest) -> Json:
     kind = "application/vnd.docker.distribution.manifest.v2+json"
     return {
         "Descriptor": {"mediaType": kind, "digest": digest, "size": 528},
-        "Platforms": [{"architecture": "amd64", "os": "linux"}],
+        "Platforms": _platforms_json(request),
     }
 
 

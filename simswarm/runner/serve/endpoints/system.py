@@ -16,6 +16,7 @@ from simswarm.runner.serve.endpoints.images import image_usage_json
 from simswarm.runner.serve.endpoints.swarm import swarm_info
 from simswarm.runner.serve.endpoints.volumes import volume_usage_json
 from simswarm.runner.serve.request import ApiRequest, Routes
+from simswarm.scenario.model.machines import image_architecture
 
 _KERNEL = "simulated"
 _CONSTANT_INFO: Json = {
@@ -78,8 +79,8 @@ async def _version(request: ApiRequest) -> Json:
         "MinAPIVersion": f"1.{request.api.oldest}",
         "GitCommit": "simswarm",
         "GoVersion": "none",
-        "Os": "linux",
-        "Arch": "amd64",
+        "Os": request.host.config.description.os,
+        "Arch": image_architecture(request.host.config.description.architecture),
         "KernelVersion": _KERNEL,
         "BuildTime": "2026-01-01T00:00:00.000000000+00:00",
     }
