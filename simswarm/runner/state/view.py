@@ -16,6 +16,7 @@ from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.objects import Network
 from simswarm.swarm.node.networks import NodeNetworks
+from simswarm.swarm.node.node import Node
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.traffic.tcp import tables_of
@@ -77,6 +78,9 @@ class ClusterView:
     def network_copies(self, name: str) -> list[Network]:
         """Return the swarm's networks that a node's engine has, even if they were removed since."""
         known, facts = self.committed, self.committed.node_named(name)
+        host = self._world.hosts.get(name)
+        if isinstance(host, Host) and isinstance(host.node, Node):
+            facts = known.nodes.get(host.node.node_id)  # none if it is in another swarm by now
         attached = (
             ()
             if facts is None or name in self.truth.left or name in self.truth.failed

@@ -131,6 +131,14 @@ def test_docker_py_creates_swarms_again_and_again(tmp_path):
     assert len(started) == 6
 
 
+def test_a_node_with_a_swarm_of_its_own_has_no_network_of_the_old_one(docker_swarm):
+    server = client_of(docker_swarm)
+    old = server.get("/networks/ingress")["Id"]
+    server.post("/swarm/leave?force=1")
+    server.post("/swarm/init", {"ListenAddr": "0.0.0.0"})
+    assert server.get("/networks/ingress")["Id"] != old
+
+
 @pytest.mark.slow
 def test_a_node_that_has_left_forgets_its_unlock_key():
     with served("--no-swarm", "--set", "cluster.node.boot=0s") as server:

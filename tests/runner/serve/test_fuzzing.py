@@ -21,7 +21,8 @@ DOCKERD_500 = re.compile(
     r"|This node is not a swarm manager|subnet size|invalid base pool|invalid CIDR|Multiple IDs"
     r"|Could not attach|container \w+ is not connected|exceeded max depth|invalid name"
     r"|json: cannot unmarshal|could not parse since|negative tail|tail value must|Datapath port"
-    r"|failed to parse value as time|service does not have a previous spec",
+    r"|failed to parse value as time|service does not have a previous spec"
+    r"|invalid filter: 'type'=",
     re.DOTALL,
 )
 NUMBERS = [0, 1, -1, 2, 7, 65536, 2**31, 2**32 - 1, 10**9, 2**63 - 1, -(2**63), 2**64 - 1, 2**64]
