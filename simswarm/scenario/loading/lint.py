@@ -1,4 +1,4 @@
-"""Finds what is right by the rules but probably a mistake: warnings W201 to W222.
+"""Finds what is right by the rules but probably a mistake: warnings W201 to W225.
 
 Unknown names of nodes, services and zones (W204) are no errors, because a scenario may want to show
 docker's answer to such a name.
@@ -20,6 +20,7 @@ from simswarm.docker.client.objects import RemoveCommand
 from simswarm.problems import Problem, did_you_mean
 from simswarm.scenario.grammar import targets
 from simswarm.scenario.loading.applications import application_lints
+from simswarm.scenario.loading.containers import container_lints, refused_settings
 from simswarm.scenario.loading.externals import Named, existing_things, needed
 from simswarm.scenario.loading.missing import (
     JOB_TIME,
@@ -28,7 +29,7 @@ from simswarm.scenario.loading.missing import (
     lacks_log_driver,
 )
 from simswarm.scenario.loading.networks import network_lints, unknown_service
-from simswarm.scenario.loading.node_traits import choose_traits, nodes_of, with_traits
+from simswarm.scenario.loading.node_traits import choose_traits, may_mean, nodes_of, with_traits
 from simswarm.scenario.loading.placement import (
     placement_lints,
     setting_hint,
@@ -44,7 +45,7 @@ from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.model.traffic import OUTSIDE
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import format_duration
-from simswarm.swarm.base.values import label, replace
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.controlapi.validation import validate_service_spec
 from simswarm.swarm.model.constraints import node_matches
 from simswarm.swarm.model.objects import Node
@@ -75,6 +76,7 @@ def lint(reading: Reading) -> Iterator[Problem]:
     nodes = nodes_of(scenario.cluster)
     for stack in reading.stacks:
         yield from service_lints(stack)
+        yield from container_lints(stack, scenario)
         for key, secret in stack.config.secrets:
             path = (*stack.base, "secrets", key, "driver")
             yield from _secret_driver(scenario, secret.driver, stack.document, path)
@@ -318,7 +320,7 @@ def _event(reading: Reading, event: Event, path: Path, nodes: list[Node]) -> Ite
             drains = settings.availability == Availability.DRAIN
             drained = [node for node in nodes if drains and node.name == name]
         case actions.Drain(target=wanted) | actions.Patch(target=wanted):
-            drained = [node for node in nodes if any(_may_mean(one, node) for one in wanted)]
+            drained = [node for node in nodes if any(may_mean(one, node) for one in wanted)]
     for stack in reading.stacks:
         for spec in stack.services:
             if updated and spec.name == updated and spec.task.container.health is None:
@@ -349,6 +351,9 @@ def _new_service(reading: Reading, spec: ServiceSpec, path: Path) -> Iterator[Pr
         validate_service_spec(replace(spec, name=spec.name or "unnamed", task=task))
     except SimswarmError as error:
         yield problem("W215", f"the swarm refuses this service: {error.message}", path)
+    else:
+        for _, message, hint in refused_settings(spec, reading.scenario):
+            yield problem("W225", message, path, hint)
     yield from _log_driver(reading.scenario, spec, reading.document, path)
     for text, hint in unsatisfied_constraints(reading.scenario, spec):
         yield problem("W205", f"no node satisfies the constraint '{text}'", path, hint)
@@ -371,23 +376,6 @@ def _log_driver(
         message = f"no node has the log driver '{driver}' of '{spec.name}'"
         hint = f"in the scenario: cluster: {{log_drivers: ['{driver}']}}"
         yield document.problem("W205", message, path, did_you_mean(driver, known) or hint)
-
-
-def _may_mean(target: targets.Target, node: Node) -> bool:
-    """Return True if a target may turn out to mean a node."""
-    is_manager = node.role is NodeRole.MANAGER
-    match target:
-        case targets.Named(name):
-            return node.name == name
-        case targets.Group.WORKERS:
-            return not is_manager
-        case targets.Labelled(key, value, equal):
-            return (label(node.spec.labels, key) == value) == equal
-        case targets.Random(of=among):
-            return _may_mean(among, node)
-        case targets.Group.ALL | targets.Running():
-            return True
-    return is_manager
 
 
 def _may_run_on(scenario: Scenario, spec: ServiceSpec, nodes: list[Node]) -> bool:

@@ -162,7 +162,7 @@ class World(BaseWorld[Host]):
         host.service_time = service_time
         if self._runs_swarm:
             host.port.queue_for_peer = RaftTransport(self.env, self._shared.network, host).take
-        host.engine.folders = Folders.of(name, self.folders)
+        host.engine.machine.folders = Folders.of(name, self.folders)
         if identity:
             host.disk.place(IDENTITY_FILE, identity)
         if self._new_program is not None:
@@ -215,6 +215,10 @@ class World(BaseWorld[Host]):
     def shut_down(self, name: str) -> None:
         """Ask a node to stop gracefully."""
         self.host(name).give(Shutdown())
+
+    def is_stopping(self, name: str) -> bool:
+        node = self.host(name).node
+        return isinstance(node, Node) and node.is_stopping
 
     def is_registered(self, name: str) -> bool:
         """True if a node has a session with a manager."""
