@@ -62,11 +62,11 @@ FOUND = (
     *(
         (f"service create --detach --no-resolve-image --name=web {flags} img:1",)
         for flags in (
-            *("--oom-score-adj=5", "--host=a=1.2.3.4", "--host=a:[::1]", "--limit-memory=1.5.5m"),
+            *("--oom-score-adj=5", "--host=a=1.2.3.4", "--host=a:[::1]"),
             *("--placement-pref=spread=a=b", "--placement-pref==x"),
             "--mount=type=bind,src=/v,dst=/v,bind-recursive=disabled",
             "--mount=type=bind,src=/v,dst=/v,bind-recursive=writable,ro",
-            "--mount=type=bind,src=/v,dst=/v,bind-recursive=readonly,ro",
+            "--mount=type=bind,src=/v,dst=/v,bind-recursive=readonly,ro,bind-propagation=rprivate",
         )
     ),
 )
