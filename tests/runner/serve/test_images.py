@@ -1,6 +1,7 @@
 """The registry, and the images and volumes of a node, through the Engine API."""
 
 import json
+import time
 from urllib.parse import quote
 
 import pytest
@@ -31,9 +32,9 @@ def digest(server, name):
 
 
 def events(server, kind):
-    until = int(server.get("/containers/json?all=1")[0]["Created"]) + 1
-    body = server.get(f"/events{filters(type=kind)}&since=0&until={until}")
-    return [json.loads(line)["Action"] for line in body.splitlines()]
+    body = server.get(f"/events{filters(type=kind)}&since=0&until={time.time():.9f}")
+    found = [body] if isinstance(body, dict) else map(json.loads, body.splitlines())
+    return [event["Action"] for event in found]
 
 
 def test_an_updater_finds_that_a_tag_has_moved(server):
