@@ -305,6 +305,10 @@ KNOWN = {
         r"/tasks\.Slot|/networks/net1",
         [*ids("service-update", 36, 41, 45), *ids("node-failures", 4)],
     ),
+    "chance: of four updates within a second, the third had replaced a task here": (
+        r"/services/rep28: recorded set\(\), found \{'UpdateStatus'\}$",
+        ids("service-update", 34),
+    ),
     "chance: tasks were placed on other nodes": (
         r"/(containers/json|tasks) items|/system/df|output",
         [*ids("logs-and-containers", 19, 20, 36, 48), *ids("errors-api", 152)],
