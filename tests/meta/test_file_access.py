@@ -25,7 +25,7 @@ TAKE_A_MODE = ("open", "FileIO", "GzipFile")
 
 OTHER_WRITERS = {
     "cli/__init__.py": ({"open"}, "os.devnull"),
-    "cli/exits.py": ({"os.open"}, "os.devnull"),
+    "cli/state.py": ({"os.open"}, "os.devnull"),
     "runner/live/keeper.py": ({"os.open"}, "os.devnull"),
     "runner/results/bundle.py": ({"open"}, "a part of a zip file"),
     "experiments/lab/grading/sandbox.py": (

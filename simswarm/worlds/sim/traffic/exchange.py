@@ -422,7 +422,8 @@ class Exchange:
         is_name = isinstance(to, Name)
         # The DNS server of containers is a part of dockerd.
         if tables is None or (is_name and tables_of(self._world.hosts[node]) is None):
-            raise RequestFailed(UNKNOWN_HOST if is_name else REFUSED, f"{node} is out of the swarm")
+            state = "shutting down" if self._world.is_stopping(node) else "out of the swarm"
+            raise RequestFailed(UNKNOWN_HOST if is_name else REFUSED, f"{node} is {state}")
         if self._route.node and not is_forgotten(tables, self._route):
             return tables
         route = self._route = find_route(node, tables, to, self._entropy)
