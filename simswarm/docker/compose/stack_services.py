@@ -302,7 +302,6 @@ class _Service:
                 for name, one in service.ulimits
             ),
             log_options=logging.options,
-            oom_score_adj=service.oom_score_adj,
         )
 
     def _endpoint(self) -> specs.EndpointSpec:

@@ -21,6 +21,7 @@ from typing import NamedTuple
 from simswarm.docker.units import plain_image
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
+from simswarm.worlds.sim.machine.registry import first_image
 
 
 class Container:
@@ -44,7 +45,7 @@ class Container:
         self.slot: int | None = record.get("slot")
         self.image: str = record.get("image", "")
         self.digest: str = record.get("digest", "")
-        """Empty if it runs the first image of its tag."""
+        """Empty if it runs the image that its name pins, or the first image of its tag."""
         self.node = record.node
         self.healthy = record.get("healthy") is not False
         self.listening = record.get("listening") is not False
@@ -146,7 +147,7 @@ class GroundTruth:
     def count_versions(self, service: str) -> int:
         """Count the different images that the containers of a service run."""
         own = (one for one in self.containers.values() if one.service == service)
-        return len({one.digest or plain_image(one.image) for one in own})
+        return len({one.digest or first_image(one.image).digest for one in own})
 
     def healthy_on(self, service: str, node: str) -> int:
         """Healthy containers of a service on one node."""

@@ -487,7 +487,7 @@ class Host:
             # A container with a health check isn't healthy before the first success.
             container = self.engine.container_named(config.name)
             fields = (*fields, ("healthy", container.healthy), ("listening", False))
-            if container.image.digest != first_image(config.image.partition("@")[0]).digest:
+            if container.image.digest != first_image(config.image).digest:
                 fields = (*fields, ("digest", container.image.digest))
         self._shared.recorder.record(self.name, "engine.container", fields)
 

@@ -49,12 +49,11 @@ def test_only_a_later_client_takes_a_value(
         swarm("20.10").docker(line)
 
 
-@pytest.mark.parametrize(("engine", "score"), [("20.10", None), ("28", 5)])
-def test_only_a_later_engine_keeps_the_oom_score_of_a_stack(engine: str, score: int | None) -> None:
-    cluster = swarm(engine, "28")
+def test_a_stack_sends_empty_privileges_and_no_oom_score() -> None:
+    cluster = swarm("28", "28")
     cluster.docker("stack deploy -c - st", STACK)
     shown = container(cluster, "st_web")
-    assert shown.get("OomScoreAdj") == score
+    assert "OomScoreAdj" not in shown
     empty = {"CredentialSpec": None, "SELinuxContext": None, "NoNewPrivileges": False}
     assert shown["Privileges"] == empty
 
