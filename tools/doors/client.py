@@ -25,6 +25,7 @@ from simswarm.docker.api.object_json import (
 from simswarm.docker.api.service_json import spec_json
 from simswarm.docker.client import Command, Done, UsageError, parse
 from simswarm.docker.client.command import LocalImages
+from simswarm.docker.client.commands import check_versions
 from simswarm.docker.client.commands.secrets import STDIN
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.compose.client import ClientChoice
@@ -142,7 +143,9 @@ class Swarm:
         before, local = len(proposals), dict(self._context.local_networks)
         self._sent.clear()
         try:
-            done = self._run_command(parse(line).command)
+            command = parse(line).command
+            check_versions(line, self._context.versions)
+            done = self._run_command(command)
         except UsageError as error:
             done = Done("", error.message)
         except SimswarmError as error:
