@@ -69,6 +69,9 @@ class Monitor:
     gossip: tuple[Invariant, ...] = ()
     """The invariants of a `GossipMonitor`, if nodes gossip."""
 
+    outcome: tuple[Invariant, ...] = ()
+    """The checks by outcome, if the scenario asks for them."""
+
     _swarm = ""
     """The id of the swarm that `stream` follows."""
 
@@ -150,7 +153,7 @@ class Monitor:
     def invariants(self) -> tuple[Invariant, ...]:
         """All invariants, in the order of the results."""
         watching = (self.forgetting, self.secrecy, *self.trust.invariants, self.released)
-        return (*self._consensus, *self.tasks, *watching, self.disks, *self.gossip)
+        return (*self._consensus, *self.tasks, *watching, self.disks, *self.gossip, *self.outcome)
 
     @property
     def inside(self) -> tuple[Invariant, ...]:

@@ -32,6 +32,7 @@ from simswarm.swarm.model.objects import NodeState
 from simswarm.swarm.model.secrets_configs import KINDS, SecretOrConfigSpec
 from simswarm.swarm.model.specs import ClusterSpec, NodeRole
 from simswarm.swarm.node.refusals import JOIN_TIMEOUT_TEXT
+from simswarm.swarm.pki.certificates import Authority
 from simswarm.swarm.wire.control import (
     CallFailed,
     ClusterResult,
@@ -48,6 +49,7 @@ from simswarm.swarm.wire.control import (
     Result,
     UpdateNode,
 )
+from simswarm.worlds.sim.external_cas import SimulatedCA
 from simswarm.worlds.sim.machine.clock import ClockModel
 from simswarm.worlds.sim.network.profiles import perfect
 from simswarm.worlds.sim.world import World
@@ -128,6 +130,24 @@ def build_world(
             zone=machine.zone or "",
         )
     return world
+
+
+def external_ca_lookup(committed: CommittedState) -> Callable[[str], SimulatedCA | None]:
+    """Return a function that finds the certificate authority of any host outside the swarm.
+
+    A scenario only names them (`docker: swarm update --external-ca protocol=cfssl,url=https://…`).
+    Their operators have copied the key of the root that the swarm had when it first asked there. It
+    stays the same when the swarm gets another root.
+    """
+    signers: dict[str, SimulatedCA] = {}
+
+    def signer(host: str) -> SimulatedCA | None:
+        root_ca = None if committed.cluster is None else committed.cluster.root_ca
+        if host not in signers and root_ca is not None and root_ca.key:
+            signers[host] = SimulatedCA(Authority(root_ca.certificate, root_ca.key))
+        return signers.get(host)
+
+    return signer
 
 
 def existing_subnets(scenario: Scenario) -> Iterator[str]:

@@ -503,12 +503,16 @@ class EventExecutor:
         states |= dict.fromkeys(truth.failed, "refusing its damaged disk")
         active = [f"{name} is still {state} at the end" for name, state in states.items()]
         active += [f"{name} is still off at the end" for name in self._world.switched_off]
-        active += [f"{name} is still paused at the end" for name in truth.paused]
+        return list(dict.fromkeys([*active, *self.faults_in_force()]))
+
+    def faults_in_force(self) -> list[str]:
+        """Describe the active faults other than machines that are down."""
+        active = [f"{name} is still paused at the end" for name in self._view.truth.paused]
         active += ["the registry is still down at the end"] * self._images.is_registry_down
         for event in self._faults.values():
             whose = f"event '{event.id}'" if event.id else f"the {event.verb} event"
             active.append(f"network faults of {whose} are still in force at the end")
-        return list(dict.fromkeys([*active, *self._machine_faults.active_faults()]))
+        return [*active, *self._machine_faults.active_faults()]
 
     # ── images and containers ────────────────────────────────────────────────────────────────
 

@@ -7,7 +7,8 @@ are, it stays where it was, no event fires, and the run fails.
 
 A run ends at `until` if that is given. Otherwise it covers all events and expectations, and then
 continues until the swarm has converged, for 60 s at most. After either end it waits for the
-requests that were sent in the window of an expectation; no event fires in that time.
+requests that were sent in the window of an expectation; no event fires in that time. With
+`x-outcome: checked` the swarm then settles (`outcome/`).
 
 Invariants:
     I1. The same scenario, seed and engine number give the same digest, with any observers.
@@ -29,7 +30,12 @@ from simswarm.docker.client import Done
 from simswarm.docker.client.deploy import deploy
 from simswarm.report.left_data import left_data
 from simswarm.report.story import span
-from simswarm.runner.bootstrap import SwarmBootstrap, build_world, existing_subnets
+from simswarm.runner.bootstrap import (
+    SwarmBootstrap,
+    build_world,
+    existing_subnets,
+    external_ca_lookup,
+)
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
@@ -43,6 +49,7 @@ from simswarm.runner.results.result import (
     invariant_json,
     model_json,
     nemesis_json,
+    outcome_json,
     overall,
     state_json,
     traffic_json,
@@ -52,7 +59,6 @@ from simswarm.runner.results.result import (
 from simswarm.runner.results.run import Run
 from simswarm.runner.sim_settings import network_profile, simulated_image
 from simswarm.runner.simulation import Simulation, asks_about_gossip
-from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.events import unprefixed_deployment
 from simswarm.runner.state.readiness import unknown_member
 from simswarm.runner.state.shortages import shortage_notes
@@ -69,8 +75,6 @@ from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.pki.certificates import Authority
-from simswarm.worlds.sim.external_cas import SimulatedCA
 from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
 from simswarm.worlds.sim.recorder import trace_digest
 from simswarm.worlds.sim.world import World
@@ -118,7 +122,7 @@ def require_swarm(scenario: Scenario, planted: str | None = None) -> None:
 
 def _needs_gossip(scenario: Scenario) -> bool:
     """Return True if anything in a scenario depends on names and addresses in the nodes' tables."""
-    if scenario.traffic or asks_about_gossip(scenario):
+    if scenario.traffic or scenario.x_outcome or asks_about_gossip(scenario):
         return True
     return bool(scenario.applications) and infer(scenario).has_dependencies
 
@@ -336,19 +340,27 @@ class ScenarioRunner:
         return runner
 
     def play(self, progress: Progress | None = None) -> None:
-        """Run to the end, and on until the requests of all windows have ended."""
+        """Run to the end, on until the requests of all windows have ended, and until the swarm has
+        settled if its outcome is checked."""
         self.play_to_end(progress)
         end, expectations = self.end, self.simulation.expectations
-        if not expectations.awaits_requests(end):
+        outcome = None if self.begin_failure else self.simulation.outcome
+        if outcome is None and not expectations.awaits_requests(end):
             return
         self.simulation.view.now = end
         self.simulation.timeline.stop()
         expectations.end(end)
-        slowest = max(flow.timeout * (flow.retries + 1) for flow in self.scenario.traffic)
-        while expectations.awaits_requests(end) and self.end < end + slowest + GRACE:
-            if progress is not None:
-                progress(self.end, self.end + REQUEST_SLICE)
-            self.advance(self.end + REQUEST_SLICE)
+        timeouts = [flow.timeout * (flow.retries + 1) for flow in self.scenario.traffic]
+        while expectations.awaits_requests(end) and self.end < end + max(timeouts) + GRACE:
+            self._run_on(REQUEST_SLICE, progress)
+        if outcome is not None:
+            outcome.settle(partial(self._run_on, SECOND, progress))
+
+    def _run_on(self, time: Duration, progress: Progress | None) -> None:
+        if progress is not None:
+            progress(self.end, self.end + time)
+        self.advance(self.end + time)
+        self.simulation.view.now = self.end
 
     def play_to_end(self, progress: Progress | None = None) -> None:
         """Run to the end, without waiting for requests."""
@@ -493,6 +505,7 @@ class ScenarioRunner:
             "data_left_behind": [one.to_json() for one in left],
             **traffic_json(self.simulation.traffic),
             **nemesis_json(self.scenario),
+            **outcome_json(self.simulation.outcome),
             "timing": {
                 "wall_seconds": round(elapsed, 3),
                 "events_per_second": round(world.steps / max(elapsed, 1e-9)),
@@ -527,6 +540,8 @@ class ScenarioRunner:
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             found.append(f"line {event.line}: {name} never fired")
         found += self.simulation.actions.active_faults()
+        if (outcome := self.simulation.outcome) is not None and outcome.unsettled:
+            found.append(f"the outcome wasn't judged: {outcome.unsettled}")
         return found + shortage_notes(self.simulation.view, self.world.trace)
 
     def _on_deployed(self, done: Done) -> None:
@@ -576,21 +591,3 @@ def play(
         planted=planted,
         shares_objects=shares_objects,
     ).run()
-
-
-def external_ca_lookup(committed: CommittedState) -> Callable[[str], SimulatedCA | None]:
-    """Return a function that finds the certificate authority of any host outside the swarm.
-
-    A scenario only names them (`docker: swarm update --external-ca protocol=cfssl,url=https://…`).
-    Their operators have copied the key of the root that the swarm had when it first asked there. It
-    stays the same when the swarm gets another root.
-    """
-    signers: dict[str, SimulatedCA] = {}
-
-    def signer(host: str) -> SimulatedCA | None:
-        root_ca = None if committed.cluster is None else committed.cluster.root_ca
-        if host not in signers and root_ca is not None and root_ca.key:
-            signers[host] = SimulatedCA(Authority(root_ca.certificate, root_ca.key))
-        return signers.get(host)
-
-    return signer

@@ -28,6 +28,8 @@ from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.checks import build_checkers
 from simswarm.runner.expectations.converged import StableSpan
 from simswarm.runner.expectations.monitor import ExpectationMonitor
+from simswarm.runner.outcome.base import Observed
+from simswarm.runner.outcome.checks import OutcomeChecks
 from simswarm.runner.state.readiness import stale_tables
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import snapshot
@@ -95,6 +97,11 @@ class Simulation:
         self.convergence = StableSpan(view, None)
         names = flow_names(scenario.traffic)
         self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
+        self.outcome: OutcomeChecks | None = None
+        if scenario.x_outcome:
+            run = Observed(scenario, world, view, self.monitor, self._uptime)
+            self.outcome = OutcomeChecks(run, self.timeline, self.actions, self._on_violation)
+            self.monitor.outcome = self.outcome.checks
         # only the monitor needs to see steps, so that one call for each is enough
         self.on_boot, self.on_step = self.monitor.on_boot, self.monitor.on_step
         self.on_crash = self.monitor.on_crash
@@ -157,6 +164,8 @@ class Simulation:
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Apply a committed entry to the view."""
         self.view.committed.commit(changes, self._clock())
+        if self.outcome is not None:
+            self.outcome.on_committed(changes)
         self._schedule_evaluation()
 
     def _forget_swarm(self) -> None:
@@ -172,6 +181,8 @@ class Simulation:
         truth = self.view.truth
         before = truth.revision
         truth.on_record(record)
+        if self.outcome is not None:
+            self.outcome.on_record(record)
         if truth.revision != before or record.kind.startswith(_RELEVANT_KINDS):
             self._schedule_evaluation()
 

@@ -15,6 +15,7 @@ import msgspec
 
 from simswarm.check.invariant import Invariant
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
+from simswarm.runner.outcome.checks import OutcomeChecks
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.variables import update_word
@@ -77,6 +78,14 @@ def invariant_json(invariant: Invariant) -> Json:
     if invariant.stopped:
         found["stopped"] = invariant.stopped
     return found
+
+
+def outcome_json(outcome: OutcomeChecks | None) -> Json:
+    """Return the key `outcome`, if it was checked: the reason why the end wasn't judged or null,
+    and the quirks of Docker that were allowed for."""
+    if outcome is None:
+        return {}
+    return {"outcome": {"not_judged": outcome.unsettled or None, "quirks": outcome.excused}}
 
 
 def nodes_json(view: ClusterView) -> Json:

@@ -58,6 +58,7 @@ _KNOWN_EXTENSIONS = (
     "x-live",
     "x-mutant",
     "x-services",
+    "x-outcome",
     "x-hunt",
     "x-digest",
     "x-engine",

@@ -154,6 +154,8 @@ class Scenario(Located):
     x_services: Annotated[Literal["drawn"] | None, Field(alias="x-services")] = None
     """`drawn`: `simswarm hunt` replaces the file's services by randomly generated ones in most
     runs."""
+    x_outcome: Annotated[Literal["checked"] | None, Field(alias="x-outcome")] = None
+    """`checked`: the swarm must also achieve what hunts ask of it, such as finished updates."""
     hunt: Annotated[HuntSettings, Field(alias="x-hunt")] = None
     """Makes the file a hunt of managers alone, and holds its settings; `{}` for the defaults."""
     # Never written with the rest: a scenario that is derived from this one has another digest.

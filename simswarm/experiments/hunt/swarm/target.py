@@ -147,7 +147,9 @@ class Swarm:
         scenario = _scenario(self.text)
         if scenario.x_services and seed % OWN:
             return self._with_drawn_services(seed, scenario.x_mutant)
-        named = expand(scenario.model_copy(update={"seed": seed, "sweep": None}), seed)
+        named = expand(
+            scenario.model_copy(update={"seed": seed, "sweep": None, "x_outcome": "checked"}), seed
+        )
         return with_events(named, self._faults(named, self.window), "fault")
 
     def _faults(self, scenario: Scenario, window: tuple[int, int] | None) -> list[Event]:
@@ -156,7 +158,11 @@ class Swarm:
 
     def _with_drawn_services(self, seed: int, mutant: str | None) -> Scenario:
         """Generated services, with few faults, because a swarm that works tests more code."""
-        data = draw_scenario(seed) | ({"x-mutant": mutant} if mutant else {})
+        data = (
+            draw_scenario(seed)
+            | {"x-outcome": "checked"}
+            | ({"x-mutant": mutant} if mutant else {})
+        )
         scenario = load_data(data)
         dice = Dice(Entropy(seed, "/hunt/services/faults"))
         # a machine that has lost its disk comes back as another node, without its labels

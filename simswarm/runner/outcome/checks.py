@@ -1,0 +1,103 @@
+"""Runs all checks by outcome: passes a run's events to them, and lets the swarm settle at the end.
+
+The settling phase ends as soon as no check misses anything. It is left out if a fault never ends or
+no quorum is left, and the result then says so.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from simswarm.check.invariant import Announce, notify, stop
+from simswarm.runner.event_executor import EventExecutor
+from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
+from simswarm.runner.timeline import Timeline
+from simswarm.swarm.base.time import SECOND, format_duration
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.store import Change
+
+CHECKS: tuple[type[OutcomeCheck], ...] = (
+    # networks
+    # operations
+    # tasks and nodes
+    # updates and work
+)
+
+
+class OutcomeChecks:
+    """The checks by outcome of one run."""
+
+    def __init__(
+        self, run: Observed, timeline: Timeline, actions: EventExecutor, announce: Announce
+    ) -> None:
+        self._run, self._timeline, self._actions = run, timeline, actions
+        self.checks = tuple(check(run) for check in CHECKS)
+        self.unsettled = "the run ended early"
+        """The reason why the state at the end wasn't judged; empty if it was."""
+        self._interested: dict[str, list[OutcomeCheck]] = {}
+        """The checks that follow each kind of record."""
+        for check in self.checks:
+            check.announce = announce
+
+    @property
+    def excused(self) -> list[str]:
+        """The names of the quirks that a check had to allow for."""
+        return sorted({quirk.label for check in self.checks for quirk in check.excused})
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Pass a trace record to the checks that follow its kind."""
+        kind = record.kind
+        if kind not in self._interested:
+            self._interested[kind] = [
+                check for check in self.checks if kind.startswith(check.record_kinds)
+            ]
+        for check in self._interested[kind]:
+            notify(check, check.on_record, record)
+
+    def on_committed(self, changes: Sequence[Change]) -> None:
+        """Pass the changes of a committed entry to all checks."""
+        for check in self.checks:
+            notify(check, check.on_committed, changes)
+
+    def settle(self, run_one_second: Callable[[], None]) -> None:
+        """Run the swarm until it has achieved everything; what it lacks at the limit is a
+        violation."""
+        missing: dict[OutcomeCheck, str] = {}
+        self.unsettled = self._wait_for_faults_to_end(run_one_second)
+        for _ in range(SETTLING_LIMIT // SECOND):
+            self.unsettled = self.unsettled or self._obstacle()
+            if self.unsettled or not (missing := self._missing()):
+                return
+            run_one_second()
+        for check, what in missing.items():
+            check.fail(f"{format_duration(SETTLING_LIMIT)} after the last fault, {what}")
+
+    def _wait_for_faults_to_end(self, run_one_second: Callable[[], None]) -> str:
+        """Run until all faults with a duration are undone and all machines have booted. Return the
+        reason if that takes too long."""
+        for _ in range(SETTLING_LIMIT // SECOND):
+            if self._timeline.next_due is None and not self._run.view.truth.booting:
+                return ""
+            run_one_second()
+        return "a fault lasts too long"
+
+    def _obstacle(self) -> str:
+        """Say why the swarm needn't achieve anything; empty if it must."""
+        view = self._run.view
+        if any(invariant.violations for invariant in self._run.monitor.invariants):
+            return "an invariant was violated"
+        if faults := self._actions.faults_in_force():
+            return faults[0]
+        if not any(map(view.reaches_quorum, view.members)):
+            return "the managers have no quorum"
+        return ""
+
+    def _missing(self) -> dict[OutcomeCheck, str]:
+        found = {}
+        for check in self.checks:
+            try:
+                if not check.stopped and (what := check.missing()):
+                    found[check] = what
+            except Exception as error:  # as in `notify`: the rule is then unknown
+                stop([check], error)
+        return found
