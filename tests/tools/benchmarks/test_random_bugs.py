@@ -1,0 +1,233 @@
+"""Random changes are drawn stably, planted in running code, classified and reported."""
+
+from __future__ import annotations
+
+import csv
+import runpy
+import sys
+from dataclasses import replace
+from functools import partial
+from types import SimpleNamespace
+
+import pytest
+
+from simswarm.experiments.hunt.swarm.failures import Failure, RunOutcome
+from simswarm.swarm.base.errors import FailedPrecondition
+from simswarm.swarm.base.trace import record_of
+from tools.benchmarks.random_bugs import measurement, page, trials, visible
+from tools.benchmarks.random_bugs.changes import draw, locate, sites_in
+from tools.benchmarks.random_bugs.listing import listing
+from tools.benchmarks.random_bugs.measurement import Plan, in_children, measure, read
+from tools.benchmarks.random_bugs.planting import Planter
+
+pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork.*:DeprecationWarning")
+
+SOURCE = '''
+class Base:
+    def add(self, items):
+        self.items = items
+
+class Queue(Base):
+    def add(self, items: list[int], limit: int = 5) -> None:
+        """Add 1 or more."""
+        assert limit > 0
+        if not items:
+            self.out.observe("empty", count=1 + limit)
+        super().add(items)
+        for item in items:
+            if item < limit and item:
+                break
+
+TABLE = {"add": Queue.add}
+'''
+SWARM = """
+def run(seed):
+    if seed > 100:
+        return 5
+    unused = 6
+    delay = 7
+    running = 1
+    limit = 9
+    while seed == 0:
+        pass
+    return delay, running, [limit][-8 + 8]
+"""
+
+
+def edits(source):
+    return [site.change for site in sites_in("agent/a.py", source)]
+
+
+def test_operators_leave_alone_what_is_no_behaviour():
+    assert [(change.operator, change.before, change.after) for change in edits(SOURCE)] == [
+        ("drop statement", "self.items = items", "pass"),
+        ("return early", "assert limit > 0", "return"),
+        ("drop statement", "super().add(items)", "pass"),
+        ("negate condition", "item < limit and item", "not (item < limit and item)"),
+        ("and/or", "item < limit and item", "item < limit or item"),
+        ("drop operand", "item < limit and item", "item"),
+        ("drop operand", "item < limit and item", "item < limit"),
+        ("comparison", "item < limit", "item <= limit"),
+        ("drop statement", "break", "pass"),
+        ("break/continue", "break", "continue"),
+    ]
+
+
+def test_samples_share_no_statement_and_ignore_other_functions():
+    functions = [f"def f{number}(a):\n    return a + 1 < 3\n" for number in range(60)]
+    changes = edits("".join(functions))
+    published, training = (draw(changes, name, 40) for name in ("published", "training"))
+    assert len({change.key for change in published + training}) == 80
+    assert not {one.function for one in published} & {one.function for one in training}
+    gone = published[0].function
+    rest = edits("".join(text for text in reversed(functions) if f"{gone}(" not in text))
+    kept = [change for change in published if change.function != gone]
+    assert draw(rest, "published", len(kept)) == kept
+
+
+def test_a_change_follows_its_statement_unless_that_is_ambiguous():
+    [change] = edits("def f(a):\n    a.save()")
+    moved = list(sites_in("node/b.py", "def g(a):\n    a.load()\n    a.save()"))
+    assert locate(change, moved) is moved[1]
+    assert locate(change, moved[:1]) is None
+    assert locate(change, [*moved, *sites_in("node/c.py", "def h(a):\n    a.save()")]) is None
+
+
+def test_a_planted_change_reaches_a_table_that_holds_the_method(tmp_path):
+    (tmp_path / "a.py").write_text(SOURCE)
+    module = runpy.run_path(str(tmp_path / "a.py"))
+    [site] = [one for one in sites_in("a.py", SOURCE) if one.change.before.startswith("super")]
+    correct, changed = module["Queue"](), module["Queue"]()
+    module["TABLE"]["add"](correct, [1])
+    Planter(tmp_path).plant(site)
+    module["TABLE"]["add"](changed, [1])
+    assert (vars(correct), vars(changed)) == ({"items": [1]}, {})
+
+
+def record(kind, t=0, node="m1", **fields):
+    return record_of(t, node, kind, tuple(fields.items()))
+
+
+def task(id, to="running", t=0, error=""):
+    return record("task.state", t, task=id, service="web", image="web:1", to=to, error=error)
+
+
+def test_a_user_sees_counts_and_errors_but_no_times_or_ids():
+    correct = [task("a"), task("b", "failed", error="exit (1)")]
+    later = [task("c", t=5), task("d", "failed", error="exit (2)")]
+    assert visible.digest(correct) != visible.digest(later)
+    assert visible.differences(visible.facts(correct), visible.facts(later)) == {}
+    assert visible.differences(visible.facts(correct), visible.facts([task("a"), task("b")])) == {
+        "services": ["- web web:1", "+ web web:1 ×2"],
+        "task errors": ["- exit (N)"],
+    }
+
+
+def test_a_crash_ends_the_containers_of_its_node():
+    starts = [
+        record("engine.container", node=node, task=node, service="web", action="start")
+        for node in ("w1", "w2")
+    ]
+    assert visible.facts([*starts, record("process.crash", node="w1")])["containers"] == ["web"]
+
+
+class SmallHunts:
+    """Hunts of `SWARM`. Each takes one second of a clock of its own; seed 2 always fails."""
+
+    def __init__(self, function):
+        self.function, self.now = function, 0.0
+
+    def turns(self):
+        return (("small", seed) for seed in range(1, 100))
+
+    def scenario(self, hunt, seed):
+        pass
+
+    def run(self, hunt, seed):
+        self.now += 1
+        try:
+            delay, running, limit = self.function(seed)
+        except (IndexError, TypeError) as error:
+            return RunOutcome("fail", (Failure("bug", repr(error)),))
+        if seed == 2 or (limit != 9 and seed == 3):
+            return RunOutcome("fail", (Failure("invariant", "limits hold"),))
+        trace = [task(str(number), t=delay) for number in range(running)]
+        return RunOutcome("pass", (), run=SimpleNamespace(trace=trace))
+
+
+@pytest.fixture
+def measure_small(tmp_path, monkeypatch):
+    """Return a function that measures all changes of `SWARM` into a folder."""
+    path = tmp_path / "simswarm" / "swarm" / "agent" / "a.py"
+    path.parent.mkdir(parents=True)
+    path.write_text(SWARM)
+    module = {}
+    exec(compile(SWARM, str(path), "exec"), module)
+    hunts, planter = SmallHunts(module["run"]), Planter(path.parents[1])
+    monkeypatch.setattr(measurement, "prepared", lambda root, sites: (hunts, planter))
+    monkeypatch.setattr(measurement, "draw", lambda changes, sample, size: changes)
+    monkeypatch.setattr(measurement, "limit_memory", lambda: None)
+    monkeypatch.setattr(trials, "time", SimpleNamespace(process_time=lambda: hunts.now))
+    monkeypatch.setattr(trials, "HANG", 0.2)
+
+    def run(folder, budget=3.0):
+        measure(Plan("a" * 40, "a" * 40, "published", 13, budget), tmp_path, tmp_path, folder, 2)
+        return read(folder)
+
+    return run
+
+
+@pytest.mark.slow
+def test_changes_are_classified_resumed_and_published(measure_small, tmp_path):
+    folder = tmp_path / "out"
+    done = measure_small(folder)
+    by_edit = {change.after: done.trials[change.key] for change in done.changes}
+    assert [run.seed for run in done.baselines if not run.alarm] == [1, 3, 4]
+    assert "the correct code fails: small seed 2: limits hold" in listing(done, None)
+    assert {
+        edit: (by_edit[edit].verdict, by_edit[edit].finder, by_edit[edit].is_visible)
+        for edit in ("6", "7", "8", "2", "10", "-8 - 8", "seed != 0")
+    } == {
+        "6": ("not reached", "", False),
+        "7": ("without effect", "", False),
+        "8": ("unseen", "", False),
+        "2": ("unseen", "", True),
+        "10": ("found", "check", True),
+        "-8 - 8": ("found", "exception", True),
+        "seed != 0": ("found", "limit", True),
+    }
+    assert (by_edit["10"].hunts, by_edit["10"].seconds) == (2, 2.0)
+
+    journal = folder / "journal.ndjson"
+    *kept, last = journal.read_text().splitlines(keepends=True)
+    journal.write_text("".join(kept) + last[:20])
+    with pytest.raises(FailedPrecondition, match="has 1 more to hunt"):
+        page.write(read(folder), done, [], tmp_path)
+    assert measure_small(folder) == done
+    assert journal.read_text() == "".join([*kept, last])
+    with pytest.raises(FailedPrecondition, match="another commit, sample or budget"):
+        measure_small(folder, budget=4.0)
+
+    check_page(done, [by_edit["8"].key, by_edit["2"].key], by_edit["10"].key, tmp_path)
+
+
+def check_page(after, unseen, found, folder):
+    missed = trials.Trial(found, "not reached")
+    before = replace(after, trials=after.trials | {found: missed})
+    with pytest.raises(FailedPrecondition, match=f"{unseen[1]} is unseen, and has no kind"):
+        page.write(before, after, [page.Kind("Late", "No bound.", unseen[:1])], folder)
+    with pytest.raises(FailedPrecondition, match=f"{found} is not unseen"):
+        page.write(before, after, [page.Kind("Late", "No bound.", [*unseen, found])], folder)
+    page.write(before, after, [page.Kind("Late", "No bound.", unseen)], folder)
+    text = (folder / "detection-power.md").read_text(encoding="utf-8")
+    assert "see** | 5 of 6: **83%** (36%–100%) | 6 of 7: **86%** (42%–100%) |" in text
+    assert "| … at either commit | 5 of 7: **71%**" in text
+    assert "Found only after: 1. Found only before: 0." in text
+    assert "- `run`: `1` → `2` (alters services)" in text
+    rows = csv.DictReader((folder / "detection-power.csv").read_text().splitlines())
+    assert [row["key"] for row in rows if row["kind"] == "Late"] == unseen
+
+
+def test_a_child_that_dies_is_an_error():
+    with pytest.raises(RuntimeError, match="the process for one ended without a result"):
+        list(in_children({"one": partial(sys.exit, 1)}, 1))
