@@ -39,8 +39,8 @@ if TYPE_CHECKING:
     from simswarm.experiments.hunt.swarm.target import Swarm
     from simswarm.experiments.hunt.target import Counterexample, Target
 
-SCENARIOS = {"O": "control-plane", "Q": "gossip"}
-"""The shipped scenarios in which planted bugs are hunted, by the first letter of their ids."""
+WHOLE_SWARM = "control-plane"
+"""The shipped scenario in which planted bugs outside consensus are hunted."""
 HUNTS = Path(".simswarm/hunts")
 SEEDS_WITHOUT_BUDGET = 1000
 MAX_SEEDS = 1 << 31
@@ -126,7 +126,7 @@ def hunt(
     for_files: dict[str, object] = {"--set": set, "--env": env, "--env-file": env_file}
     for_files |= {"--between": between, "--no-quorum": not keep_quorum}
     if file is None and _needs_whole_swarm(mutant):
-        file = SCENARIOS[mutant[0].upper()]
+        file = WHOLE_SWARM
     if file is None:
         for flag, value in for_files.items():
             if value:
@@ -197,6 +197,7 @@ def _swarm(
     _require_known("--profile", profile, PROFILES)
     warn_of_files(scenario.origin.file_warnings)
     window = _window(between)
+    scenario = scenario.model_copy(update={"x_outcome": "checked"})
     if (failure := run_scenario(scenario).failure) is not None:
         why = f"{failure.name}: {failure.message}"
         raise InvalidUsage(
@@ -375,6 +376,7 @@ def _print_no_violation(search: Search) -> None:
     put(f"  not recoverable {totals.not_recoverable}, undecided {totals.unknown}")
     if seen:
         put(f"  {seen}")
+    put(f"  never reached: {', '.join(search.never_reached) or 'nothing'}")
     if search.is_over:
         say(f"more  --seeds {search.last + 1}..{2 * search.last - search.first + 1}")
     else:
@@ -395,6 +397,7 @@ def _json(search: Search) -> dict[str, Any]:
         "not_recoverable": totals.not_recoverable,
         "unknown": totals.unknown,
         "seen": totals.counters,
+        "never_reached": search.never_reached,
         "next_seed": search.next_seed,
     }
 

@@ -21,7 +21,7 @@ from ipaddress import IPv4Network
 
 from simswarm.runner.state.committed import CommittedState
 from simswarm.scenario.model import Cluster, Machine, Scenario
-from simswarm.scenario.model.cluster import Existing
+from simswarm.scenario.model.cluster import Existing, LongTimers
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.base.values import Value, replace
@@ -80,7 +80,7 @@ def joining_config(cluster: Cluster, name: str) -> NodeConfig:
 
 
 def _config(cluster: Cluster, machine: Machine) -> NodeConfig:
-    raft = cluster.raft
+    raft, timers = cluster.raft, cluster.long_timers or LongTimers()
     return NodeConfig(
         name=machine.name,
         address=machine.name,
@@ -101,11 +101,13 @@ def _config(cluster: Cluster, machine: Machine) -> NodeConfig:
             dispatcher_heartbeat=cluster.dispatcher_heartbeat,
             address_pool=cluster.address_pool,
             subnet_size=cluster.prefix,
+            certificate_lifetime=timers.cert_expiry,
             snapshot_interval=raft.snapshot_interval,
             snapshot_keep=raft.log_entries_for_slow_followers,
         ),
         gossip=cluster.gossip,
         lifeguard=cluster.lifeguard,
+        long_timer_speedup=timers.speedup,
     )
 
 

@@ -2,7 +2,6 @@
 
     python -m tools.benchmarks.alarms control-plane --hunts 10000
     python -m tools.benchmarks.alarms consensus --hunts 100000
-    python -m tools.benchmarks.alarms gossip --hunts 10000
 
 It uses two processes (`-j`) and prints its progress every 30 s. A journal for each version of the
 code records finished hunts, so the same command continues after Ctrl-C. Every alarm is printed at
@@ -28,11 +27,7 @@ from tools.benchmarks.catalogues import CONTROLS
 from tools.benchmarks.running import ROOT
 
 TARGETS: dict[str, tuple[str, str]] = {
-    "control-plane": (
-        "control-plane",
-        "simswarm hunt control-plane --seeds {0}..{0} --between 0s..75s",
-    ),
-    "gossip": ("gossip", "simswarm hunt gossip --seeds {0}..{0}"),
+    "control-plane": ("control-plane", "simswarm hunt control-plane --seeds {0}..{0}"),
     "consensus": ("swarm", "simswarm hunt --seeds {0}..{0}"),
 }
 """The target's name in its catalogue, and the command that hunts one seed again."""

@@ -12,15 +12,15 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from simswarm.experiments.hunt.mutants import CONTROL_PLANE_MUTANTS, GOSSIP_MUTANTS, MUTANTS, Mutant
+from simswarm.experiments.hunt.mutants import MUTANTS, SWARM_MUTANTS, Mutant
 from simswarm.experiments.hunt.raft.draw import PROFILES
+from simswarm.experiments.hunt.raft.states import FAULT_KINDS, PROBES
+from simswarm.experiments.hunt.swarm.states import ALL_STATES
 from simswarm.experiments.hunt.swarm.target import Swarm
 from simswarm.experiments.hunt.target import Managers, Target
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.shipped import find_scenario
-from simswarm.swarm.base.time import SECOND
-from tools.benchmarks.situations import FAULT_KINDS, PROBES
 
 PARTS = ("main", "uniform", "client")
 """Kinds of searches: the normal hunt; the same with uniform random faults; the same with checks of
@@ -64,33 +64,16 @@ CONSENSUS = Catalogue(
 )
 
 
-FAULTS = (0, 75 * SECOND)
-"""The time window for faults. The swarm's last event comes later, because Swarm itself needs it."""
-
-
 def _swarm(bug: str) -> Target:
-    """Return the swarm in which bugs of the control plane are hunted."""
+    """Return the swarm in which bugs of the control plane and of gossip are hunted."""
     scenario = load_scenario(find_scenario("control-plane"), {"x-mutant": bug} if bug else {})
-    return Swarm(lock(scenario), window=FAULTS)
+    return Swarm(lock(scenario))
 
 
 CONTROL_PLANE = Catalogue(
-    "control plane",
-    CONTROL_PLANE_MUTANTS,
-    {"main": _swarm},
-    {"control-plane": _swarm("")},
-    (),
-    (),
+    "control plane", SWARM_MUTANTS, {"main": _swarm}, {"control-plane": _swarm("")}, (), ALL_STATES
 )
-
-
-def _gossip(bug: str) -> Target:
-    """Return the swarm in which bugs of gossip are hunted."""
-    return Swarm(lock(load_scenario(find_scenario("gossip"), {"x-mutant": bug} if bug else {})))
-
-
-GOSSIP = Catalogue("gossip", GOSSIP_MUTANTS, {"main": _gossip}, {"gossip": _gossip("")}, (), ())
-CATALOGUES = (CONSENSUS, CONTROL_PLANE, GOSSIP)
+CATALOGUES = (CONSENSUS, CONTROL_PLANE)
 
 BUGS = {id: catalogue for catalogue in CATALOGUES for id in catalogue.bugs}
 """Bug id → its catalogue."""

@@ -226,6 +226,11 @@ class Search:
         return list(found.values())
 
     @property
+    def never_reached(self) -> list[str]:
+        """The target's states that no hunt has reached."""
+        return [state for state in self.target.states if not self.totals.counters.get(state)]
+
+    @property
     def is_over(self) -> bool:
         """True if no seed is left."""
         return self.next_seed > self.last

@@ -23,6 +23,7 @@ from simswarm.experiments.hunt.raft.draw import plan_of
 from simswarm.experiments.hunt.raft.plan import Plan
 from simswarm.experiments.hunt.raft.run import OracleSet, Outcome, play
 from simswarm.experiments.hunt.raft.simplifications import plan_shrinker
+from simswarm.experiments.hunt.raft.states import PROBES
 from simswarm.experiments.hunt.shrinker import BUDGET
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.values import replace
@@ -77,6 +78,10 @@ class Target(Protocol):
     def about(self) -> dict[str, Any]:
         """The settings; a search continues a journal only if they are equal."""
 
+    @property
+    def states(self) -> tuple[str, ...]:
+        """The counters of `Outcome` that a thorough search leaves above zero."""
+
     chunk: ClassVar[int]
     """Number of seeds that a worker gets at a time."""
 
@@ -113,6 +118,11 @@ class Managers:
     def about(self) -> dict[str, Any]:
         """All fields."""
         return dataclasses.asdict(self)
+
+    @property
+    def states(self) -> tuple[str, ...]:
+        """Events at the members."""
+        return PROBES
 
     def outcomes(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
         """Play each seed's plan."""

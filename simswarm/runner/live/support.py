@@ -57,6 +57,7 @@ UNSUPPORTED_ACTIONS = {
 """Action → reason."""
 UNSUPPORTED_SETTINGS = {
     "digests": "a live swarm has no registry, so it can't pin digests",
+    "long_timers": "the timers of a live swarm can't be shortened",
     "volume_plugins": "volume plugins (CSI) can't be used live yet",
     "secret_drivers": "secret drivers can't be used live yet",
 }

@@ -102,6 +102,8 @@ class GroundTruth:
     """Manager → (role, term), as it last reported them."""
     term: int = 0
     leader_changes: list[LeaderChange] = field(default_factory=list)
+    snapshots: int = 0
+    """The number of snapshots that managers have made or installed since the swarm is up."""
     _leaders: dict[int, dict[str, None]] = field(default_factory=dict)
     max_leaders_per_term: int = 0
     """More than 1 violates Raft's election safety."""
@@ -195,6 +197,8 @@ class GroundTruth:
                 self._on_network(record)
             case "raft.role":
                 self._on_role(record)
+            case "raft.snapshot" if record.t > 0:
+                self.snapshots += 1
             case "node.manager" if record.get("action") == "stop":
                 self.roles.pop(record.node, None)
             case "node.manager" if record.get("members") == ():

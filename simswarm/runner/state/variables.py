@@ -247,6 +247,7 @@ _RAFT: dict[str, Compute] = {
     "members_reachable": lambda view, _: sum(map(view.reaches_quorum, view.members)),
     "leaders_in_same_term": lambda view, _: view.truth.max_leaders_per_term,
     "leader_changes": lambda view, _: view.truth.changes_since_up,
+    "snapshots": lambda view, _: view.truth.snapshots,
 }
 
 _ROOT: dict[str, Compute] = {

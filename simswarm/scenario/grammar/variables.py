@@ -94,6 +94,7 @@ RAFT: dict[str, Variable] = {
     "members_reachable": Variable(3, "members that are up and can talk to a quorum"),
     "leaders_in_same_term": Variable(1, "most leaders that any term has had"),
     "leader_changes": Variable(0, "elections won since the swarm is up"),
+    "snapshots": Variable(0, "snapshots that managers have made or received since the swarm is up"),
 }
 
 TIME = Variable(30.5, "seconds since the swarm is up, or with `begin` has converged")

@@ -54,6 +54,7 @@ from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.model.secrets_configs import SECRET_PROVIDER, SecretOrConfigSpec
 from simswarm.swarm.model.specs import GenericResource, NodeRole, Resources
 from simswarm.swarm.model.versions import DEFAULT_ENGINE, release, rules_of, version
+from simswarm.swarm.pki.certificates import LEAST_NODE_LIFETIME, NODE_LIFETIME
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 
 Profile: TypeAlias = Literal["perfect", "lan", "wan", "flaky"]
@@ -163,6 +164,16 @@ class RaftTuning(FrozenModel):
             key = "election_tick" if "election_tick" in given else "heartbeat_tick"
             raise invalid("E105", message, "Swarm has 10 and 1", key=key)
         return self
+
+
+class LongTimers(FrozenModel):
+    """Makes the timers of hours and more short enough for a run."""
+
+    speedup: Annotated[Positive, Field(le=10_000)] = 1
+    """Divides the waits for renewing a certificate, rotating the gossip keys (12 h) and orphaning
+    the tasks of a node that is down (24 h). Certificates stay valid for their whole lifetime."""
+    cert_expiry: Annotated[Span, Field(ge=LEAST_NODE_LIFETIME)] = NODE_LIFETIME
+    """The lifetime of the nodes' certificates."""
 
 
 class Machine(Value, frozen=True):
@@ -285,6 +296,7 @@ class Cluster(FrozenModel):
     raft: RaftTuning = RaftTuning()
     dispatcher_heartbeat: Annotated[Span, Field(ge=100_000_000)] = defaults.HEARTBEAT_PERIOD
     task_history: Count = defaults.TASK_HISTORY_LIMIT
+    long_timers: LongTimers | None = None
     address_pool: AddressPool = defaults.ADDRESS_POOL
     """The pool of the networks' subnets."""
     subnet_size: Annotated[Count, Field(ge=8, le=29)] | None = None

@@ -105,6 +105,8 @@ class Leadership(NamedTuple):
     rules: Rules = DEFAULT_RULES
     led_before: int = 0
     """Number of earlier terms in which this process was the leader."""
+    long_timer_speedup: int = 1
+    """As in `NodeConfig`."""
 
 
 class ControlLoop:
@@ -114,8 +116,10 @@ class ControlLoop:
     """Prefix of the names of its writes and timers, and name of its random numbers."""
 
     def __init__(self, leadership: Leadership) -> None:
-        self._store, self._out, entropy, self._epoch, self._rules, _ = leadership
-        self._entropy = entropy.fork(self.owner)
+        self._store, self._out = leadership.store, leadership.out
+        self._epoch, self._rules = leadership.epoch, leadership.rules
+        self._entropy = leadership.entropy.fork(self.owner)
+        self._long_timer_speedup = leadership.long_timer_speedup
 
     def start(self) -> None:
         """Check the whole store, and queue the work that it requires."""

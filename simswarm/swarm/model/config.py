@@ -84,6 +84,9 @@ class NodeConfig(Value, frozen=True):
     """Take part in the swarm's networks: publish tasks, and resolve the names of others."""
     lifeguard: bool = True
     """False: gossip detects failures as plain SWIM does."""
+    long_timer_speedup: int = 1
+    """Divides the waits of hours and more: for renewing a certificate, rotating the gossip keys and
+    orphaning the tasks of a node that is down."""
 
     def with_cluster(self, spec: ClusterSpec) -> NodeConfig:
         """Return the settings for creating a swarm with this spec."""

@@ -303,7 +303,7 @@ class Enrolment:
         self._out.observe("node.join", result="refused", message=why)
 
     def _plan_renewal(self, own: Credentials) -> None:
-        self._out.set_timer(_RENEW, self._until_renewal(own))
+        self._out.set_timer(_RENEW, self._until_renewal(own) // self._config.long_timer_speedup)
 
     def _until_renewal(self, own: Credentials) -> Duration:
         """Return the time until the renewal, at half to four fifths of the lifetime."""

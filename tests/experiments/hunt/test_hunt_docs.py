@@ -11,7 +11,7 @@ from simswarm.experiments.hunt.raft.draw import PROFILES
 from simswarm.experiments.hunt.raft.fault_generators import KINDS
 from simswarm.experiments.hunt.raft.plan import Plan
 from simswarm.experiments.hunt.raft.run import play
-from tools.benchmarks.situations import FAULT_KINDS, PROBES
+from simswarm.experiments.hunt.raft.states import FAULT_KINDS, PROBES
 
 PAGE = Path(__file__).parents[3] / "docs/reference/hunted-members.md"
 

@@ -22,9 +22,9 @@ from simswarm.experiments.hunt.raft.plan import (
     targets,
 )
 from simswarm.experiments.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN, play
+from simswarm.experiments.hunt.raft.states import FAULT_KINDS, PROBES
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
-from tools.benchmarks.situations import FAULT_KINDS, PROBES
 
 RIGHT = (HELD, NOT_RECOVERABLE, UNKNOWN)
 SEEDS = 25

@@ -10,12 +10,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from simswarm.experiments.hunt.raft.states import FAULT_KINDS, PROBES
 from tools.benchmarks import detection
 from tools.benchmarks.catalogues import BUGS, CONTROL_PLANE, CONTROLS
 from tools.benchmarks.detection import JobRunner, controls, searches, shrinks
 from tools.benchmarks.detectionpage import write_pages
 from tools.benchmarks.journal import Journal
-from tools.benchmarks.situations import FAULT_KINDS, PROBES
 
 
 def options(**changes):

@@ -11,12 +11,13 @@ Not here: playing (`runner/runner.py`), verdicts of expectations (`runner/expect
 from __future__ import annotations
 
 import traceback
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal, NamedTuple
 
 from simswarm.experiments.hunt.mutants import planted
-from simswarm.experiments.hunt.raft.run import HELD, UNKNOWN, VIOLATED, Outcome
+from simswarm.experiments.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN, VIOLATED, Outcome
+from simswarm.experiments.hunt.swarm.states import reached
 from simswarm.runner.bootstrap import FormationFailed
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
@@ -24,6 +25,8 @@ from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError, Unsupported
 
 FailureKind = Literal["bug", "invariant", "expectation"]
+QUIRK = "quirk: "
+"""The prefix of the counters for quirks of Docker."""
 
 
 class Failure(NamedTuple):
@@ -68,12 +71,23 @@ class RunOutcome:
         return any(own.is_like(failure) for own in self.failures)
 
     def to_hunt_outcome(self) -> Outcome:
-        """Convert to the type that hunts of managers alone use, too."""
-        failure = self.failure
-        verdict = {"pass": HELD, "fail": VIOLATED}.get(self.verdict, UNKNOWN)
-        if failure is None:
-            return Outcome(verdict, at=self.at, digest=self.digest, steps=self.events)
-        return Outcome(VIOLATED, failure.name, failure.message, self.at, self.digest, self.events)
+        """Convert to the type that hunts of managers alone use, too. Its counters are 1 for each
+        state that the run has reached, and for each quirk that it has met."""
+        outcome = Outcome(HELD, at=self.at, digest=self.digest, steps=self.events)
+        if (failure := self.failure) is not None:
+            outcome = replace(
+                outcome, verdict=VIOLATED, invariant=failure.name, message=failure.message
+            )
+        if self.run is None:
+            return outcome
+        ending = self.run.result.get("outcome", {})
+        counters = dict.fromkeys(reached(self.run.trace), 1)
+        counters |= {QUIRK + name: 1 for name in ending.get("quirks", ())}
+        if failure is None and self.verdict != "pass":
+            outcome = replace(outcome, verdict=UNKNOWN)
+        elif failure is None and ending.get("not_judged"):
+            outcome = replace(outcome, verdict=NOT_RECOVERABLE)
+        return replace(outcome, counters=counters)
 
 
 def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = True) -> RunOutcome:

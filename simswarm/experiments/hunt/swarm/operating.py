@@ -1,11 +1,11 @@
 """Generates an operator's commands on random services, and the scenario that contains both.
 
-    draw_scenario(seed) ──> cluster, images, stack, events with exact times, `converged`
+    draw_scenario(seed) ──> cluster, images, stack, events with exact times
 
-Every change of a node is undone before the event `calm`, so that services can converge afterwards.
-`DrawnService` records the changes to a service, and whether it can still converge.
+Every drain, label and role is undone before the event `calm`. No expectation is generated: the
+checks by outcome (`runner/outcome/`) judge what the swarm has achieved.
 
-Not here: the services (`services.py`), faults (`target.py`).
+Not here: the services (`services.py`), the settings (`settings.py`), faults (`target.py`).
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from simswarm.experiments.hunt.swarm.services import (
     services,
     stack,
 )
+from simswarm.experiments.hunt.swarm.settings import HEARTBEATS, draw_cluster
 from simswarm.runner.faults.dice import Dice
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant, format_duration
@@ -31,10 +32,8 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant, format_durati
 WINDOW = (2 * SECOND, 20 * SECOND)
 """The period in which commands and faults are drawn."""
 CALM = 26 * SECOND
-REST = 12 * SECOND
-"""The time for invariants after the last event, if there are no expectations."""
-CONVERGENCE_LIMIT = "60s"
-"""The time in which services must converge after `calm`."""
+REST = 6 * SECOND
+"""The time after `calm` in which invariants notice work that the leader has left undone."""
 MAX_SECONDS = 5
 """Maximum time in seconds for which a node is down or drained."""
 MESH = "mesh"
@@ -47,36 +46,17 @@ class Draft:
 
     def __init__(self, dice: Dice) -> None:
         self.dice = dice
-        self.managers = dice.weighted(((3, 3), (1, 1)))
-        self.workers = dice.number(2, 4)
+        self.managers = dice.weighted(((3, 2), (1, 1)))
+        self.workers = dice.number(2, 3) if self.managers > 1 else dice.number(2, 4)
         self.services = services(dice.fork("services"))
         self.has_volumes = dice.one_in(3)
-        """True if there are cluster volumes, which came with Docker Engine 23."""
+        """True if there are cluster volumes."""
 
     @property
     def nodes(self) -> tuple[str, ...]:
         """Names of all nodes."""
         managers = [f"m{number}" for number in range(1, self.managers + 1)]
         return (*managers, *(f"w{number}" for number in range(1, self.workers + 1)))
-
-    @property
-    def cluster(self) -> Data:
-        """The machines: every other worker has a fast disk, the first one has two GPUs."""
-        nodes: dict[str, Data] = {name: {"cpus": 3, "memory": "4G"} for name in self.nodes}
-        for name in self.nodes[self.managers :: 2]:
-            nodes[name]["labels"] = {"disk": "ssd"}
-        nodes["w1"]["generic"] = {"gpu": 2}
-        plugin = {"engine": "23", "volume_plugins": {"csi": {}}} if self.has_volumes else {}
-        return {
-            **plugin,
-            "managers": self.managers,
-            "workers": self.workers,
-            "zones": ["a", "b"],
-            "nodes": nodes,
-            "raft": {"tick": "200ms", "election_tick": 5},
-            "dispatcher_heartbeat": "2s",
-            "task_history": self.dice.number(0, 3),
-        }
 
 
 OperatorCommand = Callable[[Draft, DrawnService], Events]
@@ -87,8 +67,7 @@ OperatorCommand = Callable[[Draft, DrawnService], Events]
 
 
 def _image(dice: Dice, service: DrawnService) -> str:
-    service.content["image"] = image = dice.choice(("good:1", "good:2", *IMAGES))
-    return f"--image {image}"
+    return f"--image {dice.choice(('good:1', 'good:2', *IMAGES))}"
 
 
 def _variable(dice: Dice, service: DrawnService) -> str:
@@ -113,13 +92,11 @@ def _constraint(dice: Dice, service: DrawnService) -> str:
 
 
 def _reservation(dice: Dice, service: DrawnService) -> str:
-    service.deploy["resources"] = {}
     return dice.choice(("--reserve-cpu 1", "--reserve-memory 1G", "--reserve-cpu 0"))
 
 
 def _port(dice: Dice, service: DrawnService) -> str:
     number = 8100 + service.number
-    service.content["ports"] = [{"mode": "host"}]
     mode = dice.choice(("host", "ingress"))
     return f"--publish-add published={number},target=81,mode={mode}"
 
@@ -141,7 +118,6 @@ def _network(dice: Dice, service: DrawnService) -> str:
 
 
 def _restart(dice: Dice, service: DrawnService) -> str:
-    service.deploy["restart_policy"] = {"max_attempts": 1}
     return dice.choice(
         ("--restart-delay 1s", "--restart-max-attempts 2", "--restart-condition on-failure")
     )
@@ -155,7 +131,6 @@ def _update_settings(dice: Dice, service: DrawnService) -> str:
 
 
 def _max_replicas(dice: Dice, service: DrawnService) -> str:
-    service.placement["max_replicas_per_node"] = 1
     return f"--replicas-max-per-node {dice.number(0, 2)}"
 
 
@@ -163,12 +138,11 @@ CHANGES = (
     *(_image, _image, _variable, _force, _label, _constraint, _reservation, _port, _mount),
     *(_secret, _network, _restart, _update_settings, _max_replicas),
 )
-"""Flags of `docker service update`; each also records its effect on the service."""
+"""Flags of `docker service update`. Those that add or remove something record it."""
 
 
 def _update(draft: Draft, service: DrawnService) -> Events:
     chosen = draft.dice.sample(CHANGES, draft.dice.weighted(((1, 3), (2, 2), (3, 1))))
-    service.is_updated = True
     flags = dict.fromkeys(change(draft.dice, service) for change in chosen)
     return [(0, {"docker": f"service update {' '.join(flags)} {service.name}"})]
 
@@ -176,12 +150,10 @@ def _update(draft: Draft, service: DrawnService) -> Events:
 def _scale(draft: Draft, service: DrawnService) -> Events:
     if service.mode != "replicated":
         return []
-    service.is_scaled = True
     return [(0, {"scale": {service.name: draft.dice.number(0, 7)}})]
 
 
 def _roll_back(draft: Draft, service: DrawnService) -> Events:
-    service.converges = False  # there may be any earlier spec
     return [(0, {"rollback": service.name})]
 
 
@@ -192,7 +164,10 @@ def _exit(draft: Draft, service: DrawnService) -> Events:
         else draft.dice.number(1, 3)
     )
     target = f"{service.name}.{place}"
-    return [(0, {"container": {"target": target, "exit": draft.dice.number(0, 1)}})]
+    fault = {"exit": draft.dice.number(0, 1)}
+    if "healthcheck" in service.content and draft.dice.one_in(2):
+        fault = {"unhealthy": True}
+    return [(0, {"container": {"target": target, **fault}})]
 
 
 def _remove(draft: Draft, service: DrawnService) -> Events:
@@ -259,30 +234,55 @@ def _join_node(draft: Draft, service: DrawnService) -> Events:
     return [(0, {"join": "newcomer"}), *draft.dice.choice(((leave, remove), (remove,), ()))]
 
 
+def _step_down(draft: Draft, service: DrawnService) -> Events:
+    """Demote a manager of the beginning, which may be the leader, and promote it again."""
+    if draft.managers == 1:
+        return []
+    node = draft.dice.choice(draft.nodes[: draft.managers])
+    return [(0, {"demote": node}), (draft.dice.number(3, MAX_SECONDS), {"promote": node})]
+
+
+# ── the swarm ────────────────────────────────────────────────────────────────────────────────
+
+
+def _rotate_root(draft: Draft, service: DrawnService) -> Events:
+    return [(0, {"docker": "swarm ca --rotate"})]
+
+
+def _change_setting(draft: Draft, service: DrawnService) -> Events:
+    dice = draft.dice
+    command = dice.choice(
+        (
+            f"update --task-history-limit {dice.number(0, 3)}",
+            f"update --dispatcher-heartbeat {dice.choice(HEARTBEATS)}",
+            f"update --snapshot-interval {dice.magnitude(16, 128)}",
+            "join-token --rotate worker",
+        )
+    )
+    return [(0, {"docker": f"swarm {command}"})]
+
+
 COMMANDS: tuple[tuple[OperatorCommand, int], ...] = (
     *((_update, 8), (_scale, 5), (_exit, 3), (_drain, 4), (_relabel, 2), (_create, 2)),
-    *((_roll_back, 1), (_remove, 3), (_new_role, 1), (_join_node, 1)),
+    *((_roll_back, 1), (_remove, 3), (_new_role, 1), (_step_down, 1), (_join_node, 1)),
+    *((_rotate_root, 1), (_change_setting, 1)),
 )
 """The operator's commands, with their relative frequency."""
 WITH_VOLUMES = (*COMMANDS, (_cluster_volume, 12))
+ONLY_ONCE = (_new_role, _step_down, _join_node, _rotate_root)
 
 
 def _events(draft: Draft) -> Iterator[tuple[Instant, Data]]:
     """Draw the operator's commands, each with its time."""
-    dice, once = draft.dice, [_new_role, _join_node]
-    converging = [service for service in draft.services if service.converges][: dice.number(0, 1)]
+    dice, used = draft.dice, list[OperatorCommand]()
     first, last = (moment // STEP for moment in WINDOW)
     for at in sorted(dice.number(first, last) for _ in range(dice.number(4, 14))):
         command = dice.weighted(WITH_VOLUMES if draft.has_volumes else COMMANDS)
-        if not draft.services or (command in (_new_role, _join_node) and command not in once):
+        if not draft.services or (command in ONLY_ONCE and command in used):
             continue
-        once = [other for other in once if other is not command]
-        # a service that must converge is mostly left alone
-        others = [service for service in draft.services if service not in converging]
-        service = dice.choice(others or draft.services)
-        for delay, event in command(draft, service):
+        used.append(command)
+        for delay, event in command(draft, dice.choice(draft.services)):
             yield at * STEP + delay * SECOND, event
-        service.update_converges()
 
 
 def draw_scenario(seed: int) -> Data:
@@ -295,37 +295,22 @@ def draw_scenario(seed: int) -> Data:
         "simswarm": 1,
         "name": f"unusual-{seed}",
         "seed": seed,
-        "cluster": draft.cluster | {"node": {"boot": "0s"}},  # sequences count on short faults
+        "x-outcome": "checked",
+        "until": format_duration(CALM + REST),
+        "cluster": draw_cluster(
+            Dice(Entropy(seed, "/hunt/settings")),
+            draft.managers,
+            draft.nodes,
+            has_volumes=draft.has_volumes,
+        ),
         "images": IMAGES,
         "stack": stack([*draft.services, extra]),
     }
     events = [*_events(draft), *((start + delay * SECOND, event) for delay, event in sequence)]
     events.sort(key=itemgetter(0))
-    draft.services.append(extra)  # only now, so that random commands leave it alone
     data["events"] = [
         {"at": "1s", "docker": f"network create --driver overlay {MESH}"},
         *({"at": format_duration(at), **event} for at, event in events),
         {"id": "calm", "at": format_duration(CALM), "note": "nothing more happens"},
     ]
-    # as in Swarm, a manager that leads for the second time never comes to an end with jobs, and
-    # global jobs and updates of global services wait for ever for a task on a removed node
-    endless = {"replicated-job", "global-job"} if draft.managers > 1 else set()
-    if any(str(event.get("docker")).startswith("node rm") for _, event in events):
-        endless.add("global-job")
-        for service in draft.services:
-            service.converges &= not (service.mode == "global" and service.is_updated)
-    if any("promote" in event for _, event in events):
-        # Swarm may refuse the demotion, and a global job waits for ever for its task on that node
-        for service in draft.services:
-            needs_worker = "node.role==worker" in service.placement.get("constraints", ())
-            service.converges &= not (service.mode == "global-job" and needs_worker)
-    if converging := [
-        service.name
-        for service in draft.services
-        if service.converges and service.mode not in endless
-    ]:
-        wanted = {"service": converging, "after": "calm", "within": CONVERGENCE_LIMIT}
-        data["expect"] = [{"name": "converged", "converged": wanted}]
-    else:
-        data["until"] = format_duration(CALM + REST)
     return data

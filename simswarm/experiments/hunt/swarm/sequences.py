@@ -23,7 +23,6 @@ def _scale_down_unevenly(dice: Dice, service: DrawnService, nodes: Sequence[str]
     service.deploy["restart_policy"] = {"delay": "0s"}
     if dice.one_in(2):
         service.placement["max_replicas_per_node"] = 1
-    service.is_scaled = True
     return [
         (0, {"drain": dice.choice(nodes), "for": f"{dice.number(3, 10)}s"}),
         (dice.number(2, 6), {"scale": {service.name: count + dice.choice((-1, -1, 2))}}),
@@ -39,7 +38,6 @@ def _fail_during_update(dice: Dice, service: DrawnService, nodes: Sequence[str])
         "max_failure_ratio": dice.choice((0.3, 0.6)),
         "failure_action": dice.choice(("pause", "rollback")),
     }
-    service.is_updated = True
     slots = dice.sample((1, 2, 3, 4), dice.number(1, 3))
     failures = [(dice.number(6, 12), _failure(service, slot)) for slot in slots]
     return [(0, _update(service, "--image good:2")), *failures]
@@ -57,7 +55,6 @@ def _fail_repeatedly(dice: Dice, service: DrawnService, nodes: Sequence[str]) ->
 def _change_ports(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
     """Change other ports of a service that has a dynamically assigned one."""
     service.content["ports"] = [{"target": 80}, {"target": 90, "published": 8090}]
-    service.is_updated = True
     changes = ("--publish-rm 90 --publish-add 8091:91", "--publish-add 92", "--publish-rm 90")
     return [(dice.number(0, 10), _update(service, flag)) for flag in dice.sample(changes, 2)]
 
@@ -65,7 +62,6 @@ def _change_ports(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Ev
 def _move_with_secrets(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
     """Start tasks on nodes that need several secrets and configs at once."""
     service.content |= {"secrets": list(SECRETS), "configs": dice.subset(CONFIGS)}
-    service.is_scaled = True
     return [
         (0, {"scale": {service.name: len(nodes)}}),
         (dice.number(2, 10), {"drain": dice.choice(nodes), "for": "3s"}),
@@ -103,5 +99,4 @@ def draw_sequence(dice: Dice, nodes: Sequence[str]) -> tuple[DrawnService, Event
     """Draw the service `s0` and the events for it."""
     service = DrawnService(0, {"image": "good:1"}, {"replicas": dice.number(1, 2)})
     events = dice.choice(SEQUENCES)(dice, service, nodes)
-    service.update_converges()
     return service, events

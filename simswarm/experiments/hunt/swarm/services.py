@@ -2,9 +2,6 @@
 
     which features exist in this hunt ──> 2 to 5 services, each with some of them ──> a stack
 
-Invariants:
-    I1. A service that `converges` has all its tasks sooner or later, whatever faults there were.
-
 Not here: what an operator does with them (`operating.py`), faults (`target.py`).
 """
 
@@ -56,11 +53,7 @@ class DrawnService:
     number: int
     content: Data
     deploy: Data = field(default_factory=dict)
-    is_updated: bool = False
-    is_scaled: bool = False
     is_in_mesh: bool = False
-    converges: bool = True
-    """True if the service must converge after the last event."""
 
     @property
     def name(self) -> str:
@@ -82,31 +75,6 @@ class DrawnService:
         """Its placement settings; created if there are none."""
         placement: Data = self.deploy.setdefault("placement", {})
         return placement
-
-    def update_converges(self) -> None:
-        """Clear `converges` if containers may end or not be restarted, if there may be no room for
-        them, or if an update may pause. Commands may fail, so it is never set again.
-
-        A waiting task may be given up after an update or scaling, because the scheduler forgets
-        tasks of an earlier spec version as soon as it finds no node for them.
-        """
-        image = self.content["image"]
-        restarts = self.deploy.get("restart_policy", {})
-        on_failure = self.deploy.get("update_config", {}).get("failure_action")
-        is_changed = self.is_updated or self.is_scaled
-        constraints = self.placement.get("constraints", ())
-        self.converges = (
-            self.converges
-            and (image == "brief:1" if self.is_job else image in LONG_RUNNING)
-            and (on_failure == "continue" or not self.is_updated or self.is_job)
-            and restarts.get("condition", "any") == "any"
-            and "max_attempts" not in restarts
-            and "resources" not in self.deploy
-            and "max_replicas_per_node" not in self.placement
-            and len(constraints) <= 1
-            and not (constraints and is_changed and self.mode == "replicated")
-            and not any(port.get("mode") == "host" for port in self.content.get("ports", ()))
-        )
 
 
 Feature = Callable[[Dice, DrawnService], None]
@@ -243,7 +211,6 @@ def services(dice: Dice) -> list[DrawnService]:
         for feature in exist:
             if number > plain and dice.one_in(2):
                 feature(dice, service)
-        service.update_converges()
         found.append(service)
     return found
 

@@ -18,18 +18,19 @@ from typing import Any, ClassVar
 
 from simswarm.experiments.hunt.raft.run import Outcome
 from simswarm.experiments.hunt.swarm.failures import Failure, RunOutcome, run_scenario
-from simswarm.experiments.hunt.swarm.operating import CALM, REST, WINDOW, draw_scenario
+from simswarm.experiments.hunt.swarm.moments import aimed_faults
+from simswarm.experiments.hunt.swarm.operating import WINDOW, draw_scenario
 from simswarm.experiments.hunt.swarm.simplifications import scenario_shrinker
+from simswarm.experiments.hunt.swarm.states import ALL_STATES, FAULT_STATES
 from simswarm.experiments.hunt.target import Counterexample, NotReproducible, OnText
 from simswarm.problems import did_you_mean
 from simswarm.runner.faults import expand
 from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.expand import draw_faults, with_events
 from simswarm.scenario.grammar.durations import Quantiles, TimeRange, Uniform
-from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.loading.load import load_data, load_locked
 from simswarm.scenario.loading.write import in_words, written
-from simswarm.scenario.model import Event, Nemesis, Scenario, actions
+from simswarm.scenario.model import Event, Nemesis, Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Duration, Instant
@@ -101,10 +102,10 @@ def faults(
     return draw_faults(scenario, nemesis, entropy, leader=True)
 
 
-OWN = 8
+OWN = 16
 """One of this number of hunts uses the file's own services, if services are to be generated."""
-MOST_FAULTS = 5
-"""The maximum number of faults in a scenario with generated services."""
+MOST_FAULTS = 4
+"""The maximum number of faults at random times in a scenario with generated services."""
 
 
 @dataclass(frozen=True)
@@ -137,6 +138,11 @@ class Swarm:
             "window": list(self.window) if self.window else None,
         }
 
+    @property
+    def states(self) -> tuple[str, ...]:
+        """All states if the scenarios are generated, else those that faults can cause."""
+        return ALL_STATES if _scenario(self.text).x_services else FAULT_STATES
+
     def outcomes(self, seeds: Iterable[int]) -> Iterator[tuple[int, Outcome]]:
         """Run the scenario with each seed's faults."""
         for seed in seeds:
@@ -147,9 +153,8 @@ class Swarm:
         scenario = _scenario(self.text)
         if scenario.x_services and seed % OWN:
             return self._with_drawn_services(seed, scenario.x_mutant)
-        named = expand(
-            scenario.model_copy(update={"seed": seed, "sweep": None, "x_outcome": "checked"}), seed
-        )
+        changes = {"seed": seed, "sweep": None, "x_outcome": "checked"}
+        named = expand(scenario.model_copy(update=changes), seed)
         return with_events(named, self._faults(named, self.window), "fault")
 
     def _faults(self, scenario: Scenario, window: tuple[int, int] | None) -> list[Event]:
@@ -158,20 +163,12 @@ class Swarm:
 
     def _with_drawn_services(self, seed: int, mutant: str | None) -> Scenario:
         """Generated services, with few faults, because a swarm that works tests more code."""
-        data = (
-            draw_scenario(seed)
-            | {"x-outcome": "checked"}
-            | ({"x-mutant": mutant} if mutant else {})
-        )
+        data = draw_scenario(seed) | ({"x-mutant": mutant} if mutant else {})
         scenario = load_data(data)
         dice = Dice(Entropy(seed, "/hunt/services/faults"))
-        # a machine that has lost its disk comes back as another node, without its labels
-        drawn = [event for event in self._faults(scenario, WINDOW) if not _loses_disk(event)]
-        few = dice.sample(drawn, dice.number(0, MOST_FAULTS))
-        scenario = with_events(scenario, few, "fault")
-        if _may_forget_demotion(scenario):
-            return scenario.model_copy(update={"expect": (), "until": CALM + REST})
-        return scenario
+        few = dice.sample(self._faults(scenario, WINDOW), dice.number(0, MOST_FAULTS))
+        aimed = aimed_faults(dice.fork("aimed"), scenario, PROFILES[self.profile], WINDOW)
+        return with_events(scenario, (*few, *aimed), "fault")
 
     def counterexample(self, seed: int) -> Counterexample:
         """Return the failing scenario of a seed, without shrinking it."""
@@ -188,26 +185,6 @@ class Swarm:
         if outcome.failure is None:
             raise NotReproducible(seed)
         return scenario, outcome
-
-
-def _loses_disk(event: Event) -> bool:
-    return isinstance(event.action, actions.Crash) and event.action.lose == "disk"
-
-
-def _may_forget_demotion(scenario: Scenario) -> bool:
-    """True if the first manager may crash after the only other one was demoted.
-
-    The remaining manager stores the commit index of the removal only with its next entry. If it
-    crashes before that, it waits for ever for the other one's vote, as in Swarm.
-    """
-    demotions = [e.at or 0 for e in scenario.events if isinstance(e.action, actions.Demote)]
-    crashes = [
-        e.at or 0
-        for e in scenario.events
-        if isinstance(e.action, actions.Crash)
-        and any(not isinstance(one, Named) or one.name == "m1" for one in e.action.target)
-    ]
-    return scenario.cluster.managers == 1 and any(a <= b for a in demotions for b in crashes)
 
 
 @lru_cache(maxsize=4)

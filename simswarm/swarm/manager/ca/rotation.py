@@ -393,11 +393,11 @@ class KeyManager(ControlLoop):
     def start(self) -> None:
         if not all(cluster.network_keys for cluster in self._store.find(Cluster)):
             self._rotate(first=True)
-        self._out.set_timer(self._key("rotate"), KEY_ROTATION)
+        self._out.set_timer(self._key("rotate"), KEY_ROTATION // self._long_timer_speedup)
 
     def on_timer(self, name: str) -> None:
         self._rotate(first=False)
-        self._out.set_timer(self._key("rotate"), KEY_ROTATION)
+        self._out.set_timer(self._key("rotate"), KEY_ROTATION // self._long_timer_speedup)
 
     def stop(self) -> None:
         self._out.cancel_timer(self._key("rotate"))

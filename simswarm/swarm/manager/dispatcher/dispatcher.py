@@ -393,7 +393,7 @@ class Dispatcher(ControlLoop):
     def _watch_for_orphans(self, node_id: str) -> None:
         key = self._key(f"orphan/{node_id}")
         self._down[node_id] = key
-        self._out.set_timer(key, ORPHAN_AFTER)
+        self._out.set_timer(key, ORPHAN_AFTER // self._long_timer_speedup)
 
     def _orphan(self, node_id: str) -> None:
         lost = [
