@@ -46,7 +46,7 @@ class Draft:
 
     def __init__(self, dice: Dice) -> None:
         self.dice = dice
-        self.managers = dice.weighted(((3, 2), (1, 1)))
+        self.managers = dice.choice((1, 3))
         self.workers = dice.number(2, 3) if self.managers > 1 else dice.number(2, 4)
         self.services = services(dice.fork("services"))
         self.has_volumes = dice.one_in(3)
