@@ -168,6 +168,11 @@ class Monitor:
         return (*self.raft.invariants, self.durability, *self.rules.invariants, self.loops)
 
     @property
+    def history(self) -> CommittedHistory:
+        """The committed objects, by node and by slot."""
+        return self._history
+
+    @property
     def committed_lost(self) -> int:
         """Number of committed entries that were lost."""
         return self.raft.committed_lost

@@ -11,6 +11,18 @@ from collections.abc import Callable, Sequence
 from simswarm.check.invariant import Announce, notify, stop
 from simswarm.runner.event_executor import EventExecutor
 from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
+from simswarm.runner.outcome.operations.certificates import CertificatesAreRenewed, RotationsEnd
+from simswarm.runner.outcome.operations.cluster import (
+    CallsAreAnswered,
+    ManagersCatchUp,
+    NodeStatesBecomeTrue,
+)
+from simswarm.runner.outcome.operations.jobs import JobsComplete
+from simswarm.runner.outcome.operations.removals import DrainsEnd, RemovalsEnd
+from simswarm.runner.outcome.operations.roles import MembershipChangesEnd
+from simswarm.runner.outcome.operations.services import ServicesReachTheirReplicas
+from simswarm.runner.outcome.operations.updates import UpdatesEnd
+from simswarm.runner.outcome.operations.volumes import VolumeOperationsEnd
 from simswarm.runner.timeline import Timeline
 from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.base.trace import TraceRecord
@@ -19,6 +31,18 @@ from simswarm.swarm.store import Change
 CHECKS: tuple[type[OutcomeCheck], ...] = (
     # networks
     # operations
+    ManagersCatchUp,
+    NodeStatesBecomeTrue,
+    CallsAreAnswered,
+    MembershipChangesEnd,
+    RotationsEnd,
+    CertificatesAreRenewed,
+    ServicesReachTheirReplicas,
+    UpdatesEnd,
+    JobsComplete,
+    RemovalsEnd,
+    DrainsEnd,
+    VolumeOperationsEnd,
     # tasks and nodes
     # updates and work
 )

@@ -17,6 +17,54 @@ class Quirk(Enum):
     # networks
 
     # operations
+    OUTDATED_TASK_IS_FORGOTTEN = (
+        "The scheduler forgets a pending task that fits nowhere once its service has a newer spec.",
+        "swarmkit manager/scheduler/scheduler.go (noSuitableNode)",
+    )
+    DELETED_GLOBAL_TASK_IS_NOT_REPLACED = (
+        "A deleted task of a global service is replaced only when its service or node changes.",
+        "swarmkit manager/orchestrator/global/global.go (Run)",
+    )
+    OLD_NETWORK_KEEPS_ITS_NAME = (
+        "A task can't start while its node has a removed network of the same name.",
+        "moby daemon/cluster/executor/container/controller.go (Start)",
+    )
+    VOLUME_NOT_PUBLISHED_AGAIN = (
+        "A task waits for ever for a volume that was just being unpublished from its node.",
+        "swarmkit manager/scheduler/scheduler.go (applySchedulingDecisions)",
+    )
+    UPDATE_AWAITS_LOST_TASK = (
+        "An update waits for ever for a new task that was given up or deleted before it ran.",
+        "swarmkit manager/orchestrator/update/updater.go (updateTask)",
+    )
+    UPDATE_AWAITS_SILENT_TASKS = (
+        "An update waits a minute for each old task whose end no node reports.",
+        "swarmkit manager/orchestrator/restart/restart.go (DelayStart)",
+    )
+    SAME_SPEC_KEEPS_THE_OLD_UPDATE = (
+        "A change to an equal spec starts no update while one is running, even if that has stopped.",
+        "swarmkit manager/orchestrator/update/updater.go (Supervisor.Update)",
+    )
+    GLOBAL_UPDATE_WITHOUT_TASKS = (
+        "The update of a global service doesn't end if no active node has a task of it.",
+        "swarmkit manager/orchestrator/global/global.go (reconcileServices)",
+    )
+    ROLLBACK_OF_JOB_NEVER_ENDS = (
+        "A job that is rolled back keeps the state rollback_started, because jobs have no updater.",
+        "swarmkit manager/controlapi/service.go (UpdateService), manager/orchestrator/jobs",
+    )
+    JOBS_IGNORE_NODES = (
+        "A job's task stays on a node that is drained, down or removed.",
+        "swarmkit manager/orchestrator/jobs/orchestrator.go (handleEvent)",
+    )
+    SECOND_LEADERSHIP_DOUBLES_JOBS = (
+        "A manager that leads for the second time creates each task of a job twice.",
+        "moby/moby#53632",
+    )
+    REMOVED_JOB_KEEPS_ITS_TASKS = (
+        "Before Engine 23.0.2, the tasks of a removed job stay.",
+        "moby/swarmkit 75e563b4b",
+    )
 
     # tasks and nodes
 

@@ -75,6 +75,8 @@ class Agent:
         """This node's own object, as the managers last sent it."""
         self.was_registered = False
         """True once it has had a session."""
+        self.is_leaving = False
+        """True once it was told to remove its tasks and leave the swarm."""
         self._stopped = False
         self._database = TaskDatabase(out, disk.get(TASKS_FILE, b""))
         self._reporter = Reporter(out, node_id)
@@ -187,6 +189,7 @@ class Agent:
 
         Source: swarmkit agent/agent.go (Leave).
         """
+        self.is_leaving = True
         self.session.stop()
         self._worker.leave()
         self.finish()

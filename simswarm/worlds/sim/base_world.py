@@ -187,6 +187,10 @@ class BaseWorld(Generic[AnyMachine]):
         """
         return self._calls.call(self.host(name), request, on_reply, timeout)
 
+    def open_calls(self, timeout: Duration) -> tuple[int, ...]:
+        """Return the ids of the calls with this timeout that have no answer yet."""
+        return self._calls.open_with(timeout)
+
     def cancel_call(self, id: int) -> None:
         """Cancel a call; `on_reply` won't be called."""
         self._calls.cancel(id)

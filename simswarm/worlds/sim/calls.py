@@ -96,6 +96,10 @@ class Calls:
         self._deadlines[timeout].append((place, id))
         return id
 
+    def open_with(self, timeout: Duration) -> tuple[int, ...]:
+        """Return the ids of the open calls with this timeout, oldest first."""
+        return tuple(id for _, id in self._deadlines.get(timeout, ()) if id in self._open)
+
     def cancel(self, id: int) -> None:
         """Cancel a call; its caller won't be told anything."""
         call = self._open.pop(id, None)

@@ -1,0 +1,134 @@
+"""Checks that managers have a leader and one store, know the nodes' states, and answer calls."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from simswarm.runner.client import RESPONSE_TIMEOUT
+from simswarm.runner.outcome.base import Observed
+from simswarm.runner.outcome.operations.goals import Goal, GoalCheck, State, Verdict, unless
+from simswarm.runner.outcome.operations.machines import Machines
+from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.model.defaults import (
+    HEARTBEAT_EPSILON,
+    HEARTBEAT_PERIOD,
+    UNKNOWN_GRACE_MULTIPLIER,
+)
+from simswarm.swarm.model.objects import Cluster
+from simswarm.swarm.store import Change, Store
+from simswarm.swarm.store.tables import KINDS
+
+ELECTIONS = 3
+"""The number of election timeouts after which there is a leader, even if votes are split."""
+_UNLIMITED = ("swarm leave", "swarm init", "service logs", "events")
+"""Commands that wait for containers, for other nodes, or for the user."""
+
+
+class ManagersCatchUp(GoalCheck):
+    """There is a leader, and every manager that works has its store."""
+
+    rule = "managers have a leader and catch up"
+
+    def __init__(self, run: Observed) -> None:
+        super().__init__(run)
+        self._index: int | None = None
+        """The leader's index at the first look."""
+
+    def goals(self, machines: Machines) -> Iterator[Goal]:
+        raft, leader = self.run.scenario.cluster.raft, machines.leader
+        takes = ELECTIONS * 2 * raft.election_tick * raft.tick
+        term = self.view.truth.changes_since_up
+        yield Goal(term, unless(leader is not None, "there is no leader"), takes)
+        if leader is None:
+            return
+        self._index = leader.store.index if self._index is None else self._index
+        for name, manager in machines.managers.items():
+            if manager is not leader:
+                yield Goal(name, self._state_of(name, manager.store, leader.store), takes)
+
+    def _state_of(self, name: str, store: Store, leader: Store) -> State:
+        if (self._index or 0) < store.index != leader.index:
+            return Verdict.REACHED  # it follows a leader that keeps writing
+        for kind in KINDS.values():
+            if store.find(kind) != leader.find(kind):
+                return (
+                    f"{name} at index {store.index} has other objects of the kind "
+                    f"{kind.__name__.lower()} than the leader at index {leader.index}"
+                )
+        return Verdict.REACHED
+
+
+class NodeStatesBecomeTrue(GoalCheck):
+    """A node that works becomes ready and has a session; one that is off or has left goes down."""
+
+    rule = "nodes become ready or down"
+
+    def __init__(self, run: Observed) -> None:
+        super().__init__(run)
+        self._heartbeat: Duration = 0
+        """The longest period that the swarm has had."""
+
+    def on_committed(self, changes: Sequence[Change]) -> None:
+        for change in changes:
+            if type(change.object) is Cluster:
+                period = change.object.spec.dispatcher_heartbeat or HEARTBEAT_PERIOD
+                self._heartbeat = max(self._heartbeat, period)
+
+    def goals(self, machines: Machines) -> Iterator[Goal]:
+        if machines.leader is None:
+            return
+        takes = UNKNOWN_GRACE_MULTIPLIER * (self._heartbeat + HEARTBEAT_EPSILON)
+        term = self.view.truth.changes_since_up
+        for id, facts in self.view.committed.nodes.items():
+            name, state = facts.node.name, facts.node.status.state
+            expected = machines.expected_state(facts.node)
+            if expected is None:
+                continue
+            missing = f"{name} is {state.name.lower()} instead of {expected.name.lower()}"
+            yield Goal((id, term, expected), unless(state == expected, missing), takes)
+            if id in machines.working and (agent := machines.working[id].node.agent):
+                missing = f"{name} has no session"
+                yield Goal((id, term), unless(agent.is_registered, missing), takes)
+
+
+class CallsAreAnswered(GoalCheck):
+    """A node that runs undisturbed answers a client's call before the client gives up."""
+
+    rule = "calls are answered"
+    record_kinds = ("call", "process.", "disk.fault", "clock.fault", "node.stopping")
+
+    def __init__(self, run: Observed) -> None:
+        super().__init__(run)
+        self._disturbed: dict[str, Instant] = {}
+        """The time of the last record of a fault at each node."""
+        self._slowed: set[str] = set()
+        """The nodes that have had a fault of a kind that may last."""
+        self._open: tuple[int, ...] | None = None
+        """The calls that were open at the first look. Commands that retry make ever new ones."""
+
+    def on_record(self, record: TraceRecord) -> None:
+        if record.kind == "call":
+            self._check(record)
+            return
+        for name in (record.node, *record.get("targets", ())):
+            self._disturbed[name] = self.clock()
+            if record.kind in ("process.slow", "process.late", "disk.fault", "clock.fault"):
+                self._slowed.add(name)
+
+    def _check(self, call: TraceRecord) -> None:
+        target, method = call.get("target", ""), call.get("method", "")
+        began = self.clock() - int(call.get("duration", 0) * 1e9)
+        if self._disturbed.get(target, -1) >= began or any(word in method for word in _UNLIMITED):
+            return
+        self.checked += 1
+        is_silent = (call.get("error") or "").endswith("does not answer")
+        if is_silent and target not in self._slowed:
+            self.fail(f"{target} was up, but never answered '{method}'")
+
+    def goals(self, machines: Machines) -> Iterator[Goal]:
+        present = self.run.world.open_calls(RESPONSE_TIMEOUT)
+        self._open = present if self._open is None else self._open
+        for id in self._open:
+            if id in present:
+                yield Goal(id, "a call is still open", RESPONSE_TIMEOUT)
