@@ -10,7 +10,11 @@ from collections.abc import Callable, Sequence
 
 from simswarm.check.invariant import Announce, notify, stop
 from simswarm.runner.event_executor import EventExecutor
+from simswarm.runner.outcome.agreement import NodesAgreeWithManagers
 from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
+from simswarm.runner.outcome.containers import ContainersFollowTheirTasks
+from simswarm.runner.outcome.incidents import IncidentsHaveCauses
+from simswarm.runner.outcome.task_causes import FailedTasksHaveCauses
 from simswarm.runner.timeline import Timeline
 from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.base.trace import TraceRecord
@@ -20,6 +24,10 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     # networks
     # operations
     # tasks and nodes
+    FailedTasksHaveCauses,
+    ContainersFollowTheirTasks,
+    NodesAgreeWithManagers,
+    IncidentsHaveCauses,
     # updates and work
 )
 

@@ -10,6 +10,7 @@ manager/controlapi/node.go.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from simswarm.experiments.hunt.mutants.orchestration import MOBY, SWARMKIT
@@ -17,8 +18,9 @@ from simswarm.experiments.hunt.mutants.patch import Patch, bug, patched_bug
 from simswarm.swarm.agent.taskdb import StatusChanged, TaskDatabase
 from simswarm.swarm.agent.worker import Worker
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.manager.dispatcher.assignments import Dependencies
 from simswarm.swarm.manager.raft_membership import RaftMembership
-from simswarm.swarm.model.objects import Task, TaskState, TaskStatus, is_terminal
+from simswarm.swarm.model.objects import SecretOrConfigKey, Task, TaskState, TaskStatus, is_terminal
 from simswarm.swarm.node import swarm_lifecycle
 from simswarm.swarm.node.membership_client import RaftMembershipClient
 
@@ -72,11 +74,30 @@ def _manager_files_stay(_: Any, membership: RaftMembershipClient) -> None:
 bug(
     "O20",
     "a node removes a task but leaves its container running",
-    caught_by=("converged",),
+    caught_by=("converged", "nodes and managers agree"),
     changes="swarm.agent.task.TaskManager.remove",
     rule="the container of a removed task is removed",
     report=f"{MOBY}/issues/33218",
 )(lambda _, manager, at_once=False: None)
+
+
+@bug(
+    "O140",
+    "a secret is taken from a node as soon as one of its users there ends",
+    caught_by=("nodes and managers agree", "every failed task has a cause"),
+    changes="swarm.manager.dispatcher.assignments.Dependencies.release",
+    rule="a node keeps a secret or config until the last task that uses it has ended",
+)
+def _first_user_releases(
+    original: Any, dependencies: Dependencies, user: str, keys: Sequence[SecretOrConfigKey]
+) -> Any:
+    others = {key: dict(dependencies._users.get(key, {})) for key in keys}
+    for key, users in others.items():
+        if users.pop(user, True) is None:
+            dependencies._users[key] = {user: None}
+    released = original(dependencies, user, keys)
+    dependencies._users.update({key: users for key, users in others.items() if users})
+    return released
 
 
 @bug(

@@ -71,6 +71,18 @@ stack:
   x-simswarm: {files: {config: {a: {base64: "eA=="}, b: {base64: "eQ=="}}}}
 expect: [{name: converged, converged: {within: 30s}}]
 """
+SHARED_CONFIG = """\
+simswarm: 1
+name: shown
+x-outcome: checked
+until: 10s
+cluster: {managers: 1, workers: 0}
+stack:
+  services: {web: {image: "w:1", configs: [a], deploy: {replicas: 2}}}
+  configs: {a: {file: a}}
+  x-simswarm: {files: {config: {a: {base64: "eA=="}}}}
+events: [{at: 5s, container: {target: web.1, exit: 1}}]
+"""
 CROWDED = """\
 simswarm: 1
 name: shown
@@ -171,6 +183,7 @@ SHOWN = {
         "{at: 80s, scale: {web: 6}}",
     ).replace("until: 60s", "until: 90s"),
     "O53": SECRET,
+    "O140": SHARED_CONFIG,
     "O12": swarm(f"replicas: 1, {QUICK}", UPDATE, images=SLOW_STOP, cluster="task_history: 1"),
     "O13": swarm(f"replicas: 1, {QUICK}", images=CRASHING),
     "O14": swarm(
