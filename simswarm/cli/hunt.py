@@ -115,7 +115,8 @@ def hunt(
     """Search for bugs with random faults, and shrink the runs that fail.
 
     Without FILE, only managers run: Raft, its log and its disk under load. With FILE, that
-    scenario's whole swarm runs with added faults; its expectations and all invariants must hold.
+    scenario's whole swarm runs with added faults; its expectations and all invariants must hold,
+    and the swarm must recover. `simswarm hunt control-plane` draws the scenarios, too.
 
     A failure is saved as a scenario file, which `simswarm run` reproduces exactly. The same command
     resumes a hunt that was stopped (Ctrl-C, SIGTERM, --budget).
@@ -370,13 +371,21 @@ def _report(search: Search, found: list[tuple[Counterexample, Path]]) -> NoRetur
 
 
 def _print_no_violation(search: Search) -> None:
+    from simswarm.experiments.hunt.swarm.failures import QUIRK
+
     totals = search.totals
     put(f"held: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")
-    seen = ", ".join(f"{name} {count:,}" for name, count in sorted(totals.counters.items()))
     put(f"  not recoverable {totals.not_recoverable}, undecided {totals.unknown}")
+    counts = sorted(totals.counters.items())
+    seen = [f"{name} {count:,}" for name, count in counts if not name.startswith(QUIRK)]
+    quirks = [
+        f"{name.removeprefix(QUIRK)} {count:,}" for name, count in counts if name.startswith(QUIRK)
+    ]
     if seen:
-        put(f"  {seen}")
+        put(f"  reached: {', '.join(seen)}")
     put(f"  never reached: {', '.join(search.never_reached) or 'nothing'}")
+    if quirks:
+        put(f"  quirks of Docker that were allowed for: {', '.join(quirks)}")
     if search.is_over:
         say(f"more  --seeds {search.last + 1}..{2 * search.last - search.first + 1}")
     else:

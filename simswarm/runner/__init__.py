@@ -6,5 +6,5 @@
 
 `bootstrap` forms the swarm before t = 0. `cluster` steers it from Python, `serve` through the
 Engine API, and `live` runs a scenario on real processes. `state` is what events and expectations
-see, and `faults` draws random ones.
+see, `faults` draws random ones, and `outcome` checks what a swarm has achieved.
 """

@@ -66,7 +66,8 @@ class Progress:
         cost = totals.cpu_seconds / max(1, totals.runs)
         return (
             f"{self._name}: {totals.runs:,} of {search.last - search.first + 1:,} hunts, "
-            f"{len(totals.failed)} alarms, {cost:.3f} CPU s a hunt"
+            f"{len(totals.failed)} alarms, {totals.unknown} undecided, "
+            f"{totals.not_recoverable} not recoverable, {cost:.3f} CPU s a hunt"
         )
 
 
@@ -76,6 +77,7 @@ def hunt(name: str, count: int, folder: Path, workers: Workers, log: Log, first:
     search = Search(target, first, first + count - 1, keep_going=True, folder=folder)
     progress = Progress(name, search, log)
     search.run(workers, workers.count, progress.add)
+    log(", ".join(f"{name} {seen:,}" for name, seen in sorted(search.totals.counters.items())))
     log(progress.summary())
     return len(search.totals.failed)
 

@@ -16,7 +16,7 @@ from simswarm.runner.outcome.containers import ContainersFollowTheirTasks
 from simswarm.runner.outcome.incidents import IncidentsHaveCauses
 from simswarm.runner.outcome.task_causes import FailedTasksHaveCauses
 from simswarm.runner.timeline import Timeline
-from simswarm.swarm.base.time import SECOND, format_duration
+from simswarm.swarm.base.time import SECOND, Instant, format_duration
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.store import Change
 
@@ -42,6 +42,8 @@ class OutcomeChecks:
         self.checks = tuple(check(run) for check in CHECKS)
         self.unsettled = "the run ended early"
         """The reason why the state at the end wasn't judged; empty if it was."""
+        self.settling_began: Instant | None = None
+        """The end of the scenario itself, in nanoseconds since t = 0."""
         self._interested: dict[str, list[OutcomeCheck]] = {}
         """The checks that follow each kind of record."""
         for check in self.checks:
@@ -70,6 +72,7 @@ class OutcomeChecks:
     def settle(self, run_one_second: Callable[[], None]) -> None:
         """Run the swarm until it has achieved everything; what it lacks at the limit is a
         violation."""
+        self.settling_began = self._run.view.now
         missing: dict[OutcomeCheck, str] = {}
         self.unsettled = self._wait_for_faults_to_end(run_one_second)
         for _ in range(SETTLING_LIMIT // SECOND):

@@ -81,11 +81,16 @@ def invariant_json(invariant: Invariant) -> Json:
 
 
 def outcome_json(outcome: OutcomeChecks | None) -> Json:
-    """Return the key `outcome`, if it was checked: the reason why the end wasn't judged or null,
-    and the quirks of Docker that were allowed for."""
+    """Return the key `outcome`, if it was checked: the time at which the settling phase began, the
+    reason why the end wasn't judged or null, and the quirks of Docker that were allowed for."""
     if outcome is None:
         return {}
-    return {"outcome": {"not_judged": outcome.unsettled or None, "quirks": outcome.excused}}
+    found = {
+        "settling_began": seconds(outcome.settling_began),
+        "not_judged": outcome.unsettled or None,
+        "quirks": outcome.excused,
+    }
+    return {"outcome": found}
 
 
 def nodes_json(view: ClusterView) -> Json:

@@ -7,13 +7,18 @@ import dataclasses
 import pytest
 
 import simswarm
+from simswarm.experiments.hunt.raft.run import HELD, NOT_RECOVERABLE
 from simswarm.experiments.hunt.swarm.failures import run_scenario
-from simswarm.experiments.hunt.swarm.operating import CALM, draw_scenario
+from simswarm.experiments.hunt.swarm.moments import aimed_faults
+from simswarm.experiments.hunt.swarm.operating import CALM, WINDOW, draw_scenario
 from simswarm.experiments.hunt.swarm.services import FEATURES
-from simswarm.experiments.hunt.swarm.target import OWN, Swarm
+from simswarm.experiments.hunt.swarm.settings import ENGINES, HEARTBEATS, LONG_TIMERS
+from simswarm.experiments.hunt.swarm.target import OWN, PROFILES, Swarm
+from simswarm.runner.faults.dice import Dice
 from simswarm.scenario.loading.load import load_data, load_scenario
 from simswarm.scenario.loading.write import as_file, lock
 from simswarm.scenario.shipped import find_scenario
+from simswarm.swarm.base.entropy import Entropy
 
 
 def control_plane(**settings: object) -> Swarm:
@@ -51,48 +56,39 @@ def test_many_hunts_see_every_kind_of_service_and_command():
     assert modes == {None, "global", "replicated-job", "global-job"}
     done = {key for data in drawn for event in data["events"] for key in event}
     assert {"docker", "scale", "drain", "label", "promote", "join", "rollback"} < done
-    settling = sum("expect" in data for data in drawn)
-    assert 100 < settling < 300
 
 
-def test_no_global_job_is_expected_to_end_when_a_node_is_removed():
-    data = draw_scenario(702)
-    assert data["stack"]["services"]["s3"]["deploy"]["mode"] == "global-job"
-    assert "node rm --force newcomer" in [event.get("docker") for event in data["events"]]
-    assert "expect" not in data
+def test_many_hunts_draw_every_setting():
+    clusters = [draw_scenario(seed)["cluster"] for seed in range(100)]
+    assert {one["engine"] for one in clusters} == {engine for engine, _ in ENGINES}
+    assert {one["dispatcher_heartbeat"] for one in clusters} == set(HEARTBEATS)
+    assert all(any(one.get("long_timers") == timers for one in clusters) for timers in LONG_TIMERS)
+    assert len({one["raft"].get("snapshot_interval") for one in clusters}) > 10
 
 
-def test_no_global_job_on_workers_is_expected_to_end_when_a_worker_is_promoted():
-    data = draw_scenario(3573)
-    deploy = data["stack"]["services"]["s2"]["deploy"]
-    assert deploy["mode"] == "global-job"
-    assert deploy["placement"]["constraints"] == ["node.role==worker"]
-    assert any("promote" in event for event in data["events"])
-    assert data["expect"][0]["converged"]["service"] == ["s3", "s0"]
+def test_faults_at_chosen_moments_keep_to_the_profile():
+    def kinds(profile: str) -> set[str]:
+        scenario = load_data(draw_scenario(1))
+        dice = (Dice(Entropy(seed)) for seed in range(60))
+        drawn = [aimed_faults(one, scenario, PROFILES[profile], WINDOW) for one in dice]
+        return {event.verb for events in drawn for event in events}
+
+    assert kinds("swarm") == {"crash", "pause", "partition", "link"}
+    assert kinds("network") == {"partition", "link"}
+    assert kinds("calm") == set()
 
 
-def test_no_update_of_a_global_service_is_expected_to_end_when_a_node_is_removed():
-    data = draw_scenario(3003)
-    assert data["stack"]["services"]["s5"]["deploy"]["mode"] == "global"
-    commands = [event.get("docker") for event in data["events"]]
-    assert "node rm --force newcomer" in commands
-    assert "service update --network-add mesh s5" in commands
-    assert "expect" not in data
-
-
-def test_no_leader_is_expected_if_the_last_manager_crashes_just_after_a_demotion():
-    drawn = load_data(draw_scenario(1814))
-    assert [failure.message for failure in run_scenario(drawn).failures] == [
-        "not converged (there is no leader) within 60 s"
-    ]
-    assert run_scenario(control_plane().scenario(1814)).failures == ()
-
-
-def test_no_waiting_task_of_an_earlier_spec_version_is_expected_to_run():
-    """s3 may only run on w1. It is scaled, and changed while w1 is drained."""
-    data = draw_scenario(5645)
-    assert data["stack"]["services"]["s3"]["deploy"]["placement"]["constraints"]
-    assert "expect" not in data
+@pytest.mark.slow
+def test_a_search_reaches_every_state_without_an_alarm():
+    """It fails if a change of the generators loses a state, or makes it rare."""
+    hunted = control_plane()
+    missing = set(hunted.states)
+    for seed, outcome in hunted.outcomes(range(1, 81)):
+        assert outcome.verdict in (HELD, NOT_RECOVERABLE), (seed, outcome.message)
+        missing -= set(outcome.counters)
+        if not missing:
+            break
+    assert missing == set()
 
 
 def test_most_hunts_in_the_control_plane_draw_the_same_services_for_the_same_seed():

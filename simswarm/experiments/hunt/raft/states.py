@@ -1,10 +1,11 @@
 """Lists events that must happen sometimes: a hunt in which one never happened hasn't tested it.
 
 Counted in every run (`Outcome.counters`); over a batch of runs of the default profile none of
-these may stay zero. Names are stable: benchmarks demand them.
+these may stay zero. A search's summary names those that did.
 
 Source: "sometimes assertions" (Antithesis); raft-and-faults catalogue, run discipline.
-Not here: who counts them (`oracles.py`, `nemesis.py`, `run.py`).
+Not here: who counts them (`oracles.py`, `nemesis.py`, `run.py`), the same for a whole swarm
+(`swarm/states.py`).
 """
 
 from __future__ import annotations

@@ -62,6 +62,12 @@ class RunOutcome:
         """The most serious failure."""
         return self.failures[0] if self.failures else None
 
+    @property
+    def scenario_end(self) -> int:
+        """The time at which the run ended, or began to settle; in nanoseconds."""
+        began = self.run and self.run.result.get("outcome", {}).get("settling_began")
+        return round(began * 1e9) if began else self.at
+
     def like(self, failure: Failure) -> Failure:
         """Return this run's version of a failure, or the failure itself if this run lacks it."""
         return next((own for own in self.failures if own.is_like(failure)), failure)

@@ -150,6 +150,7 @@ class _Passes:
         at = shrinker.result.like(self._failure).at
         if at is None or self._failure.kind == "bug":
             return
+        at = min(at, shrinker.result.scenario_end)  # the settling phase follows any end
         at = max(0, at)  # An invariant may be violated while `begin: converged` waits.
         for end in (-(-at // SECOND) * SECOND, -(-(at + 1) // (10 * MILLISECOND)) * 10_000_000):
             best = shrinker.best

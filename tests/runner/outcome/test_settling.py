@@ -1,0 +1,65 @@
+"""A swarm settles after its run until no check misses anything."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+from simswarm.runner.outcome import checks
+from simswarm.runner.outcome.base import OutcomeCheck
+from simswarm.swarm.base.time import SECOND
+
+SCENARIO = """\
+simswarm: 1
+name: settling
+x-outcome: checked
+cluster: {managers: 1, workers: 1}
+until: 5s
+events: [%s]
+"""
+
+
+class WaitsUntilTen(OutcomeCheck):
+    rule = "ten seconds pass"
+
+    def missing(self) -> str:
+        return "it is too early" if self.view.now < 10 * SECOND else ""
+
+
+@pytest.fixture(autouse=True)
+def one_check(monkeypatch):
+    monkeypatch.setattr(checks, "CHECKS", (WaitsUntilTen,))
+
+
+def test_a_run_goes_on_until_nothing_is_missing():
+    run = simswarm.run(SCENARIO % "{at: 7s, crash: w1}")
+    assert (run.verdict, run.result["simulated_seconds"]) == ("pass", 10)
+    assert run.result["outcome"] == {"settling_began": 5, "not_judged": None, "quirks": []}
+    assert run.result["nodes"]["w1"]["up"], "no event fires after the end"
+
+
+def test_what_is_missing_at_the_limit_is_a_violation(monkeypatch):
+    monkeypatch.setattr(checks, "SETTLING_LIMIT", 2 * SECOND)
+    run = simswarm.run(SCENARIO % "")
+    [violation] = run.invariants[-1].violations
+    assert (run.verdict, violation.message) == ("fail", "2s after the last fault, it is too early")
+
+
+def test_the_swarm_settles_only_after_its_last_fault():
+    run = simswarm.run(SCENARIO % "{at: 1s, pause: w1, for: 20s}")
+    assert (run.result["simulated_seconds"], run.result["outcome"]["not_judged"]) == (21, None)
+
+
+@pytest.mark.parametrize(
+    ("fault", "reason"),
+    [("pause: w1", "w1 is still paused at the end"), ("crash: m1", "the managers have no quorum")],
+)
+def test_the_result_says_why_an_end_was_not_judged(fault, reason):
+    run = simswarm.run(SCENARIO % f"{{at: 1s, {fault}}}")
+    assert run.result["outcome"]["not_judged"] == reason
+    assert f"the outcome wasn't judged: {reason}" in run.result["warnings"]
+
+
+def test_a_check_that_breaks_leaves_the_run_undecided(monkeypatch):
+    monkeypatch.setattr(WaitsUntilTen, "missing", lambda self: 1 / 0)
+    assert simswarm.run(SCENARIO % "").verdict == "undecided"
