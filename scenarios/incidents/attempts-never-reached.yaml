@@ -4,7 +4,7 @@
 simswarm: 1
 name: attempts-never-reached
 title: Three attempts at most, a hundred are made
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     endless: {image: "broken:1", deploy: {restart_policy: {delay: 10s, window: 10s, max_attempts: 3}}}

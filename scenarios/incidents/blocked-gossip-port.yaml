@@ -6,7 +6,7 @@
 simswarm: 1
 name: blocked-gossip-port
 title: A firewall blocks the gossip port between two nodes
-cluster: {managers: 1, workers: 1}
+cluster: {managers: 1, workers: 1, engine: "20.10"}
 stack:
   services:
     web:

@@ -5,7 +5,7 @@
 simswarm: 1
 name: blocked-overlay-port
 title: A firewall blocks the overlay's port between two nodes
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     web:

@@ -5,7 +5,7 @@
 simswarm: 1
 name: changed-port-stays-closed
 title: A service moves to another port, which stays closed
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     web:

@@ -4,7 +4,7 @@
 simswarm: 1
 name: crash-loop-history
 title: A service that can't live is started again and again
-cluster: {managers: 3, workers: 3}
+cluster: {managers: 3, workers: 3, engine: "20.10"}
 stack:
   services:
     broken: {image: "broken:1", deploy: {replicas: 3, restart_policy: {delay: 1s}}}

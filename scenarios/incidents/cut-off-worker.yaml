@@ -4,7 +4,7 @@
 simswarm: 1
 name: cut-off-worker
 title: One replica is wanted, two run, and each side is sure
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     cron: {image: "cron:1", deploy: {replicas: 1, placement: {constraints: [node.role == worker]}}}

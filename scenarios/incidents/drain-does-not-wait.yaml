@@ -5,7 +5,7 @@
 simswarm: 1
 name: drain-does-not-wait
 title: Patching two workers in turn takes the shop off the air
-cluster: {managers: 1, workers: 2, nodes: {m1: {labels: {role: control}}}}
+cluster: {managers: 1, workers: 2, engine: "20.10", nodes: {m1: {labels: {role: control}}}}
 stack:
   services:
     shop: {image: "shop:1", deploy: {replicas: 2, placement: {constraints: [node.role == worker]}}}

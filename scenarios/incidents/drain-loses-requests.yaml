@@ -6,7 +6,7 @@ simswarm: 1
 name: drain-loses-requests
 title: Draining a node loses requests in spite of start-first
 begin: converged
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     web: {image: "shop/web:1", ports: ["8080:80"], deploy: {update_config: {order: start-first}}}

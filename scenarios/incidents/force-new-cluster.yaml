@@ -4,7 +4,7 @@
 simswarm: 1
 name: force-new-cluster
 title: Two of three managers burn down, and the last one goes on alone
-cluster: {managers: 3, workers: 3}
+cluster: {managers: 3, workers: 3, engine: "20.10"}
 stack:
   services:
     web: {image: "web:1", deploy: {replicas: 6, placement: {constraints: [node.role == worker]}}}

@@ -6,7 +6,7 @@
 simswarm: 1
 name: gossip-split
 title: Two gossip clusters after all managers restart
-cluster: {managers: 3, workers: 3}
+cluster: {managers: 3, workers: 3, engine: "20.10"}
 stack:
   services:
     web:

@@ -6,7 +6,7 @@ simswarm: 1
 name: healthy-only-together
 title: A cluster waits for its health check, which waits for the cluster
 until: 60s
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     elastic:

@@ -4,7 +4,7 @@
 simswarm: 1
 name: host-port-taken
 title: The new version waits for the old one's port
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     proxy:

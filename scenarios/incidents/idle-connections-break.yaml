@@ -6,7 +6,7 @@ simswarm: 1
 name: idle-connections-break
 title: A pooled connection breaks after 15 idle minutes
 until: 61m
-cluster: {managers: 1, workers: 0}
+cluster: {managers: 1, workers: 0, engine: "20.10"}
 stack:
   services:
     app: {image: "shop/app:1", networks: [back]}

@@ -7,7 +7,7 @@
 simswarm: 1
 name: jobs-run-again
 title: A backup runs twice, because its manager leads for the second time
-cluster: {managers: 3, workers: 2}
+cluster: {managers: 3, workers: 2, engine: "29"}
 images: {"backup:1": {pull: 1s, exit: {after: 30s, code: 0}}}
 events:
   - {id: first, at: 10s, docker: service create --detach --mode replicated-job --name before backup:1}

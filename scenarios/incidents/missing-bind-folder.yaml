@@ -9,6 +9,7 @@ until: 2m
 cluster:
   managers: 1
   workers: 1
+  engine: "20.10"
   nodes: {m1: {folders: [/data]}, w1: {folders: [/data]}}
 stack:
   services:

@@ -4,7 +4,7 @@
 simswarm: 1
 name: no-rebalance
 title: A worker that was away comes back and stays idle
-cluster: {managers: 1, workers: 3}
+cluster: {managers: 1, workers: 3, engine: "20.10"}
 stack:
   services:
     web: {image: "web:1", deploy: {replicas: 9, placement: {constraints: [node.role == worker]}, update_config: {parallelism: 3, monitor: 2s}}}

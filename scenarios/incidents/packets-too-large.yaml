@@ -6,7 +6,7 @@ simswarm: 1
 name: packets-too-large
 title: Over a VPN small answers arrive and large ones hang
 begin: converged
-cluster: {managers: 1, workers: 1}
+cluster: {managers: 1, workers: 1, engine: "20.10"}
 stack:
   services:
     status: {image: "shop/web:1", networks: [wide], deploy: &remote {placement: {constraints: [node.role == worker]}}}

@@ -6,7 +6,7 @@ simswarm: 1
 name: proxy-polls-too-late
 title: Traefik sends requests to tasks that have stopped
 begin: converged
-cluster: {managers: 1, workers: 0}
+cluster: {managers: 1, workers: 0, engine: "20.10"}
 stack:
   services:
     polling: {image: "traefik:2", ports: ["80:80"]}

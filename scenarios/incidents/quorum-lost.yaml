@@ -4,7 +4,7 @@
 simswarm: 1
 name: quorum-lost
 title: Two of three managers are gone, and nobody decides any more
-cluster: {managers: 3, workers: 2}
+cluster: {managers: 3, workers: 2, engine: "20.10"}
 stack:
   services:
     web: {image: "web:1", deploy: {replicas: 4, placement: {constraints: [node.role == worker]}}}

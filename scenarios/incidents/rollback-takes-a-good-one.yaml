@@ -4,7 +4,7 @@
 simswarm: 1
 name: rollback-takes-a-good-one
 title: The automatic rollback is no guarantee of capacity
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     api:

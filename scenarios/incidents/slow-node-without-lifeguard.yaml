@@ -5,7 +5,7 @@ simswarm: 1
 name: slow-node-without-lifeguard
 title: Without Lifeguard a slow node declares healthy nodes dead
 begin: converged
-cluster: {managers: 1, workers: 5, lifeguard: off}
+cluster: {managers: 1, workers: 5, engine: "20.10", lifeguard: off}
 stack:
   services:
     web:

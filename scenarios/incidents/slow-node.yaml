@@ -6,7 +6,7 @@ simswarm: 1
 name: slow-node
 title: With Lifeguard a slow node declares no healthy node dead
 begin: converged
-cluster: {managers: 1, workers: 5}
+cluster: {managers: 1, workers: 5, engine: "20.10"}
 stack:
   services:
     web:

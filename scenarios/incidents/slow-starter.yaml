@@ -4,7 +4,7 @@
 simswarm: 1
 name: slow-starter
 title: Killed by the health check that should protect it
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     hasty: {image: "app:1", healthcheck: {test: [CMD, ready], interval: 5s, retries: 3}}

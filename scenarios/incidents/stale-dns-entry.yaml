@@ -5,7 +5,7 @@
 simswarm: 1
 name: stale-dns-entry
 title: A node misses the end of a container and keeps its address
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     api:

@@ -4,7 +4,7 @@
 simswarm: 1
 name: start-first-without-room
 title: An update that waits for a place it holds itself
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     api:

@@ -4,7 +4,7 @@
 simswarm: 1
 name: two-managers
 title: A second manager makes the swarm less reliable
-cluster: {managers: 2, workers: 2}
+cluster: {managers: 2, workers: 2, engine: "20.10"}
 stack:
   services:
     web: {image: "web:1", deploy: {replicas: 2, placement: {constraints: [node.role == worker]}}}

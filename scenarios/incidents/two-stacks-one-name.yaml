@@ -6,7 +6,7 @@ simswarm: 1
 name: two-stacks-one-name
 title: An application talks to the database of another stack
 until: 40s
-cluster: {managers: 1, workers: 2, existing: {networks: [shared]}}
+cluster: {managers: 1, workers: 2, engine: "20.10", existing: {networks: [shared]}}
 x-stack: &stack
   services:
     app: {image: "app:1"}

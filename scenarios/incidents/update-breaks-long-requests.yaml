@@ -6,7 +6,7 @@ simswarm: 1
 name: update-breaks-long-requests
 title: A graceful server is killed before it has answered
 begin: converged
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, engine: "20.10"}
 stack:
   services:
     hasty: &server

@@ -4,7 +4,7 @@
 simswarm: 1
 name: update-stuck
 title: A typo in the tag leaves an update half done
-cluster: {managers: 1, workers: 3}
+cluster: {managers: 1, workers: 3, engine: "20.10"}
 stack:
   services:
     api: {image: "api:1", deploy: {replicas: 3}}

@@ -5,7 +5,7 @@
 simswarm: 1
 name: wedged-leader
 title: The leader is alive, and nothing that it writes gets through
-cluster: {managers: 5, workers: 2}
+cluster: {managers: 5, workers: 2, engine: "20.10"}
 stack:
   services:
     web: {image: "web:1", deploy: {replicas: 2, placement: {constraints: [node.role == worker]}}}

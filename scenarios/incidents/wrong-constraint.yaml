@@ -4,7 +4,7 @@
 simswarm: 1
 name: wrong-constraint
 title: The label is there and no node has it
-cluster: {managers: 1, workers: 3}
+cluster: {managers: 1, workers: 3, engine: "20.10"}
 stack:
   services:
     db: {image: "mysql:8", deploy: {replicas: 2, placement: {constraints: [node.labels.db == mysql]}}}

@@ -20,3 +20,10 @@ def test_lessons_are_numbered_without_gaps_and_ask_one_question():
 def test_incidents_cite_where_they_happened():
     for path in shipped_folder().glob("incidents/*.yaml"):
         assert re.match(r"# (moby|docker|hashicorp|traefik)/\w+#\d+", path.read_text()), path.name
+
+
+def test_incidents_name_their_engine():
+    incidents = sorted(shipped_folder().glob("incidents/*.yaml"))
+    assert incidents
+    for path in incidents:
+        assert "engine" in load_scenario(path).cluster.model_fields_set, path.name
