@@ -201,6 +201,8 @@ def _left_out(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:
             keys = [key for key, _ in config.unused if not key.startswith("x-")]
             if "env_file" in keys:  # Its variables are in the service's environment by now.
                 keys.remove("env_file")
+            if config.oom_score_adj:  # Docker's client checks its value, and doesn't send it.
+                keys.append("oom_score_adj")
             if keys:
                 listed = ", ".join(f"'{key}'" for key in keys)
                 yield "W402", path, f"{_called(config.name)} runs live without {listed}", ""

@@ -170,6 +170,7 @@ def test_images_privileges_and_mounts_are_found_in_every_spelling(
         ("tmpfs: /run", "'tmpfs'"),
         ("privileged: true", "'privileged'"),
         ("network_mode: host", "'network_mode'"),
+        ("oom_score_adj: 5", "'oom_score_adj'"),
         ("isolation: process", "its isolation"),
     ],
 )
@@ -177,6 +178,14 @@ def test_a_setting_without_effect_is_reported(setting: str, words: str, tmp_path
     text = f"stack: {{services: {{web: {{image: there, {setting}}}}}}}"
     assert problems(text, tmp_path) == [("W402", f"service 'web' runs live without {words}")]
     assert problems(text, tmp_path, kind="docker") == []
+
+
+@pytest.mark.parametrize(("score", "codes"), [(5, {"W402"}), (-5, {"E404", "W402"})])
+def test_an_oom_score_is_reported(score: int, codes: set[str], tmp_path: Path) -> None:
+    text = f"events: [{{at: 1s, docker: service create --oom-score-adj={score} there}}]"
+    found = dict(problems(text, tmp_path))
+    assert found.keys() == codes
+    assert found["W402"].endswith("runs live without its OOM score")
 
 
 @pytest.mark.parametrize(
