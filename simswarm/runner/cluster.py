@@ -24,8 +24,7 @@ from typing import Any, Literal
 from pydantic import ValidationError
 
 from simswarm.check.invariant import Violation
-from simswarm.docker.client import Done, Followable, UsageError, parse
-from simswarm.docker.client.commands.service import has_start_interval
+from simswarm.docker.client import Done, Followable, parse
 from simswarm.problems import did_you_mean
 from simswarm.report.figure import Drawing
 from simswarm.report.viewer import Page, Recording, swarm_page
@@ -52,7 +51,6 @@ from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.swarm.base.time import SECOND, Duration, Instant, Span, duration_argument
 from simswarm.swarm.model.objects import Task
-from simswarm.swarm.model.versions import rules_of
 from simswarm.worlds.sim.machine.engine import Fate
 
 COMMAND_LIMIT: Duration = 120 * SECOND
@@ -266,10 +264,6 @@ class Cluster:
         return self._send(parse_docker_action(line, stdin, self._runner.scenario, self._files))
 
     def _send(self, action: actions.Docker) -> Poll:
-        parsed = parse(action.command)
-        engine = self._runner.scenario.cluster.engine
-        if has_start_interval(parsed.command) and not rules_of(engine).start_interval:
-            raise UsageError(f"--health-start-interval needs Docker Engine 25, this is {engine}")
         ended: list[Done] = []
         simulation = self._runner.simulation
         request = docker_request(self._runner.world, simulation.view, action, self._runner.scenario)

@@ -25,7 +25,6 @@ from simswarm.docker.api.object_json import (
 from simswarm.docker.api.service_json import spec_json
 from simswarm.docker.client import Command, Done, UsageError, parse
 from simswarm.docker.client.command import LocalImages
-from simswarm.docker.client.commands import check_versions
 from simswarm.docker.client.commands.secrets import STDIN
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.compose.client import ClientChoice
@@ -143,8 +142,7 @@ class Swarm:
         before, local = len(proposals), dict(self._context.local_networks)
         self._sent.clear()
         try:
-            command = parse(line).command
-            check_versions(line, self._context.versions)
+            command = parse(line, self._context.versions).command
             done = self._run_command(command)
         except UsageError as error:
             done = Done("", error.message)

@@ -174,8 +174,8 @@ class Syntax(NamedTuple):
     min_args: int = 0
     max_args: int | None = 0
 
-    def parse(self, name: str, words: Sequence[str]) -> Command:
-        """Parse the words after the command's name.
+    def parse(self, name: str, words: Sequence[str]) -> Parsed:
+        """Parse the words after the command's name, for `make`.
 
         Raises:
             UsageError: docker would refuse them.
@@ -186,7 +186,7 @@ class Syntax(NamedTuple):
         for flag in parsed.given:
             if not parsed.flags[flag].supported:
                 raise Unsupported(f"--{flag} of docker {name} is not supported yet")
-        return self.make(parsed)
+        return parsed
 
     def _check_count(self, name: str, count: int) -> None:
         min_args, max_args = self.min_args, self.max_args

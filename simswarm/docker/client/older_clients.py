@@ -1,6 +1,6 @@
-"""Refuse the flags and values that the chosen client is too old for.
+"""Refuse the flags and values that the chosen client or engine is too old for.
 
-Command lines are parsed without a version, and take what any client takes.
+The tables of flags have no version: they take what any client takes.
 
 Source: docker/cli opts and cli/command at the tags from v20.10.24 to v28.2.2.
 """
@@ -13,6 +13,7 @@ from simswarm.docker import values
 from simswarm.docker.api.versions import api_of
 from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.flags import Parsed, UsageError, quoted
+from simswarm.swarm.model.versions import rules_of
 
 _FLAGS = {"oom-score-adj": (27, 1), "ipv4": (28,)}
 """The first client with each flag."""
@@ -28,7 +29,11 @@ def refuse_newer_syntax(parsed: Parsed, versions: ClientChoice) -> None:
         for text in texts:
             if reason := _refusal(name, text, versions):
                 raise parsed.flags[name].refuse(text, reason)
-    api = api_of(versions.engine_name).newest
+    engine = versions.engine_name
+    if "health-start-interval" in parsed.given and not rules_of(engine).start_interval:
+        flag = "--health-start-interval"
+        raise UsageError(f"{flag} needs Docker Engine 25, cluster.engine is {engine}", flag)
+    api = api_of(engine).newest
     if "oom-score-adj" in parsed.given and api < _API_WITH_OOM_SCORE:
         needed = f'"--oom-score-adj" requires API version 1.{_API_WITH_OOM_SCORE}'
         raise UsageError(f"{needed}, but the Docker daemon API version is 1.{api}")

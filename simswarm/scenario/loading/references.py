@@ -16,8 +16,7 @@ from typing import Any, NamedTuple
 from pydantic_core import PydanticCustomError
 
 from simswarm.docker.client import UsageError, parse
-from simswarm.docker.client.commands import check_versions
-from simswarm.docker.client.commands.service import CreateCommand, has_start_interval
+from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.docker.client.commands.stack import DeployCommand
 from simswarm.docker.compose.stacks import scoped
 from simswarm.docker.wording import reworded
@@ -46,7 +45,6 @@ from simswarm.scenario.model.expect import KINDS, Availability, expectation_name
 from simswarm.scenario.model.traffic import Flow, flow_names
 from simswarm.scenario.services import Services
 from simswarm.swarm.base.errors import Unsupported
-from simswarm.swarm.model.versions import rules_of
 from simswarm.worlds.sim.traffic.requests import ERRORS
 from simswarm.yamltext import Path
 
@@ -228,15 +226,11 @@ class _Checker:
                 self._report("E121", f"events wait for each other: {circle}", ("events", index))
 
     def _command(self, line: str, path: Path) -> None:
-        engine = self._reading.scenario.cluster.engine
+        versions = client_choice(self._reading.scenario.cluster)
         try:
-            command = parse(line).command
-            check_versions(line, client_choice(self._reading.scenario.cluster))
-            if has_start_interval(command) and not rules_of(engine).start_interval:
-                flag = "--health-start-interval"
-                raise UsageError(f"{flag} needs Docker Engine 25, cluster.engine is {engine}", flag)
+            parse(line, versions)
         except UsageError as error:
-            message = reworded(error.message, client_choice(self._reading.scenario.cluster))
+            message = reworded(error.message, versions)
             self._report("E150", message, self._reading.place_of(error.word, path))
         except Unsupported:
             return  # not an error: supported.py

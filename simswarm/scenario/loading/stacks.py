@@ -18,7 +18,6 @@ from typing import Any
 from pydantic import ValidationError
 
 from simswarm.docker.client import Command, Followable, UsageError, parse
-from simswarm.docker.client.commands import check_versions
 from simswarm.docker.client.commands.secrets import STDIN, CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import AfterEnvFiles, CreateCommand
 from simswarm.docker.client.commands.stack import ConfigCommand, DeployCommand
@@ -230,8 +229,7 @@ def _are_paths(value: Any) -> bool:
 def _typed_command(line: str, files: Files) -> Command:
     """Parse a command line; refuse it for the mistake that the client names first, in its words."""
     try:
-        command = parse(line).command
-        check_versions(line, files.client)
+        command = parse(line, files.client).command
     except UsageError as error:
         if isinstance(error, AfterEnvFiles):
             try:

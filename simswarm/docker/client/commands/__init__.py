@@ -34,7 +34,7 @@ from simswarm.docker.client.commands.events import EVENTS
 from simswarm.docker.client.commands.info import INFO
 from simswarm.docker.client.older_clients import refuse_newer_syntax
 from simswarm.docker.compose.client import ClientChoice
-from simswarm.docker.flags import Flag, FlagSet, UsageError
+from simswarm.docker.flags import Flag, FlagSet, Parsed, UsageError
 from simswarm.swarm.base.errors import Unsupported
 
 GROUPS = {
@@ -81,24 +81,32 @@ class CommandLine(NamedTuple):
     command: Command
 
 
-@lru_cache(maxsize=64)
-def parse(line: str) -> CommandLine:
-    """Read a command line. Remembered, because a scenario's are asked for at every stage of reading
-    it and when they are carried out.
+def parse(line: str, versions: ClientChoice | None = None) -> CommandLine:
+    """Read a command line.
+
+    Args:
+        line: The line.
+        versions: The client and engine that must know its flags. None: those of any version will
+            do, as for the lines of a scenario that was checked.
 
     Raises:
         UsageError: docker would refuse it without asking anybody.
         Unsupported: docker knows it, but it can't be run yet.
     """
+    command_line, flags = _read(line)
+    if versions is not None:
+        refuse_newer_syntax(flags, versions)
+    return command_line
+
+
+@lru_cache(maxsize=64)
+def _read(line: str) -> tuple[CommandLine, Parsed]:
+    """Return the command and its flags. Remembered, because a scenario's lines are asked for at
+    every stage of reading it and when they are carried out."""
     host, words = _words(line)
     name, syntax, rest = _syntax(words)
-    return CommandLine(host, syntax.parse(name, rest))
-
-
-def check_versions(line: str, versions: ClientChoice) -> None:
-    """Raise `UsageError` if a line that `parse` takes needs a later client or engine."""
-    _, syntax, rest = _syntax(_words(line)[1])
-    refuse_newer_syntax(syntax.flags.parse(rest), versions)
+    flags = syntax.parse(name, rest)
+    return CommandLine(host, syntax.make(flags)), flags
 
 
 def _words(line: str) -> tuple[str | None, Sequence[str]]:

@@ -31,7 +31,7 @@ from simswarm.docker.client.objects import (
 )
 from simswarm.docker.client.operations import pick
 from simswarm.docker.client.script import Conversation, Script, conversation, finish
-from simswarm.docker.client.spec_changes import ENV, HEALTH, ListChange, ServiceChange
+from simswarm.docker.client.spec_changes import ENV, ListChange, ServiceChange
 from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.compose.stacks import NAMESPACE_LABEL
 from simswarm.docker.errors import FROM_DAEMON, NameNotResolved, Refusal
@@ -112,18 +112,6 @@ class UpdateCommand(Value, frozen=True):
         change = self.change.in_environment(context.variable)
         registry = context.registry if self.resolves_image else None
         return operations.update(self.service, change, context.network_copies, registry)
-
-
-def has_start_interval(command: Command) -> bool:
-    """Tell whether a command has `--health-start-interval`, which needs Docker Engine 25."""
-    match command:
-        case CreateCommand(spec=spec):
-            health = spec.task.container.health
-            return health is not None and health.start_interval > 0
-        case UpdateCommand(change=change):
-            return f"{HEALTH}.start_interval" in change.settings
-        case _:
-            return False
 
 
 class ScaleCommand(Value, frozen=True):
