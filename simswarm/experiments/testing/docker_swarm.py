@@ -24,7 +24,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any, Self
 
-from simswarm.experiments.testing.arguments import stack_setting
+from simswarm.experiments.testing.arguments import as_overrides
 from simswarm.runner.serve.api_faults import Kind, ToolRequest
 from simswarm.runner.serve.server import Addresses, Server, node_socket, steering_socket
 from simswarm.runner.serve.session import Session, load_served, parse_speed
@@ -32,7 +32,6 @@ from simswarm.swarm.base.errors import ScenarioError, SimswarmError
 
 LONGEST_FOLDER = 50
 """Bytes of the folder for temporary files. A socket's whole path may have only 103 on macOS."""
-_BESIDE_CLUSTER = ("seed", "stack", "env", "images", "begin")
 
 
 class SteeringFailed(SimswarmError):
@@ -64,7 +63,7 @@ class DockerSwarm:
             factor = parse_speed(str(speed))
         except ValueError as error:
             raise ScenarioError(f"speed: {error}") from None
-        loaded = load_served(None if scenario is None else str(scenario), _overrides(settings))
+        loaded = load_served(None if scenario is None else str(scenario), as_overrides(settings))
         self.requests: list[ToolRequest] = []
         """All requests to the Engine API so far, without steering. The test may clear the list."""
         self._bugs: list[str] = []
@@ -240,14 +239,3 @@ class DockerSwarm:
 
 def _duration(value: str | float) -> str:
     return value if isinstance(value, str) else f"{round(value * 1e9)}ns"
-
-
-def _overrides(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a test's settings as `--set` names them."""
-    return {
-        key if key in _BESIDE_CLUSTER else f"cluster.{key}": (
-            stack_setting(value) if key == "stack" else value
-        )
-        for key, value in settings.items()
-        if value is not None
-    }
