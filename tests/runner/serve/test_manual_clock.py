@@ -32,6 +32,15 @@ def events(api, since, until):
     return [body] if isinstance(body, dict) else [json.loads(line) for line in body.splitlines()]
 
 
+def test_a_time_in_the_past_is_refused(docker_swarm, api):
+    docker_swarm.advance(until="10s")
+    docker_swarm.advance(until="10s")
+    answer = api.send("POST", "/simswarm/advance", {"until": "4s"})
+    assert answer.status == 409
+    assert "can't advance until 4s: the time is 10s already" in answer.body["message"]
+    assert docker_swarm.now == 10
+
+
 def test_reads_and_streams_change_nothing_and_a_write_takes_its_latency(docker_swarm, api):
     api.create("web", *TICKING, replicas=2)
     assert 0 < docker_swarm.now < 0.2

@@ -22,7 +22,7 @@ from simswarm.runner.simulation import asks_about_gossip
 from simswarm.runner.state.targets import named_nodes
 from simswarm.scenario.loading.load import load_data
 from simswarm.scenario.model import Event, actions
-from simswarm.swarm.base.time import HOUR, MINUTE, SECOND, Duration, parse_duration
+from simswarm.swarm.base.time import HOUR, MINUTE, SECOND, Duration, format_duration, parse_duration
 from simswarm.yamltext import Document
 
 BATCH = 1000
@@ -67,6 +67,16 @@ def _duration(value: object) -> Duration:
     return span
 
 
+def _time_until(moment: object, session: Session) -> Duration:
+    span = _duration(moment) - session.now
+    if span < 0:
+        message = (
+            f"can't advance until {moment}: the time is {format_duration(session.now)} already"
+        )
+        raise ApiError(409, f"{message}; `until` counts from the start, `by` from now")
+    return span
+
+
 async def _advance(request: ApiRequest) -> Json:
     example = "{by: 30s}, {until: 5m} or {until: converged}"
     session, convergence = request.session, request.session.runner.simulation.convergence
@@ -79,7 +89,7 @@ async def _advance(request: ApiRequest) -> Json:
                     raise ApiError(409, f"not converged: {convergence.unconverged_reason()}")
                 await session.advance(SECOND)
         case {"until": moment, **rest} if not rest:
-            await session.advance(_duration(moment) - session.now)
+            await session.advance(_time_until(moment, session))
         case {"by": span, **rest} if not rest:
             await session.advance(_duration(span))
         case _:
