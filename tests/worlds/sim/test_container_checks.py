@@ -78,6 +78,25 @@ def test_an_oom_score_must_be_in_the_range_of_the_kernel(score, expected):
     assert failure(VERIFY, config, Machine()) == expected
 
 
+@pytest.mark.parametrize(
+    ("engine", "flags", "error"),
+    [
+        ("28", "dst=/proc", "cannot be mounted because it is not of type proc"),
+        ("28", "dst=/proc/acpi", "cannot be mounted because it is inside /proc"),
+        ("20.10", "dst=/proc", "ip_unprivileged_port_start: no such file or directory: unknown"),
+        ("20.10", "dst=/proc --network host", "/proc/self/fd: no such file or directory: unknown"),
+        ("20.10", "dst=/proc/acpi", ""),
+    ],
+)
+def test_a_tmpfs_may_not_hide_proc(engine, flags, error):
+    cluster = Cluster(1, 0, engine=engine)
+    cluster.docker(f"service create -d --restart-condition none --mount type=tmpfs,{flags} app:1")
+    cluster.advance("5s")
+    (task,) = cluster.tasks()
+    assert STATE_NAMES[task.status.state] == ("failed" if error else "running")
+    assert task.status.error.endswith(error)
+
+
 def test_a_refused_update_is_rolled_back():
     cluster = Cluster(1, 0)
     cluster.docker("service create -d --name app --update-failure-action rollback app:1")

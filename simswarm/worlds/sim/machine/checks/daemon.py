@@ -51,6 +51,7 @@ START: Sequence[Check] = (
     process.ulimit_names,
     process.sysctls,
     mounts.mount_targets,
+    mounts.hidden_proc,
     process.kernel_limits,
     networks.interface_sysctls,
     networks.host_network_at_start,

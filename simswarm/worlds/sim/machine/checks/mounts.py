@@ -25,6 +25,7 @@ from simswarm.worlds.sim.machine.checks.refusal import (
     Refusal,
     init_error,
     refuse,
+    runc_error,
 )
 from simswarm.worlds.sim.machine.checks.syntax import (
     NOT_A_SIZE,
@@ -218,6 +219,21 @@ def mount_targets(config: ContainerConfig, machine: Machine) -> Iterator[Refusal
         yield refusal
 
 
+def hidden_proc(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
+    """Refuse a tmpfs over the files in `/proc` that runc needs. Before `NEW_RUNTIME`, runc doesn't
+    check the target of a tmpfs, and fails only when it misses them."""
+    if machine.has_engine(NEW_RUNTIME):
+        return
+    targets = {_clean(mount.target) for mount in config.mounts if mount.kind == "tmpfs"}
+    missing = "open /proc/{}: no such file or directory"
+    if config.networks[:1] != ("host",) and targets & {"/proc", "/proc/sys"}:
+        refusal = init_error(_KEY, missing, "sys/net/ipv4/ip_unprivileged_port_start")
+        yield refusal._replace(exit_code=CANNOT_START)
+    elif "/proc" in targets:
+        text = f"unable to start container process: error closing exec fds: {missing}"
+        yield runc_error(_KEY, text, "self/fd")._replace(exit_code=CANNOT_START)
+
+
 def _misplaced(
     config: ContainerConfig, *, has_new_runtime: bool
 ) -> Iterator[tuple[str, str, str, _MountError]]:
@@ -235,7 +251,9 @@ def _misplaced(
         elif target in files and (is_volume or mount.kind == "tmpfs"):
             later = source if is_volume and has_new_runtime else _SECRET_FILE
             yield _KEY, later, target, _WRONG_TYPE
-        elif mount.kind == "tmpfs" or _clean(source).split("/")[1:2] == ["proc"]:
+        elif mount.kind == "tmpfs" and not has_new_runtime:
+            continue  # see `hidden_proc`
+        elif _clean(source).split("/")[1:2] == ["proc"]:
             continue
         elif target == "/proc":
             yield _KEY, source, target, _in_proc("it is not of type proc")
