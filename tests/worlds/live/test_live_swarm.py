@@ -41,6 +41,7 @@ simswarm: 1
 name: kills
 stack: {services: {web: {image: "shop/web:1", deploy: {replicas: 6, restart_policy: {delay: 1s}}}}}
 cluster: {managers: 3, workers: 2, raft: {tick: 200ms}, dispatcher_heartbeat: 1s}
+begin: converged
 events:
   - {id: leader, at: 5s, crash: {target: leader, lose: nothing}}
   - {id: back, after: leader + 12s, restart: m1}
@@ -250,7 +251,12 @@ def test_six_replicas_survive_the_leader_and_a_worker_with_the_verdicts_of_the_s
     records = [json.loads(line) for line in trace.read_text().splitlines()]
     started = [one for one in records if one["kind"] == "engine.container"]
     assert {one["image"] for one in started} == {"shop/web:1"}
-    assert {one["node"] for one in started if one["action"] == "die"} >= {"m1", "w2"}
+    # A host without power reports no `die`: the record of its crash ends its containers.
+    crashes = {one["node"]: one["t"] for one in records if one["kind"] == "process.crash"}
+    assert crashes.keys() == {"m1", "w2"}
+    for node, at in crashes.items():
+        before = [one["action"] for one in started if one["node"] == node and one["t"] < at]
+        assert before.count("start") > before.count("die"), node
     assert_nothing_left(here)
     label = f"simswarm.swarm={result['live']['swarm']}"
     assert engine.containers(all=True, filters={"label": label}) == []
