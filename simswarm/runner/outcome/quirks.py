@@ -42,7 +42,7 @@ class Quirk(Enum):
         "swarmkit manager/orchestrator/restart/restart.go (DelayStart)",
     )
     SAME_SPEC_KEEPS_THE_OLD_UPDATE = (
-        "A change to an equal spec starts no update while one is running, even if that has stopped.",
+        "A change to an equal spec starts no update while the last one waits for its tasks.",
         "swarmkit manager/orchestrator/update/updater.go (Supervisor.Update)",
     )
     GLOBAL_UPDATE_WITHOUT_TASKS = (
@@ -67,5 +67,26 @@ class Quirk(Enum):
     )
 
     # tasks and nodes
+    START_BEFORE_SECRETS = (
+        "After a boot, a node starts its tasks before it has their secrets and configs again, and "
+        "they fail.",
+        "swarmkit agent/worker.go (Init), agent/secrets/secrets.go",
+    )
+    RUNNING_BEFORE_HEALTHY = (
+        "A task that is updated while it waits for its health check is reported running at once.",
+        "swarmkit agent/task.go (run); moby/moby#35508",
+    )
+    UNHEALTHY_GOES_UNNOTICED = (
+        "A container that turns unhealthy in the second after an update of its task keeps running.",
+        "swarmkit agent/task.go (run); moby daemon/cluster/executor/container/controller.go (Wait)",
+    )
+    GENERIC_RESOURCES_ARE_REJECTED = (
+        "Before Engine 23.0.2, any change of a node rejects a task with generic resources there.",
+        "swarmkit manager/orchestrator/constraintenforcer; moby/swarmkit 770a4d305",
+    )
+    ENDED_TASKS_KEEP_RESERVATIONS = (
+        "Before Engine 29.6, a task is rejected if it doesn't fit beside tasks that have ended.",
+        "swarmkit manager/orchestrator/constraintenforcer; moby/swarmkit 4e661c892",
+    )
 
     # updates and work
