@@ -39,8 +39,8 @@ if TYPE_CHECKING:
     from simswarm.experiments.hunt.swarm.target import Swarm
     from simswarm.experiments.hunt.target import Counterexample, Target
 
-SCENARIOS = {"O": "control-plane", "Q": "gossip"}
-"""The shipped scenarios in which planted bugs are hunted, by the first letter of their ids."""
+WHOLE_SWARM = "control-plane"
+"""The shipped scenario in which planted bugs outside consensus are hunted."""
 HUNTS = Path(".simswarm/hunts")
 SEEDS_WITHOUT_BUDGET = 1000
 MAX_SEEDS = 1 << 31
@@ -115,7 +115,8 @@ def hunt(
     """Search for bugs with random faults, and shrink the runs that fail.
 
     Without FILE, only managers run: Raft, its log and its disk under load. With FILE, that
-    scenario's whole swarm runs with added faults; its expectations and all invariants must hold.
+    scenario's whole swarm runs with added faults; its expectations and all invariants must hold,
+    and the swarm must recover. `simswarm hunt control-plane` draws the scenarios, too.
 
     A failure is saved as a scenario file, which `simswarm run` reproduces exactly. The same command
     resumes a hunt that was stopped (Ctrl-C, SIGTERM, --budget).
@@ -126,7 +127,7 @@ def hunt(
     for_files: dict[str, object] = {"--set": set, "--env": env, "--env-file": env_file}
     for_files |= {"--between": between, "--no-quorum": not keep_quorum}
     if file is None and _needs_whole_swarm(mutant):
-        file = SCENARIOS[mutant[0].upper()]
+        file = WHOLE_SWARM
     if file is None:
         for flag, value in for_files.items():
             if value:
@@ -197,6 +198,7 @@ def _swarm(
     _require_known("--profile", profile, PROFILES)
     warn_of_files(scenario.origin.file_warnings)
     window = _window(between)
+    scenario = scenario.model_copy(update={"x_outcome": "checked"})
     if (failure := run_scenario(scenario).failure) is not None:
         why = f"{failure.name}: {failure.message}"
         raise InvalidUsage(
@@ -369,12 +371,21 @@ def _report(search: Search, found: list[tuple[Counterexample, Path]]) -> NoRetur
 
 
 def _print_no_violation(search: Search) -> None:
+    from simswarm.experiments.hunt.swarm.failures import QUIRK
+
     totals = search.totals
     put(f"held: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")
-    seen = ", ".join(f"{name} {count:,}" for name, count in sorted(totals.counters.items()))
     put(f"  not recoverable {totals.not_recoverable}, undecided {totals.unknown}")
+    counts = sorted(totals.counters.items())
+    seen = [f"{name} {count:,}" for name, count in counts if not name.startswith(QUIRK)]
+    quirks = [
+        f"{name.removeprefix(QUIRK)} {count:,}" for name, count in counts if name.startswith(QUIRK)
+    ]
     if seen:
-        put(f"  {seen}")
+        put(f"  reached: {', '.join(seen)}")
+    put(f"  never reached: {', '.join(search.never_reached) or 'nothing'}")
+    if quirks:
+        put(f"  quirks of Docker that were allowed for: {', '.join(quirks)}")
     if search.is_over:
         say(f"more  --seeds {search.last + 1}..{2 * search.last - search.first + 1}")
     else:
@@ -395,6 +406,7 @@ def _json(search: Search) -> dict[str, Any]:
         "not_recoverable": totals.not_recoverable,
         "unknown": totals.unknown,
         "seen": totals.counters,
+        "never_reached": search.never_reached,
         "next_seed": search.next_seed,
     }
 

@@ -57,6 +57,7 @@ UNSUPPORTED_ACTIONS = {
 """Action → reason."""
 UNSUPPORTED_SETTINGS = {
     "digests": "a live swarm has no registry, so it can't pin digests",
+    "long_timers": "the timers of a live swarm can't be shortened",
     "volume_plugins": "volume plugins (CSI) can't be used live yet",
     "secret_drivers": "secret drivers can't be used live yet",
 }
@@ -201,6 +202,8 @@ def _left_out(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:
             keys = [key for key, _ in config.unused if not key.startswith("x-")]
             if "env_file" in keys:  # Its variables are in the service's environment by now.
                 keys.remove("env_file")
+            if config.oom_score_adj:  # Docker's client checks its value, and doesn't send it.
+                keys.append("oom_score_adj")
             if keys:
                 listed = ", ".join(f"'{key}'" for key in keys)
                 yield "W402", path, f"{_called(config.name)} runs live without {listed}", ""
