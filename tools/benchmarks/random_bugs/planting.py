@@ -34,9 +34,12 @@ class Planter:
     def probe(self, sites: Mapping[str, Site]) -> set[str]:
         """Return a set to which each site adds its key whenever it is executed."""
         reached: set[str] = set()
+        keys: dict[ast.AST, list[str]] = {}
+        for key, site in sites.items():
+            keys.setdefault(site.node, []).append(key)
 
         def with_probes(node: ast.AST) -> ast.AST:
-            for key in [key for key, site in sites.items() if site.node is node]:
+            for key in keys.get(node, ()):
                 note = ast.Call(ast.Name(_PROBE, ast.Load()), [ast.Constant(key)], [])
                 if isinstance(node, ast.stmt):
                     node = ast.If(note, [ast.Pass()], [node])
