@@ -7,6 +7,7 @@ a service whose containers keep exiting doesn't look like one that is stuck.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -38,6 +39,9 @@ PROMPT: Duration = 15 * SECOND
 """The dispatcher may gather changes for 10 s, and a node waits 3 s before it stops a container."""
 LOOK_PERIOD: Duration = 4 * SECOND
 """The shortest time between two comparisons during a run."""
+ROUNDS = 3
+"""The number of times that the settling phase waits for a node's differences. One follows from
+another: a container stops, its task ends, its secret goes."""
 _PREDEFINED_NETWORKS = ("bridge", "host")
 
 
@@ -71,7 +75,8 @@ class NodesAgreeWithManagers(TaskCheck):
         self._seen: dict[str, dict[str, Instant]] = {}
         """Node → difference → the time at which it was first seen."""
         self._awaited: dict[str, list[str]] = {}
-        """Node → what is left of the differences at its first session of the settling phase."""
+        """Node → what is left of the differences of this round of the settling phase."""
+        self._rounds: Counter[str] = Counter()
 
     def on_record(self, record: TraceRecord) -> None:
         super().on_record(record)
@@ -128,7 +133,7 @@ class NodesAgreeWithManagers(TaskCheck):
         return next(filter(None, found), "")
 
     def _missing_on(self, name: str) -> str:
-        if self._awaited.get(name) == []:
+        if self._rounds[name] == ROUNDS and not self._awaited[name]:
             return ""
         if not self.view.has_working_leader():
             return "there is no leader"
@@ -136,7 +141,11 @@ class NodesAgreeWithManagers(TaskCheck):
         if node is None:
             return f"{name} is not ready" if self._can_connect(name) else ""
         texts = [difference.text for difference in self._differences(name, node)]
-        left = self._awaited[name] = [one for one in self._awaited.get(name, texts) if one in texts]
+        left = [text for text in self._awaited.get(name, ()) if text in texts]
+        if texts and not left and self._rounds[name] < ROUNDS:
+            self._rounds[name] += 1
+            left = texts
+        self._awaited[name] = left
         return left[0] if left else ""
 
     def _connected(self, name: str) -> Node | None:

@@ -45,7 +45,7 @@ from simswarm.swarm.model.objects import (
     Task,
     secrets_and_configs_of,
 )
-from simswarm.swarm.model.secrets_configs import Reference, SecretOrConfigKind, fingerprint
+from simswarm.swarm.model.secrets_configs import KINDS, Reference, SecretOrConfigKind, fingerprint
 from simswarm.swarm.model.specs import ContainerSpec
 from simswarm.swarm.model.volumes import CLUSTER, node_data
 from simswarm.swarm.wire.dispatcher import (
@@ -163,6 +163,16 @@ def file_path(kind: SecretOrConfigKind, reference: Reference) -> str:
     """Return the absolute path of a secret or config in its container."""
     path = reference.file or reference.name
     return path if path.startswith("/") else (SECRETS_FOLDER if kind == "secret" else "/") + path
+
+
+def empty_files(task: Task) -> tuple[ContainerFile, ...]:
+    """Return the files of a task's container without their content."""
+    spec = task.spec.container
+    return tuple(
+        ContainerFile(file_path(kind, one), b"", one.uid, one.gid, one.mode)
+        for kind, references in zip(KINDS, (spec.secrets, spec.configs), strict=True)
+        for one in references
+    )
 
 
 def _key(item: SecretOrConfig) -> SecretOrConfigKey:

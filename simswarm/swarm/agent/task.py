@@ -37,7 +37,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Protocol
 
-from simswarm.swarm.agent.container import container_config, mount_error, stop_grace
+from simswarm.swarm.agent.container import container_config, empty_files, mount_error, stop_grace
 from simswarm.swarm.agent.steps import Step, next_step
 from simswarm.swarm.base.engine import (
     ContainerFile,
@@ -369,7 +369,7 @@ class TaskManager:
         try:
             files = self._host.files(self.task)
         except NotFound:
-            files = ()  # As in moby, a missing file is an error only when the container starts.
+            files = empty_files(self.task)  # As in moby, they are needed only at the start.
         try:
             config = container_config(self.task, self._host.node, files)
         except InvalidSpec as error:
@@ -401,12 +401,12 @@ class TaskManager:
 
     def _run_container(self) -> None:
         try:
-            self._host.files(self.task)
+            files = self._host.files(self.task)
         except NotFound as missing:
             self._fail(f"starting container failed: {missing.message}")
             return
         self._stopped, self._start_phase = False, Start.PLAIN
-        self._run(StartContainer(self._container, self.task.id))
+        self._run(StartContainer(self._container, self.task.id, files))
 
     def _watch(self) -> bool:
         if self._gone:

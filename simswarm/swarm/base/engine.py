@@ -223,6 +223,9 @@ class CreateContainer(Value, frozen=True, tag=2):
 class StartContainer(ContainerRef, frozen=True, tag=3):
     """Start a container. With a health check, the outcome comes once that passes or fails."""
 
+    files: tuple[ContainerFile, ...] = ()
+    """Its secrets and configs. The node may have lacked their content when it was created."""
+
 
 class StopContainer(ContainerRef, frozen=True, tag=4):
     """Send SIGTERM to a container, and SIGKILL after `grace`. The outcome follows its exit."""

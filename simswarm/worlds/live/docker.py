@@ -40,6 +40,7 @@ from simswarm.swarm.base.engine import (
     ContainerAwaitsHealth,
     ContainerConfig,
     ContainerDied,
+    ContainerFile,
     ContainerInfo,
     ContainerUnhealthy,
     CreateContainer,
@@ -194,8 +195,8 @@ class DockerEngine(QueuedEngine):
                     return await self._pull(image)
                 case CreateContainer(config):
                     return await self._create(config)
-                case StartContainer(container, task):
-                    return await self._start(container, task)
+                case StartContainer(container, task, files):
+                    return await self._start(container, task, files)
                 case StopContainer(container, grace=grace):
                     return await self._stop(container, grace)
                 case RemoveContainer(container, task):
@@ -284,12 +285,16 @@ class DockerEngine(QueuedEngine):
             return Done(container=found["Id"])
         return Failed(_error_message(error))
 
-    async def _start(self, container: str, task: str) -> Outcome:
+    async def _start(self, container: str, task: str, files: tuple[ContainerFile, ...]) -> Outcome:
         before = await self._state(container)
         if before["Status"] in ("exited", "dead"):  # A container runs only once.
             code = before["ExitCode"]
             return Failed(f"task: non-zero exit ({code})", exit_code=code)
         if before["Status"] == "created":
+            try:
+                list(self._files.write(task, files))  # They are mounted only now.
+            except (Unavailable, OSError) as error:
+                return Failed(f"can't provide the secrets: {error}")
             networks = await self._networks_of(task)
             await self._call(networks.connect_others, self._client, container)
         health_result: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()

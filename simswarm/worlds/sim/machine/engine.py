@@ -35,6 +35,7 @@ from simswarm.swarm.base.engine import (
     ContainerAwaitsHealth,
     ContainerConfig,
     ContainerDied,
+    ContainerFile,
     ContainerUnhealthy,
     CreateContainer,
     Done,
@@ -51,6 +52,7 @@ from simswarm.swarm.base.engine import (
 )
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.versions import DEFAULT_RULES, Rules
 from simswarm.worlds.sim.distributions import Distribution, Draws, sampler
 from simswarm.worlds.sim.kernel import SimEnvironment
@@ -183,8 +185,8 @@ class Engine:
                 operation.script = self._pull(image)
             case CreateContainer(config):
                 operation.script = self._create(config)
-            case StartContainer(container):
-                operation.script = self._start(operation, container)
+            case StartContainer(container, files=files):
+                operation.script = self._start(operation, container, files)
             case StopContainer(container, grace=grace):
                 operation.script = self._stop(operation, container, grace)
             case RemoveContainer(container):
@@ -289,12 +291,14 @@ class Engine:
         ]
         return Done(containers=tuple(self.containers[id].info() for id in sorted(self.containers)))
 
-    def _start(self, operation: _Operation, id: str) -> Script:
+    def _start(self, operation: _Operation, id: str, files: tuple[ContainerFile, ...]) -> Script:
         container = self.containers.get(id)
         if container is None:
             yield LOOKUP_TIME
             return _no_such(id)
         if not container.ran:
+            if files:
+                container.config = replace(container.config, files=files)
             container.behaviour = self._images.of_container(container.config, container.image.name)
         start = container.behaviour.start
         if container.ran or isinstance(start, CannotStart):
