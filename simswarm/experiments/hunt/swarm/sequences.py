@@ -15,6 +15,19 @@ Events = list[tuple[int, Data]]
 """Events, each with its delay in seconds."""
 LONGEST = 16
 """Seconds within which every sequence ends."""
+_SETTINGS: Data = {
+    "entrypoint": ["serve"],
+    "command": ["all"],
+    "environment": {"SLOT": "{{.Task.Slot}}"},
+    "hostname": "on-{{.Node.Hostname}}",
+    "labels": {"tier": "front"},
+    "user": "1000",
+    "stop_signal": "SIGINT",
+    "logging": {"driver": "local"},
+    "volumes": ["data:/data:ro"],
+    "configs": [{"source": CONFIGS[0], "target": "/etc/first", "uid": "1000", "mode": 0o440}],
+}
+"""Settings that only have to arrive at the containers."""
 
 
 def _scale_down_unevenly(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
@@ -60,11 +73,14 @@ def _change_ports(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Ev
 
 
 def _move_with_secrets(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
-    """Start tasks on nodes that need several secrets and configs at once."""
+    """Start tasks on nodes that need several secrets and configs at once, and end some of the
+    tasks that share them."""
     service.content |= {"secrets": list(SECRETS), "configs": dice.subset(CONFIGS)}
     return [
-        (0, {"scale": {service.name: len(nodes)}}),
+        (0, {"scale": {service.name: len(nodes) + 2}}),
         (dice.number(2, 10), {"drain": dice.choice(nodes), "for": "3s"}),
+        (7, _failure(service, 1)),
+        (LONGEST - 2, {"scale": {service.name: len(nodes)}}),
     ]
 
 
@@ -97,6 +113,6 @@ SEQUENCES: tuple[Callable[[Dice, DrawnService, Sequence[str]], Events], ...] = (
 
 def draw_sequence(dice: Dice, nodes: Sequence[str]) -> tuple[DrawnService, Events]:
     """Draw the service `s0` and the events for it."""
-    service = DrawnService(0, {"image": "good:1"}, {"replicas": dice.number(1, 2)})
+    service = DrawnService(0, {"image": "good:1", **_SETTINGS}, {"replicas": dice.number(1, 2)})
     events = dice.choice(SEQUENCES)(dice, service, nodes)
     return service, events
