@@ -81,8 +81,12 @@ class Quirk(Enum):
         "swarmkit agent/task.go (run); moby daemon/cluster/executor/container/controller.go (Wait)",
     )
     GENERIC_RESOURCES_ARE_REJECTED = (
-        "Before Engine 23.0.2, any change of a node rejects a task with generic resources there.",
-        "swarmkit manager/orchestrator/constraintenforcer; moby/swarmkit 770a4d305",
+        "Before Engine 25.0.3, a change of a node may reject a task with generic resources there.",
+        "swarmkit manager/orchestrator/constraintenforcer; moby/swarmkit 770a4d305, d67eec88a",
+    )
+    PENDING_TASKS_DISPLACE_OTHERS = (
+        "A task is rejected if it doesn't fit beside a global service's task that waits for room.",
+        "swarmkit manager/orchestrator/constraintenforcer (rejectNoncompliantTasks)",
     )
     ENDED_TASKS_KEEP_RESERVATIONS = (
         "Before Engine 29.6, a task is rejected if it doesn't fit beside tasks that have ended.",

@@ -45,6 +45,7 @@ from simswarm.worlds.sim.machine.images import CannotCreate
 _EXIT = re.compile(r"task: non-zero exit \((-?\d+)\)(: dockerexec: unhealthy container)?")
 _UNHEALTHY = "dockerexec: unhealthy container"
 _START_FAILED = "starting container failed: "
+_NOTHING = Resources()
 _IMAGE_EVENTS = ("image", "push", "registry", "call")
 _IMAGE_COMMANDS = re.compile(r"\b(rmi|image (rm|remove|prune)|system prune)\b")
 
@@ -60,6 +61,8 @@ class FailedTasksHaveCauses(TaskCheck):
         self._images_changed_at: Instant = -1
         self._refused_secrets: set[str] = set()
         """The names of secrets that their driver has failed to provide."""
+        self._reserving: dict[str, Task] = {}
+        """The tasks with reservations, also those that aren't assigned."""
         self._drained_volumes: set[str] = set()
         self._down_since: dict[str, Instant] = {}
         self._has_split_batches = False
@@ -77,7 +80,9 @@ class FailedTasksHaveCauses(TaskCheck):
     def on_committed(self, changes: Sequence[Change]) -> None:
         for change in changes:
             item = change.object
-            if type(item) is Volume and item.spec.availability is Availability.DRAIN:
+            if type(item) is Task and item.spec.reservations != _NOTHING:
+                self._reserving[item.id] = item
+            elif type(item) is Volume and item.spec.availability is Availability.DRAIN:
                 self._drained_volumes.add(item.id)
             elif type(item) is Node and item.status.state is NodeState.DOWN:
                 self._down_since.setdefault(item.id, self.clock())
@@ -135,13 +140,16 @@ class FailedTasksHaveCauses(TaskCheck):
         spec = task.spec if service is None else service.service.spec.task
         if not satisfies(spec.placement.constraints, facts.node):
             return True
-        others = (self.tasks[id].task for id in facts.tasks if id in self.tasks)
+        others = (self._reserving[id] for id in facts.tasks if id in self._reserving)
         wanted = [one for one in others if one.desired_state <= TaskState.COMPLETE]
         live = [one for one in wanted if one.id == task.id or not is_terminal(one.status.state)]
+        if _is_overbooked(facts.node, [one for one in live if one.id in self.tasks]):
+            return True
         if _is_overbooked(facts.node, live):
+            self.excuse(Quirk.PENDING_TASKS_DISPLACE_OTHERS)
             return True
         engines = [self.run.world.hosts[name].engine.machine.rules for name in self.view.members]
-        if task.generic and not all(one.enforcer_accepts_assigned_resources for one in engines):
+        if task.generic and not all(one.accept_larger_counts for one in engines):
             self.excuse(Quirk.GENERIC_RESOURCES_ARE_REJECTED)
             return True
         counts_ended = not all(one.enforcer_skips_finished for one in engines)
@@ -247,7 +255,7 @@ def _wrong_report(task: Task, container: Container | None, *, needs_code: bool =
 
 
 def _is_overbooked(node: Node, tasks: Sequence[Task]) -> bool:
-    has = Resources() if node.description is None else node.description.resources
+    has = _NOTHING if node.description is None else node.description.resources
     return (
         sum(task.spec.reservations.nano_cpus for task in tasks) > has.nano_cpus
         or sum(task.spec.reservations.memory_bytes for task in tasks) > has.memory_bytes
