@@ -143,26 +143,34 @@ class NodeNetworks:
         if not self._has_joined and managers:
             self._has_joined = True
             self.gossip.join(tuple(managers), self._out.now.mono)
-        wanted = {
-            attachment.network_id: _ip(attachment.addresses[0]) for attachment in node.attachments
-        }
         for attachment in node.attachments:
             self._network_names[attachment.network_id] = attachment.name
             if attachment.name == INGRESS:
                 self.discovery.ingress = attachment.network_id
+        self._follow_attachments()
+
+    def _follow_attachments(self) -> None:
+        """Join the networks that the managers have attached this node to, and leave the others.
+
+        For another address the node leaves a network and joins it again. While a container uses a
+        network, the node stays on it with its old address (moby executor.go: Configure).
+        """
+        wanted = {one.network_id: _ip(one.addresses[0]) for one in self.attachments or ()}
+        tasks = (*(task for task, _ in self._published.values()), *self._announced.values())
+        used = {attachment.network_id for task in tasks for attachment in task.networks}
+        for network, address in list(self._balancers.items()):
+            if wanted.get(network) != address and network not in used:
+                del self._balancers[network]
+                self._leave(network, address, self._balancer_ids.pop(network))
+                if not self.is_on(network):
+                    self._observe_network(network, "leave")
+                    self.gossip.db.leave_network(network)
         for network, address in wanted.items():
             if network not in self._balancers:
                 self._enter(network)
                 self._balancers[network] = address
                 self._balancer_ids[network] = new_id(self._entropy)
                 self._join(network, address, self._balancer_ids[network])
-        for network, address in list(self._balancers.items()):
-            if network not in wanted:
-                del self._balancers[network]
-                self._leave(network, address, self._balancer_ids.pop(network))
-                if not self.is_on(network):
-                    self._observe_network(network, "leave")
-                    self.gossip.db.leave_network(network)
 
     def attach_client(self, network: str, name: str) -> bool:
         """Keep this node on a network, as `docker run --network` does; True once it is.
@@ -198,6 +206,7 @@ class NodeNetworks:
             if id not in running:
                 del self._published[id]
                 self._withdraw(task)
+                self._follow_attachments()
             elif was_enabled and not running[id][1]:
                 self._published[id] = (task, False)
                 self._disable(task)
@@ -217,7 +226,10 @@ class NodeNetworks:
             if id not in self._announced:
                 for attachment in self._attachments(task):
                     self._join(attachment.network_id, _ip(attachment.addresses[0]), id)
+        has_ended = not self._announced.keys() <= starting.keys()
         self._announced = starting
+        if has_ended:
+            self._follow_attachments()
 
     def leave(self) -> None:
         """Leave all networks and the gossip group."""
