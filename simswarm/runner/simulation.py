@@ -99,7 +99,7 @@ class Simulation:
         self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
         self.outcome: OutcomeChecks | None = None
         if scenario.x_outcome:
-            run = Observed(scenario, world, view, self.monitor, self._uptime)
+            run = Observed(scenario, world, view, self.monitor, self._uptime, self.traffic.servers)
             self.outcome = OutcomeChecks(run, self.timeline, self.actions, self._on_violation)
             self.monitor.outcome = self.outcome.checks
         # only the monitor needs to see steps, so that one call for each is enough

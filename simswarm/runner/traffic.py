@@ -131,7 +131,7 @@ class TrafficRunner:
         self._world, self._view, self._inferred, self._entropy = world, view, inferred, entropy
         self._resolver = Resolver(view, entropy.fork("traffic"))
         self._directory = ServiceDirectory(view, inferred)
-        self._servers = Servers(world, self._directory, entropy.fork("servers"))
+        self.servers = Servers(world, self._directory, entropy.fork("servers"))
         self.flows = [
             FlowState(flow, name, Outages(world, name))
             for flow, name in zip(inferred.flows, names, strict=True)
@@ -178,7 +178,7 @@ class TrafficRunner:
                     return f"the load balancer of {state.name} is wrong about {node}"
             elif not self._has_begun and self._is_deployed(state.flow):
                 return f"the client of {state.name} isn't ready"
-        return self._servers.unsettled_reason()
+        return self.servers.unsettled_reason()
 
     def _is_deployed(self, flow: Flow) -> bool:
         """True if all services of a flow exist, and its client is no service."""
@@ -189,14 +189,14 @@ class TrafficRunner:
     # ── clients ──────────────────────────────────────────────────────────────────────────────
 
     def _start_applications(self) -> None:
-        self._world.use_programs(self._servers.start)
+        self._world.use_programs(self.servers.start)
 
     def _new_client(
         self, state: FlowState, entropy: Entropy, on_break: Callable[[Break], None] | None
     ) -> Client:
         flow, kept = state.flow, None if on_break is None else KeptConnections(on_break)
         client = SimulatedClient(
-            self._servers, entropy, flow.timeout, flow.size, kept, state.reached
+            self.servers, entropy, flow.timeout, flow.size, kept, state.reached
         )
         client.balancer = self._new_balancer(state, entropy)
         return client
@@ -248,7 +248,7 @@ class TrafficRunner:
         if reason := self._why_unmeasurable(state, request):
             self._view.requests.miss(state.name, counts_for, now, reason)
             return
-        if request is None or self._servers.is_full:
+        if request is None or self.servers.is_full:
             self._view.requests.skip(state.name, counts_for, now, _why_not_sent(state, request))
             return
         state.sent += 1

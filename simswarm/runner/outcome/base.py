@@ -15,6 +15,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import MINUTE, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.store import Change
+from simswarm.worlds.sim.traffic.servers import Servers
 from simswarm.worlds.sim.world import World
 
 SETTLING_LIMIT: Duration = 6 * MINUTE
@@ -31,6 +32,7 @@ class Observed:
     monitor: Monitor
     clock: Callable[[], Instant]
     """Nanoseconds since the swarm was up; 0 before. It never goes back."""
+    servers: Servers
 
 
 class OutcomeCheck(Invariant):

@@ -11,6 +11,13 @@ from collections.abc import Callable, Sequence
 from simswarm.check.invariant import Announce, notify, stop
 from simswarm.runner.event_executor import EventExecutor
 from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
+from simswarm.runner.outcome.network.group import OneGossipGroup
+from simswarm.runner.outcome.network.keys import KeysFollow
+from simswarm.runner.outcome.network.requests import RequestsSucceed
+from simswarm.runner.outcome.network.rest import GossipComesToRest
+from simswarm.runner.outcome.network.spread import ChangesSpread
+from simswarm.runner.outcome.network.suspicions import DeathsAreNoticed, SuspicionsHaveCauses
+from simswarm.runner.outcome.network.tables import TablesAreRight
 from simswarm.runner.timeline import Timeline
 from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.base.trace import TraceRecord
@@ -18,6 +25,14 @@ from simswarm.swarm.store import Change
 
 CHECKS: tuple[type[OutcomeCheck], ...] = (
     # networks
+    OneGossipGroup,
+    TablesAreRight,
+    RequestsSucceed,
+    ChangesSpread,
+    SuspicionsHaveCauses,
+    DeathsAreNoticed,
+    GossipComesToRest,
+    KeysFollow,
     # operations
     # tasks and nodes
     # updates and work

@@ -25,6 +25,7 @@ from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.network.faults import (
     LINK_KINDS,
+    Condition,
     FaultID,
     LinkFault,
     LinkKind,
@@ -305,6 +306,10 @@ class BaseWorld(Generic[AnyMachine]):
     def is_cut(self, source: str, target: str) -> bool:
         """True if no message can get from one node to another."""
         return self._faults.condition(source, target).cut
+
+    def link_condition(self, source: str, target: str, kind: LinkKind) -> Condition:
+        """Return what faults and physical links do to one kind of message between two nodes."""
+        return self._faults.condition(source, target, kind)
 
     def is_overlay_blocked(self, source: str, target: str) -> bool:
         """True if no packet of containers gets from one node to another."""
