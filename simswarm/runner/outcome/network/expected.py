@@ -16,7 +16,7 @@ from typing import NamedTuple
 import msgspec
 
 from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.network.calm import all_tables
+from simswarm.runner.outcome.network.disturbances import all_tables
 from simswarm.runner.outcome.network.group import Separations, ready_nodes
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.runner.state import gossip_tables as facts

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.network.calm import all_tables, share_keys
+from simswarm.runner.outcome.network.disturbances import all_tables, share_keys
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.gossip.memberlist import MemberState

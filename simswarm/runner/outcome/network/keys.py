@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.network.calm import DISTURBANCES, Calm, share_keys
+from simswarm.runner.outcome.network.disturbances import DISTURBANCES, CalmTime, share_keys
 from simswarm.runner.outcome.network.group import ready_nodes
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
@@ -29,7 +29,7 @@ class KeysFollow(OutcomeCheck):
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
-        self._calm, self._calm_gossip = Calm(run, "raft"), Calm(run)
+        self._calm, self._calm_gossip = CalmTime(run, "raft"), CalmTime(run)
         self._cluster = ""
         self._keys: list[int] = []
         """The newest committed keys, by their Lamport times."""

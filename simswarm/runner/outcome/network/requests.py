@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.network.calm import all_tables
+from simswarm.runner.outcome.network.disturbances import all_tables
 from simswarm.runner.outcome.network.expected import (
     TABLE_RECORDS,
     Differences,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.network.calm import DISTURBANCES, Calm, all_tables
+from simswarm.runner.outcome.network.disturbances import DISTURBANCES, CalmTime, all_tables
 from simswarm.swarm.base.effects import Channel, Effect, Input, Send
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -51,7 +51,7 @@ class GossipComesToRest(OutcomeCheck):
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
-        self._calm = Calm(run)
+        self._calm = CalmTime(run)
         self._waiting: set[object] | None = None
         """The messages that have been in some queue ever since the swarm began to settle."""
         self._counter: _MessageCounter | None = None

@@ -10,7 +10,7 @@ from collections import defaultdict, deque
 from dataclasses import dataclass
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.network.calm import DISTURBANCES, Calm, all_tables
+from simswarm.runner.outcome.network.disturbances import DISTURBANCES, CalmTime, all_tables
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.gossip.networkdb import Key, NodeState
@@ -51,7 +51,7 @@ class ChangesSpread(OutcomeCheck):
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
-        self._calm = Calm(run)
+        self._calm = CalmTime(run)
         self._open: deque[_Change] = deque()
         self._seconds: defaultdict[tuple[str, bool], set[int]] = defaultdict(set)
         """By kind, and True if late: the seconds in which such changes were made."""

@@ -7,7 +7,7 @@ mistake in the nodes.
 from __future__ import annotations
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.network.calm import DISTURBANCES, Calm, all_tables
+from simswarm.runner.outcome.network.disturbances import DISTURBANCES, CalmTime, all_tables
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.gossip.memberlist import MemberState
@@ -31,7 +31,7 @@ class SuspicionsHaveCauses(OutcomeCheck):
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
-        self._calm = Calm(run)
+        self._calm = CalmTime(run)
         self._accused: set[tuple[str, int]] = set()
         """Gossip names and incarnations. An accusation is passed on long after its cause."""
 
@@ -70,7 +70,7 @@ class DeathsAreNoticed(OutcomeCheck):
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
-        self._calm = Calm(run)
+        self._calm = CalmTime(run)
         self._changed: Instant = 0
         """The time at which a node last came or went."""
         self._suspected: dict[tuple[str, str], Instant] = {}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.network.calm import all_tables
+from simswarm.runner.outcome.network.disturbances import all_tables
 from simswarm.runner.outcome.network.expected import TABLE_RECORDS, ExpectedTables, overlays_of
 from simswarm.runner.outcome.network.group import ready_nodes
 from simswarm.runner.state.gossip_tables import Fact, describe_differences

@@ -25,7 +25,7 @@ DISTURBANCES = (
     "gossip.keys",
     "gossip.unreadable",
 )
-"""The kinds of records that `Calm` has to follow."""
+"""The kinds of records that `CalmTime` has to follow."""
 HARMLESS_DELAY: Duration = 50 * MILLISECOND
 """The longest delay of a link that is no disturbance."""
 
@@ -42,7 +42,7 @@ def share_keys(one: NodeNetworks, other: NodeNetworks) -> bool:
     return mine.primary in theirs.installed and theirs.primary in mine.installed
 
 
-class Calm:
+class CalmTime:
     """The time for which links, processes and clocks have let one kind of message work.
 
     Gossip also needs matching keys, and the control plane (`raft`) sound disks.
