@@ -14,6 +14,13 @@ from simswarm.runner.outcome.agreement import NodesAgreeWithManagers
 from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
 from simswarm.runner.outcome.containers import ContainersFollowTheirTasks
 from simswarm.runner.outcome.incidents import IncidentsHaveCauses
+from simswarm.runner.outcome.network.group import OneGossipGroup
+from simswarm.runner.outcome.network.keys import KeysFollow
+from simswarm.runner.outcome.network.requests import RequestsSucceed
+from simswarm.runner.outcome.network.rest import GossipComesToRest
+from simswarm.runner.outcome.network.spread import ChangesSpread
+from simswarm.runner.outcome.network.suspicions import DeathsAreNoticed, SuspicionsHaveCauses
+from simswarm.runner.outcome.network.tables import TablesAreRight
 from simswarm.runner.outcome.operations.certificates import CertificatesAreRenewed, RotationsEnd
 from simswarm.runner.outcome.operations.cluster import (
     CallsAreAnswered,
@@ -34,6 +41,14 @@ from simswarm.swarm.store import Change
 
 CHECKS: tuple[type[OutcomeCheck], ...] = (
     # networks
+    OneGossipGroup,
+    TablesAreRight,
+    RequestsSucceed,
+    ChangesSpread,
+    SuspicionsHaveCauses,
+    DeathsAreNoticed,
+    GossipComesToRest,
+    KeysFollow,
     # operations
     ManagersCatchUp,
     NodeStatesBecomeTrue,
