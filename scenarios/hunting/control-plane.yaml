@@ -3,6 +3,7 @@
 simswarm: 1
 x-services: drawn
 x-outcome: checked
+x-commands: valid
 name: control-plane
 title: Every kind of service, and an operator who never rests
 cluster:

@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import count
 from typing import NamedTuple
 
 from simswarm.docker.client import Command, Conversation, Done, Followable, parse
@@ -80,6 +81,20 @@ class ClientRequest:
     """An attempt may have taken effect: it got no answer, or an error such as a timeout."""
 
 
+class Exchange(NamedTuple):
+    """One request of a command, and its answer or a part of it."""
+
+    number: int
+    """Counts the requests of a run."""
+    method: str
+    """The command line without `docker`."""
+    target: str
+    request: Value
+    asked_at: Instant
+    """By the clock of the kernel."""
+    result: Result
+
+
 class _Attempt(NamedTuple):
     """One attempt to run a command."""
 
@@ -102,6 +117,9 @@ class Clients:
         self._view = view
         self.open = 0
         """The number of unfinished commands, including those that wait for a retry."""
+        self.on_answer: Callable[[Exchange], None] | None = None
+        """Is told each answer before its command is."""
+        self._numbers = count()
 
     def ask(self, request: ClientRequest) -> None:
         """Start a command."""
@@ -118,8 +136,12 @@ class Clients:
         else:
             self._end(attempt, Done("", f"error during connect: no such host: {target}"))
 
-    def _on_reply(self, attempt: _Attempt, result: Result | None) -> None:
+    def _on_reply(
+        self, attempt: _Attempt, answered: Callable[[Result], Exchange], result: Result | None
+    ) -> None:
         if result is not None:
+            if self.on_answer is not None:
+                self.on_answer(answered(result))
             self._continue(attempt, attempt.conversation.on_result(result))
             return
         attempt.request.undecided |= not attempt.was_down
@@ -133,8 +155,10 @@ class Clients:
         if isinstance(step, Done):
             self._end(attempt, step)
         elif step is not None:
-            on_reply = partial(self._on_reply, attempt)
-            self._world.call(attempt.target, self.adapt(step), on_reply, RESPONSE_TIMEOUT)
+            request, method = self.adapt(step), without_secrets(attempt.request.method)
+            asked = next(self._numbers), method, attempt.target, request, self._world.now
+            on_reply = partial(self._on_reply, attempt, partial(Exchange, *asked))
+            self._world.call(attempt.target, request, on_reply, RESPONSE_TIMEOUT)
 
     def _end(self, attempt: _Attempt, done: Done) -> None:
         """Record an attempt that has ended; retry if the request allows it for this error."""

@@ -102,6 +102,7 @@ class Simulation:
             run = Observed(scenario, world, view, self.monitor, self._uptime, self.traffic.servers)
             self.outcome = OutcomeChecks(run, self.timeline, self.actions, self._on_violation)
             self.monitor.outcome = self.outcome.checks
+            self.clients.on_answer = self.outcome.on_answer
         # only the monitor needs to see steps, so that one call for each is enough
         self.on_boot, self.on_step = self.monitor.on_boot, self.monitor.on_step
         self.on_crash = self.monitor.on_crash

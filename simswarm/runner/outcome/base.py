@@ -9,6 +9,7 @@ from typing import ClassVar
 
 from simswarm.check.invariant import Invariant
 from simswarm.check.monitor import Monitor
+from simswarm.runner.client import Exchange
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Scenario
@@ -55,6 +56,9 @@ class OutcomeCheck(Invariant):
 
     def on_committed(self, changes: Sequence[Change]) -> None:
         """Follow the changes of a committed entry, which the view has applied already."""
+
+    def on_answer(self, exchange: Exchange) -> None:
+        """Follow the answer to a request of a docker command."""
 
     def missing(self) -> str:
         """Say what the swarm has yet to achieve; empty if nothing. Called once a second while it

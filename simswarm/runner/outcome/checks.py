@@ -9,8 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from simswarm.check.invariant import Announce, notify, stop
+from simswarm.runner.client import Exchange
 from simswarm.runner.event_executor import EventExecutor
 from simswarm.runner.outcome.agreement import NodesAgreeWithManagers
+from simswarm.runner.outcome.answers.control import AnswersAreTrue
+from simswarm.runner.outcome.answers.logs import LogsAreComplete
 from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
 from simswarm.runner.outcome.containers import ContainersFollowTheirTasks
 from simswarm.runner.outcome.incidents import IncidentsHaveCauses
@@ -62,6 +65,9 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     RemovalsEnd,
     DrainsEnd,
     VolumeOperationsEnd,
+    # answers
+    AnswersAreTrue,
+    LogsAreComplete,
     # tasks and nodes
     FailedTasksHaveCauses,
     ContainersFollowTheirTasks,
@@ -107,6 +113,11 @@ class OutcomeChecks:
         """Pass the changes of a committed entry to all checks."""
         for check in self.checks:
             notify(check, check.on_committed, changes)
+
+    def on_answer(self, exchange: Exchange) -> None:
+        """Pass the answer to a client's request to all checks."""
+        for check in self.checks:
+            notify(check, check.on_answer, exchange)
 
     def settle(self, run_one_second: Callable[[], None]) -> None:
         """Run the swarm until it has achieved everything; what it lacks at the limit is a

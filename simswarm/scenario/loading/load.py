@@ -59,6 +59,7 @@ _KNOWN_EXTENSIONS = (
     "x-mutant",
     "x-services",
     "x-outcome",
+    "x-commands",
     "x-hunt",
     "x-digest",
     "x-engine",

@@ -156,6 +156,8 @@ class Scenario(Located):
     runs."""
     x_outcome: Annotated[Literal["checked"] | None, Field(alias="x-outcome")] = None
     """`checked`: the swarm must also achieve what hunts ask of it, such as finished updates."""
+    x_commands: Annotated[Literal["valid"] | None, Field(alias="x-commands")] = None
+    """`valid`: with `x-outcome`, a manager must not refuse a stack or command as malformed."""
     hunt: Annotated[HuntSettings, Field(alias="x-hunt")] = None
     """Makes the file a hunt of managers alone, and holds its settings; `{}` for the defaults."""
     # Never written with the rest: a scenario that is derived from this one has another digest.

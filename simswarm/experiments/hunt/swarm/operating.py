@@ -15,8 +15,10 @@ from operator import itemgetter
 
 from simswarm.experiments.hunt.swarm.sequences import LONGEST, Events, draw_sequence
 from simswarm.experiments.hunt.swarm.services import (
+    CONFIGS,
     CONSTRAINTS,
     IMAGES,
+    NETWORKS,
     SECRETS,
     VOLUMES,
     Data,
@@ -262,10 +264,31 @@ def _change_setting(draft: Draft, service: DrawnService) -> Events:
     return [(0, {"docker": f"swarm {command}"})]
 
 
+def _look(draft: Draft, service: DrawnService) -> Events:
+    """Read a service's logs and tasks, or the nodes and the tasks of one."""
+    commands = draft.dice.choice(
+        (
+            (f"service logs {service.name}", f"service ps {service.name}"),
+            (f"service logs {service.name}", "service ls"),
+            ("node ls", f"node ps {draft.dice.choice(draft.nodes)}"),
+        )
+    )
+    return [(0, {"docker": command}) for command in commands]
+
+
+def _clean_up(draft: Draft, service: DrawnService) -> Events:
+    """Remove a network, secret or config, which a service may still use."""
+    dice = draft.dice
+    kind, names = dice.choice(
+        (("network", (MESH, *NETWORKS)), ("secret", SECRETS), ("config", CONFIGS))
+    )
+    return [(0, {"docker": f"{kind} rm {dice.choice(names)}"})]
+
+
 COMMANDS: tuple[tuple[OperatorCommand, int], ...] = (
     *((_update, 8), (_scale, 5), (_exit, 3), (_drain, 4), (_relabel, 2), (_create, 2)),
     *((_roll_back, 1), (_remove, 3), (_new_role, 1), (_step_down, 1), (_join_node, 1)),
-    *((_rotate_root, 1), (_change_setting, 1)),
+    *((_rotate_root, 1), (_change_setting, 1), (_look, 2), (_clean_up, 2)),
 )
 """The operator's commands, with their relative frequency."""
 WITH_VOLUMES = (*COMMANDS, (_cluster_volume, 12))
@@ -296,6 +319,7 @@ def draw_scenario(seed: int) -> Data:
         "name": f"unusual-{seed}",
         "seed": seed,
         "x-outcome": "checked",
+        "x-commands": "valid",
         "until": format_duration(CALM + REST),
         "cluster": draw_cluster(
             Dice(Entropy(seed, "/hunt/settings")),

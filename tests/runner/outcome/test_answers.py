@@ -1,0 +1,92 @@
+"""The checks of answers hold on the correct code, and each objects to a planted bug."""
+
+import pytest
+
+import simswarm
+from simswarm.runner.outcome import checks
+from simswarm.runner.outcome.answers.control import AnswersAreTrue
+from simswarm.runner.outcome.answers.logs import LogsAreComplete
+from simswarm.swarm.agent.logs import LogPublisher
+from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, NameConflict
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.manager.controlapi import api, cluster, networks, services
+from simswarm.swarm.wire import control
+
+SCENARIO = """\
+simswarm: 1
+name: answers
+x-outcome: checked
+x-commands: valid
+until: 3s
+cluster: {managers: 1, workers: 1}
+images: {"web:1": {pull: 100ms, start: 100ms}}
+stack:
+  services: {web: {image: "web:1", networks: [back], deploy: {replicas: 2}}}
+  networks: {back: {}}
+events:
+  - {at: 100ms, docker: network create --driver overlay spare}
+  - {at: 2000ms, docker: service logs web}
+  - {at: 2100ms, docker: service ps web}
+  - {at: 2200ms, docker: network rm spare}
+  - {at: 2300ms, docker: network rm back}
+  - {at: 2400ms, docker: service create --name web web:1}
+  - {at: 2500ms, docker: service update --label-add a=b web}
+  - {at: 2600ms, docker: service rollback web}
+  - {at: 2700ms, docker: swarm join-token --rotate worker}
+"""
+
+
+def run_checks(monkeypatch, scenario=SCENARIO):
+    chosen = AnswersAreTrue, LogsAreComplete
+    monkeypatch.setattr(checks, "CHECKS", chosen)
+    found = [one for one in simswarm.run(scenario).invariants if isinstance(one, chosen)]
+    assert [one.stopped for one in found] == ["", ""]
+    return found
+
+
+def test_the_correct_code_passes(monkeypatch):
+    answers, logs = run_checks(monkeypatch)
+    assert not answers.violations
+    assert not logs.violations
+    assert answers.checked > 10
+    assert logs.checked == 2
+
+
+def raising(error):
+    def refuse(*_):
+        raise error
+
+    return refuse
+
+
+def update_in_place_of_rollback(request, tx):
+    return services.update_service(replace(request, rollback=False), tx)
+
+
+BUGS = {
+    "though it is valid": (services, "update_service", raising(InvalidSpec("no"))),
+    "the name is free": (services, "create_service", raising(NameConflict("already exists"))),
+    "has ever used it": (networks, "_check_unused", raising(FailedPrecondition("in use"))),
+    "back is removed, though web uses it": (networks, "_check_unused", lambda *_: None),
+    "'service rollback web' is accepted": (
+        services,
+        "rollback_service",
+        update_in_place_of_rollback,
+    ),
+    "--rotate worker' is accepted": (cluster, "_rotate_tokens", lambda root_ca, *_: root_ca),
+    "gets a list that lacks": (api, "list_tasks", lambda *_: control.TaskList(())),
+    "has [] of web.": (LogPublisher, "on_printed", lambda *_: None),
+}
+
+
+@pytest.mark.parametrize("message", BUGS)
+def test_a_planted_bug_is_found(monkeypatch, message):
+    monkeypatch.setattr(*BUGS[message])
+    [objection] = [one.violations[0] for one in run_checks(monkeypatch) if one.violations]
+    assert message in objection.message
+
+
+def test_a_scenario_may_have_malformed_commands_unless_it_says_otherwise(monkeypatch):
+    malformed = SCENARIO + "  - {at: 2800ms, docker: service create --name no! web:1}\n"
+    assert run_checks(monkeypatch, malformed)[0].violations
+    assert not run_checks(monkeypatch, malformed.replace("x-commands: valid\n", ""))[0].violations
