@@ -29,6 +29,7 @@ from simswarm.runner.expectations.checks import build_checkers
 from simswarm.runner.expectations.converged import StableSpan
 from simswarm.runner.expectations.monitor import ExpectationMonitor
 from simswarm.runner.outcome.base import Observed
+from simswarm.runner.outcome.calm import Calm
 from simswarm.runner.outcome.checks import OutcomeChecks
 from simswarm.runner.state.readiness import stale_tables
 from simswarm.runner.state.targets import Resolver
@@ -99,7 +100,9 @@ class Simulation:
         self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
         self.outcome: OutcomeChecks | None = None
         if scenario.x_outcome:
-            run = Observed(scenario, world, view, self.monitor, self._uptime)
+            calm = Calm(world, view, scenario.cluster, self._uptime)
+            world.observers.append(calm)
+            run = Observed(scenario, world, view, self.monitor, calm, self._uptime)
             self.outcome = OutcomeChecks(run, self.timeline, self.actions, self._on_violation)
             self.monitor.outcome = self.outcome.checks
         # only the monitor needs to see steps, so that one call for each is enough

@@ -87,7 +87,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         for task, old, is_deleted in self._history.task_changes:
             if old is None and not is_deleted:
                 self._abandoned.pop(slot_of(task), None)
-            elif not _always_restarts(task.spec):
+            elif not always_restarts(task.spec):
                 self._note_if_abandoned(slot_of(task))
         for change in changes:
             item = change.object
@@ -160,7 +160,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         live = {task.slot for task in self._history.tasks_of(service.id) if is_desired(task)}
         abandoned = {slot for id, slot, _ in self._abandoned if id == service.id}
         too_few = len(live | abandoned) < replicas
-        too_few = too_few and _always_restarts(service.spec.task) and not is_updating(service)
+        too_few = too_few and always_restarts(service.spec.task) and not is_updating(service)
         if too_few or len(live) > replicas:
             self.fail(f"{service.spec.name} has {len(live)} live tasks instead of {replicas}")
 
@@ -177,7 +177,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
             elif task.status.state <= TaskState.RUNNING:
                 self.fail(f"{describe(task)} still runs, but its job has a new iteration")
         if isinstance(mode, ReplicatedJob):
-            if not _always_restarts(job.spec.task):
+            if not always_restarts(job.spec.task):
                 return
             least = min(mode.max_concurrent, mode.total_completions)
             if len(current) < least:
@@ -195,7 +195,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
                     node.status.state == NodeState.READY
                     and node.spec.availability == Availability.ACTIVE
                 )
-                if is_old and is_fit and _always_restarts(job.spec.task):
+                if is_old and is_fit and always_restarts(job.spec.task):
                     self.fail(f"job {job.spec.name} has no task on {node.name}")
             elif (
                 occupies_node(present)
@@ -208,7 +208,7 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
         """Check a global service on one node."""
         history = self._history
         if (
-            not _always_restarts(service.spec.task)
+            not always_restarts(service.spec.task)
             or not is_up_and_undrained(node)
             or node.spec.availability != Availability.ACTIVE
             or first_unmet(service.spec.task.placement.constraints, node) is not None
@@ -223,7 +223,8 @@ class ServicesHaveDesiredTasks(HistoryInvariant):
             self.fail(f"{service.spec.name} has no live task on {node.name}")
 
 
-def _always_restarts(spec: TaskSpec) -> bool:
+def always_restarts(spec: TaskSpec) -> bool:
+    """Return True if every ended task of this spec is replaced."""
     policy = spec.restart
     return policy is None or (policy.condition == RestartCondition.ANY and policy.max_attempts == 0)
 

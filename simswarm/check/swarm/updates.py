@@ -99,7 +99,7 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
                 self._check(change.object, change.old)
 
     def _check(self, service: Service, old: Service) -> None:
-        was, now = _state(old), _state(service)
+        was, now = update_state(old), update_state(service)
         if was == now or now == UpdateState.UNKNOWN:
             return
         self.checked += 1
@@ -113,7 +113,7 @@ class UpdateStatesChangeInOrder(HistoryInvariant):
     def _check_failure_action(self, service: Service, old: Service, now: UpdateState) -> None:
         """Check that a failure leads to the configured action, and a rollback to the previous
         spec."""
-        action = _config(old).failure_action
+        action = update_config(old).failure_action
         if action != _BY_FAILURE[now]:
             message = f"update of {service.spec.name} is {now.name}"
             message += f", but its failure action is {action.name}"
@@ -163,11 +163,14 @@ class UpdatesTolerateFailures(HistoryInvariant):
                     self._tallies.pop(item.id, None)
 
     def _on_service_changed(self, service: Service, old: Service) -> None:
-        if _state(service) == _state(old) and service.spec_version == old.spec_version:
+        if update_state(service) == update_state(old) and service.spec_version == old.spec_version:
             return
         tally = self._tallies.pop(service.id, None)
-        by_hand = service.previous_spec is not None and _state(service) != UpdateState.PAUSED
-        stops = _state(service) in _BY_FAILURE or _state(service) == UpdateState.ROLLBACK_PAUSED
+        by_hand = service.previous_spec is not None and update_state(service) != UpdateState.PAUSED
+        stops = (
+            update_state(service) in _BY_FAILURE
+            or update_state(service) == UpdateState.ROLLBACK_PAUSED
+        )
         if tally is not None and stops and not by_hand:
             self._check(service, old, tally)
         if is_updating(service) and isinstance(service.spec.mode, Replicated):
@@ -178,9 +181,9 @@ class UpdatesTolerateFailures(HistoryInvariant):
         if tally.leadership != self._history.leadership:
             return  # a new leader starts with the remaining slots
         self.checked += 1
-        ratio, failed = _config(old).max_failure_ratio, len(tally.ended)
+        ratio, failed = update_config(old).max_failure_ratio, len(tally.ended)
         if failed <= tally.slots * ratio + 1e-9:
-            state = _state(service).name.lower()
+            state = update_state(service).name.lower()
             message = f"is {state} after {failed} failures in {tally.slots} slots"
             message += f" (max_failure_ratio {ratio:g})"
             self.fail(f"update of {service.spec.name} {message}")
@@ -234,7 +237,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
                 self._on_service_changed(item, change.old)
 
     def _run(self, service: Service) -> _Run:
-        key = (service.spec_version, self._history.leadership, _state(service))
+        key = (service.spec_version, self._history.leadership, update_state(service))
         run = self._runs.get(service.id)
         if run is None or run.key != key:
             run = self._runs[service.id] = _Run(key)
@@ -243,11 +246,11 @@ class UpdatesRespectParallelism(HistoryInvariant):
     def _on_task_created(self, task: Task, service: Service | None) -> None:
         if service is None or service.job is not None or not self._replaces_healthy(task):
             return  # a changed job starts a new iteration with all tasks that may run at once
-        if _state(service) in _PAUSED:
+        if update_state(service) in _PAUSED:
             self.fail(f"{describe(task)} is updated while the update is paused")
         if not is_updating(service) or task.spec_version != service.spec_version:
             return  # a task of another version is the last of an update that a new spec just ended
-        run, config = self._run(service), _config(service)
+        run, config = self._run(service), update_config(service)
         self._check_order(task, service, config)
         run.under_way[task.id] = None
         self.checked += 1
@@ -309,11 +312,16 @@ class UpdatesRespectParallelism(HistoryInvariant):
 
     def _on_service_changed(self, service: Service, old: Service) -> None:
         run = self._runs.get(service.id)
-        if run is None or _state(service) == _state(old):
+        if run is None or update_state(service) == update_state(old):
             return
-        same_run = run.key == (old.spec_version, self._history.leadership, _state(old))
-        if same_run and is_updating(old) and _state(service) in _COMPLETE and run.last is not None:
-            monitor = _config(old).monitor
+        same_run = run.key == (old.spec_version, self._history.leadership, update_state(old))
+        if (
+            same_run
+            and is_updating(old)
+            and update_state(service) in _COMPLETE
+            and run.last is not None
+        ):
+            monitor = update_config(old).monitor
             period = DEFAULT_MONITOR if monitor is None else monitor
             self.checked += 1
             watched = self._history.now - run.last
@@ -321,9 +329,9 @@ class UpdatesRespectParallelism(HistoryInvariant):
                 message = f"is complete after {watched / 1e9:.1f} s of monitoring"
                 message += f" instead of {period / 1e9:g} s"
                 self.fail(f"update of {service.spec.name} {message}")
-            self._check_none_outdated(service, _config(old))
-            if _state(service) == UpdateState.COMPLETED:
-                self._check_failure_ratio(service, _config(old), run.failed)
+            self._check_none_outdated(service, update_config(old))
+            if update_state(service) == UpdateState.COMPLETED:
+                self._check_failure_ratio(service, update_config(old), run.failed)
         if not is_updating(service):
             del self._runs[service.id]
 
@@ -369,12 +377,13 @@ _PAUSED = (UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED)
 _COMPLETE = (UpdateState.COMPLETED, UpdateState.ROLLBACK_COMPLETED)
 
 
-def _state(service: Service) -> UpdateState:
+def update_state(service: Service) -> UpdateState:
+    """Return the state of a service's last update; `UNKNOWN` if it had none."""
     return UpdateState.UNKNOWN if service.update_status is None else service.update_status.state
 
 
-def _config(service: Service) -> UpdateConfig:
+def update_config(service: Service) -> UpdateConfig:
     """Return the settings of the update in progress. Source: defaults of swarmkit's updater."""
-    is_rollback = _state(service) == UpdateState.ROLLBACK_STARTED
+    is_rollback = update_state(service) == UpdateState.ROLLBACK_STARTED
     config = service.spec.rollback if is_rollback else service.spec.update
     return UpdateConfig(parallelism=1) if config is None else config

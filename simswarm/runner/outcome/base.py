@@ -9,6 +9,7 @@ from typing import ClassVar
 
 from simswarm.check.invariant import Invariant
 from simswarm.check.monitor import Monitor
+from simswarm.runner.outcome.calm import Calm
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Scenario
@@ -29,6 +30,7 @@ class Observed:
     world: World
     view: ClusterView
     monitor: Monitor
+    calm: Calm
     clock: Callable[[], Instant]
     """Nanoseconds since the swarm was up; 0 before. It never goes back."""
 

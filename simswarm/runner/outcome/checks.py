@@ -11,6 +11,17 @@ from collections.abc import Callable, Sequence
 from simswarm.check.invariant import Announce, notify, stop
 from simswarm.runner.event_executor import EventExecutor
 from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
+from simswarm.runner.outcome.leader_duties import (
+    CertificatesAreRenewedInTime,
+    JobsUseTheirConcurrency,
+    SilentNodesAreMarkedDown,
+    SnapshotsAreMadeInTime,
+    TaskHistoryIsKept,
+)
+from simswarm.runner.outcome.task_pace import TasksAdvancePromptly
+from simswarm.runner.outcome.update_availability import UpdatesKeepAvailability
+from simswarm.runner.outcome.update_pace import UpdatesKeepTheirPace
+from simswarm.runner.outcome.work import WorkStaysWithinBounds
 from simswarm.runner.timeline import Timeline
 from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.base.trace import TraceRecord
@@ -21,6 +32,15 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     # operations
     # tasks and nodes
     # updates and work
+    UpdatesKeepAvailability,
+    UpdatesKeepTheirPace,
+    TasksAdvancePromptly,
+    JobsUseTheirConcurrency,
+    TaskHistoryIsKept,
+    SilentNodesAreMarkedDown,
+    SnapshotsAreMadeInTime,
+    CertificatesAreRenewedInTime,
+    WorkStaysWithinBounds,
 )
 
 

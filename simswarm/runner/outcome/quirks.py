@@ -21,3 +21,13 @@ class Quirk(Enum):
     # tasks and nodes
 
     # updates and work
+    SECOND_UPDATE_STOPS_OLD_TASK = (
+        "An update that finds an up-to-date task beside the old one, as a failed or interrupted "
+        "start-first update leaves it, shuts the old one down even if the other doesn't run.",
+        "swarmkit manager/orchestrator/update/updater.go (worker, useExistingTask)",
+    )
+    RUNNING_BEFORE_HEALTHY = (
+        "A task whose wait for its health check is interrupted counts as running at once, so that "
+        "an update goes on.",
+        "moby/moby#35508",
+    )

@@ -24,6 +24,7 @@ from simswarm.swarm.manager.dispatcher.assignments import AssignmentStream
 from simswarm.swarm.manager.orchestrator.reconciler import ServiceOrchestrator
 from simswarm.swarm.manager.orchestrator.restart import RestartHistory
 from simswarm.swarm.manager.orchestrator.tasks import SlotKey
+from simswarm.swarm.manager.orchestrator.updates import UpdateRun, UpdateSupervisor, Worker
 from simswarm.swarm.manager.scheduler.nodeinfo import Volumes
 from simswarm.swarm.manager.work_queue import Batch
 from simswarm.swarm.model.constraints import node_matches
@@ -422,3 +423,16 @@ def _nobody_stops(_: Any, state: TaskState, desired: TaskState) -> Step:
     if state == TaskState.RUNNING and desired >= TaskState.SHUTDOWN:
         return Step.WATCH
     return next_step(state, desired)
+
+
+@bug(
+    "O160",
+    "a start-first update shuts the old task down although the new one has failed",
+    caught_by=("updates keep the promised availability",),
+    changes="swarm.manager.orchestrator.updates.UpdateSupervisor._reached",
+    rule="update_config.order: start-first",
+)
+def _failed_task_relieves(
+    original: Any, updates: UpdateSupervisor, run: UpdateRun, worker: Worker, _: TaskState
+) -> None:
+    original(updates, run, worker, TaskState.RUNNING)

@@ -43,6 +43,24 @@ def _fail_during_update(dice: Dice, service: DrawnService, nodes: Sequence[str])
     return [(0, _update(service, "--image good:2")), *failures]
 
 
+def _update_in_steps(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
+    """Update a service that runs undisturbed, often to an image whose tasks never run."""
+    service.deploy["replicas"] = dice.number(1, 4)
+    for key in ("update_config", "rollback_config"):
+        service.deploy[key] = {
+            "parallelism": dice.number(1, 2),
+            "delay": dice.choice(("0s", "1s")),
+            "monitor": dice.choice(("1s", "3s")),
+            "order": dice.choice(("start-first", "start-first", "stop-first")),
+            "failure_action": dice.choice(("pause", "continue")),
+        }
+    if dice.one_in(3):
+        service.deploy["update_config"]["failure_action"] = "rollback"
+    image = dice.choice(("broken:1", "absent:1", "good:2"))
+    undo = [(dice.number(5, 10), {"rollback": service.name})] if dice.one_in(3) else []
+    return [(0, _update(service, f"--image {image}")), *undo]
+
+
 def _fail_repeatedly(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
     service.deploy["restart_policy"] = {
         "delay": dice.choice(("0s", "1s")),
@@ -88,6 +106,8 @@ def _failure(service: DrawnService, slot: int) -> Data:
 SEQUENCES: tuple[Callable[[Dice, DrawnService, Sequence[str]], Events], ...] = (
     _scale_down_unevenly,
     _fail_during_update,
+    _update_in_steps,
+    _update_in_steps,
     _fail_repeatedly,
     _change_ports,
     _move_with_secrets,

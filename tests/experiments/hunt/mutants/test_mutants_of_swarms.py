@@ -338,6 +338,11 @@ SHOWN = {
     "O72": swarm("replicas: 1", EXIT, CRASH, managers=3),
     "O105": swarm("mode: global", "{at: 10s, crash: w1, for: 1s}"),
     "O73": swarm("replicas: 4"),
+    "O160": swarm(
+        "update_config: {order: start-first}",
+        '{at: 10s, update: {service: web, image: "w:3"}}',
+        images='"w:3": {start: fail}',
+    ).replace("until: 60s", "until: 15s\nx-outcome: checked"),
     "O49": swarm("mode: global", "{at: 10s, drain: w1}", "{at: 20s, activate: w1}", expect=SETTLED),
 }
 """For each planted bug the smallest swarm that shows it."""

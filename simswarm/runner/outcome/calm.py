@@ -1,0 +1,194 @@
+"""Finds the periods in which nothing is wrong, so that a check may demand prompt work.
+
+    a fault begins ──> it ends ──aftermath──> calm ──> the next fault, election or change of members
+
+Faults of the network and of managers disturb the whole swarm; those of a worker only that worker.
+A network fault is followed by an aftermath as long as itself, because TCP doubles its waits. A
+swarm on a slow or lossy network, or with wrong clocks, is never calm.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import NamedTuple
+
+from simswarm.check.swarm.deadlines import NEVER
+from simswarm.runner.sim_settings import network_profile
+from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.model import Cluster
+from simswarm.swarm.base.effects import Deliver, Effect, Input
+from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.wire import codec
+from simswarm.swarm.wire.dispatcher import Heartbeat, HeartbeatReply, OpenSession
+from simswarm.swarm.wire.forward import ToLeader
+from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.network.profiles import lan, perfect
+from simswarm.worlds.sim.world import World
+
+SWARM = ""
+"""In place of a node's name: all nodes."""
+_HEARTBEAT, _OPEN, _FORWARDED, _REPLY = _TAGS = codec.tags(
+    Heartbeat, OpenSession, ToLeader, HeartbeatReply
+)
+_DISK_FAULTS = ("slow", "slower", "full", "error", "failing")
+
+
+class _Fault(NamedTuple):
+    node: str
+    since: Instant
+    delay: Duration
+    """The longest time for which it holds back a message, a write or a step."""
+
+
+class Calm:
+    """Observes a world's faults and heartbeats. Times are those of the checks' clock."""
+
+    def __init__(
+        self, world: World, view: ClusterView, cluster: Cluster, clock: Callable[[], Instant]
+    ) -> None:
+        self._world, self._truth, self._now = world, view.truth, clock
+        self._faults: dict[tuple[str, object], _Fault] = {}
+        self._ended: dict[str, Instant] = {SWARM: 0 if _is_fast(cluster) else NEVER}
+        """Node or `SWARM` → the end of the aftermath of its last fault."""
+        self._skews: dict[str, Duration] = {}
+        self._elected: Instant = 0
+        self._managers: set[str] = set()
+        """The nodes that are or were managers."""
+        self._sessions: dict[str, tuple[Instant, Instant]] = {}
+        """Node → when its session was opened, and when its last heartbeat was answered."""
+        self.heard: dict[str, Instant] = {}
+        """Node id → the last time at which the leader got its heartbeat or registration."""
+        self.is_forced_cluster = False
+        """True after `--force-new-cluster`, which undoes committed changes."""
+
+    def faultless_since(self, node: str = SWARM) -> Instant:
+        """Return the time since which no fault has affected the managers or this node; `NEVER`
+        while one does."""
+        hit = (fault.node for fault in self._faults.values())
+        if any(name in (SWARM, node) or name in self._managers for name in hit):
+            return NEVER
+        return max(self._ended[SWARM], self._ended.get(node, 0))
+
+    def since(self, node: str = SWARM) -> Instant:
+        """Like `faultless_since`, but an election ends the calm, too."""
+        return max(self.faultless_since(node), self._elected)
+
+    def connected_since(self, node: str) -> Instant:
+        """Return the time since which a node has been calm and in a session; `NEVER` unless a
+        heartbeat was answered in that time."""
+        opened, answered = self._sessions.get(node, (NEVER, 0))
+        since = max(opened, self.since(node))
+        return since if answered > since and node not in self._truth.stopping else NEVER
+
+    # ── called by the world ──────────────────────────────────────────────────────────────────
+
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
+        """Do nothing: a record reports the boot."""
+
+    def on_crash(self, host: Host) -> None:
+        """Forget a node's session."""
+        self._sessions.pop(host.name, None)
+
+    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
+        """Note heartbeats and their answers."""
+        if type(given) is not Deliver or (tag := codec.tag_of(given.frame)) not in _TAGS:
+            return
+        if tag == _REPLY:
+            if host.name in self._sessions:
+                self._sessions[host.name] = self._sessions[host.name][0], self._now()
+            return
+        sender, message = given.identity, codec.decode(given.frame)
+        if type(message) is ToLeader:
+            sender, tag = message.identity, codec.tag_of(message.frame)
+        if tag in (_HEARTBEAT, _OPEN) and host.name == self._truth.leader:
+            self.heard[sender.node_id] = self._now()
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Follow faults, elections and sessions."""
+        kind, node = record.kind, record.node
+        if kind.startswith(("network.", "switch.")):
+            self._on_network(record)
+        elif kind.startswith(("process.", "disk.", "clock.")):
+            self._on_machine(record)
+        elif kind == "agent.session":
+            self._sessions.pop(node, None)
+            if record.get("to") == "open":
+                self._sessions[node] = self._now(), 0
+        elif kind == "raft.role":
+            self._elected = self._now()
+            self._managers.add(node)
+        elif kind in ("raft.member", "node.manager"):
+            self._disturb(SWARM)
+        elif kind in ("node.left", "node.stopping", "node.failed", "node.locked"):
+            self._disturb(node)
+        elif kind == "node.certificate":  # it has expired
+            self._set(node, "certificate", is_on=True)
+        elif kind == FORCED_NEW_CLUSTER:
+            self.is_forced_cluster = True
+            self._ended[SWARM] = NEVER
+
+    # ── faults ───────────────────────────────────────────────────────────────────────────────
+
+    def _on_network(self, record: TraceRecord) -> None:
+        fault = record.get("fault")
+        match record.kind:
+            case "network.partition" | "network.link" if "raft" not in record.get("only", ["raft"]):
+                return  # it affects only gossip or the traffic of containers
+            case "network.partition" | "network.link":
+                delay = 3 * ((record.get("latency") or 0) + (record.get("jitter") or 0))
+                self._set(SWARM, fault, is_on=True, delay=delay)
+            case "network.heal" if fault is not None:
+                self._set(SWARM, fault, is_on=False)
+                return
+            case "network.heal" if not record.get("groups"):
+                if len(record.get("targets")) == len(self._world.hosts):
+                    for _, healed in [key for key in self._faults if key[0] == SWARM]:
+                        if not isinstance(healed, tuple):
+                            self._set(SWARM, healed, is_on=False)
+            case "switch.crash" | "switch.restart":
+                self._set(SWARM, record.get("targets"), is_on=record.kind == "switch.crash")
+        self._disturb(SWARM)
+
+    def _on_machine(self, record: TraceRecord) -> None:
+        node = record.node
+        match record.kind:
+            case "process.pause" | "process.resume":
+                self._set(node, "pause", is_on=record.kind == "process.pause")
+            case "process.crash":
+                self._set(node, "pause", is_on=False)
+            case "process.slow":
+                delay = record.get("service_time") or 0
+                self._set(node, "slow", is_on=delay > 0, delay=delay)
+            case "process.late" if record.get("lateness"):
+                self._set(node, "late", is_on=True)  # for ever: a timer may be late by any time
+            case "disk.fault" if not record.get("corrupt"):
+                is_on = any(map(record.get, _DISK_FAULTS))
+                self._set(node, "disk", is_on=is_on, delay=2 * (record.get("slow") or 0))
+            case "clock.fault":
+                moved = (record.get("skew") or 0) + (record.get("jump") or 0)
+                skew = self._skews[node] = self._skews.get(node, 0) + moved
+                self._set(node, "skew", is_on=skew != 0)
+                if (drift := record.get("drift")) is not None:
+                    self._set(node, "drift", is_on=drift != 0)
+        self._disturb(node)
+
+    def _set(self, node: str, name: object, *, is_on: bool, delay: Duration = 0) -> None:
+        """Begin or end a fault."""
+        now, known = self._now(), self._faults.pop((node, name), None)
+        if is_on:
+            since, longest = (now, 0) if known is None else known[1:]
+            self._faults[node, name] = _Fault(node, since, max(delay, longest))
+        elif known is not None:
+            backoff = now - known.since if node == SWARM else 0
+            self._disturb(node, backoff + known.delay)
+
+    def _disturb(self, node: str, aftermath: Duration = 0) -> None:
+        scope = SWARM if node in self._managers else node
+        self._ended[scope] = max(self._ended.get(scope, 0), self._now() + aftermath)
+
+
+def _is_fast(cluster: Cluster) -> bool:
+    """Return True if messages and writes take milliseconds, and all clocks are right."""
+    is_exact = not any(one.skew or one.drift_ppm or one.service_time for one in cluster.machines)
+    return is_exact and cluster.topology is None and network_profile(cluster) in (lan(), perfect())

@@ -1,0 +1,247 @@
+"""The checks of updates, of prompt work and of bounds on work hold in a small swarm, and each
+reports a bug that is planted in it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cache
+from typing import Any, NamedTuple
+
+import pytest
+
+import simswarm
+from simswarm.experiments.hunt.mutants.orchestration import with_config
+from simswarm.runner.results.run import Run
+from simswarm.swarm.agent.session import Reporter, Session
+from simswarm.swarm.agent.task import TaskManager
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.manager.ca import rotation
+from simswarm.swarm.manager.dispatcher import assignments, dispatcher, sessions
+from simswarm.swarm.manager.orchestrator import jobs, reaper, restart, updates
+from simswarm.swarm.model.objects import Service, TaskState
+from simswarm.swarm.node.enrolment import Enrolment
+from simswarm.swarm.raftmember.snapshots import Snapshotter
+
+AVAILABILITY = "updates keep the promised availability"
+PACE = "updates keep their pace"
+PROMPTNESS = "tasks advance promptly"
+WORK = "work stays within bounds"
+
+
+def swarm(deploy: str = "", *events: str, cluster: str = "", more: str = "", until: int = 9) -> str:
+    """Return a scenario with one service `web`."""
+    return f"""\
+simswarm: 1
+name: promises
+x-outcome: checked
+until: {until}s
+cluster: {{managers: 1, workers: 1, dispatcher_heartbeat: 1s, {cluster}}}
+stack: {{services: {{web: {{image: good, deploy: {{{deploy}}}, {more}}}}}}}
+images:
+  good: {{pull: 100ms, start: 100ms, listen: 0s}}
+  better: {{pull: 100ms, start: 100ms, listen: 0s}}
+  broken: {{pull: 100ms, start: fail}}
+  brief: {{pull: 100ms, start: 100ms, exit: {{after: 1s}}}}
+events: [{", ".join(events)}]
+"""
+
+
+def update_to(image: str) -> str:
+    return f"{{at: 3s, update: {{service: web, image: {image}}}}}"
+
+
+def start_first(action: str) -> str:
+    config = f"update_config: {{order: start-first, failure_action: {action}, monitor: 1s}}"
+    return swarm(config, update_to("broken"))
+
+
+STEPS = "replicas: 3, update_config: {parallelism: 2, delay: 1s, monitor: 2s}"
+UPDATE = swarm(STEPS, update_to("better"), until=14)
+FAILING_UPDATE = swarm(STEPS, update_to("broken"))
+CHECKED_UPDATE = swarm("", update_to("better"), more="healthcheck: {test: 'true', interval: 1s}")
+EXITS = swarm(
+    "restart_policy: {delay: 1s}",
+    *(f"{{at: {at}s, container: {{target: web.1, exit: 1}}}}" for at in (2, 5, 8)),
+    cluster="task_history: 3, raft: {snapshot_interval: 8, log_entries_for_slow_followers: 2}",
+    until=11,
+)
+JOB = "service create --name job --mode replicated-job --replicas 4 --max-concurrent 2 brief"
+JOBS = swarm("", f"{{at: 1s, docker: {JOB}}}")
+SPEEDUP = "long_timers: {speedup: 10000, cert_expiry: 24h}"
+SILENCE = swarm("mode: global", "{at: 2s, crash: w1}", cluster=SPEEDUP, until=17)
+RENEWALS = swarm(cluster=SPEEDUP, until=12)
+ROTATION = swarm("", "{at: 1s, docker: swarm ca --rotate --detach}")
+REST = swarm(until=12)
+
+
+class Bug(NamedTuple):
+    scenario: str
+    check: str
+    message: str
+    owner: object
+    name: str
+    wrong: Any
+    """A function gets the original as its first argument; anything else replaces a constant."""
+
+
+def ignored(*_: object) -> None:
+    """Do nothing in place of the original."""
+
+
+def twice(original: Callable[..., None], *args: object) -> None:
+    original(*args)
+    original(*args)
+
+
+def runs_at_once(original: Callable[..., None], task: TaskManager, pid: int) -> None:
+    task._enter(TaskState.RUNNING, "started")
+    task._cancel_command()
+
+
+def reports_again(original: Callable[..., None], reporter: Reporter, request: int) -> None:
+    sent = reporter._sent
+    original(reporter, request)
+    if sent is not None and request % 2:
+        reporter.put(*sent)
+
+
+def rewrites_service(original: Callable[..., None], loop: reaper.TaskReaper, *args: Any) -> None:
+    original(loop, *args)
+    for service in args[1].tx.find(Service):
+        args[1].tx.update(service)
+
+
+def hurries(original: Callable[..., None], session: Session, source: str, message: Any) -> None:
+    is_reply = hasattr(message, "period")
+    original(session, source, replace(message, period=message.period // 2) if is_reply else message)
+
+
+def drops_session(original: Callable[..., None], session: Session) -> None:
+    original(session)
+    if session._out.now.mono // SECOND % 11 == 10:
+        session.close("connection lost")
+
+
+def scaled(factor: float) -> Callable[..., int]:
+    return lambda original, *args: int(original(*args) * factor)
+
+
+# fmt: off
+BUGS = {
+    "failed task relieves the old one": Bug(
+        start_first("pause"), AVAILABILITY, "no replacement of it has run",
+        updates.UpdateSupervisor, "_reached",
+        lambda original, *args: original(*args[:-1], TaskState.RUNNING),
+    ),
+    "health is not awaited": Bug(
+        CHECKED_UPDATE, AVAILABILITY, "never healthy", TaskManager, "on_awaits_health", runs_at_once
+    ),
+    "one slot at a time": Bug(
+        UPDATE, PACE, "1 slots under update", updates.UpdateRun, "hand_out",
+        lambda original, run: (run.workers.__delitem__(slice(1, None)), original(run))[1],
+    ),
+    "long delay": Bug(
+        UPDATE, PACE, "0 slots under update", updates.UpdateRun, "__init__",
+        with_config(delay=2 * SECOND),
+    ),
+    "long monitoring": Bug(
+        UPDATE, PACE, "isn't complete", updates.UpdateRun, "begin_monitoring", scaled(2)
+    ),
+    "failures are tolerated": Bug(
+        FAILING_UPDATE, PACE, "goes on after", updates.UpdateRun, "__init__",
+        with_config(max_failure_ratio=0.9),
+    ),
+    "long restart delay": Bug(
+        EXITS, PROMPTNESS, "isn't told to run", restart, "restart_delay", scaled(2.5)
+    ),
+    "late assignments": Bug(
+        EXITS, PROMPTNESS, "its node hasn't", dispatcher, "ASSIGNMENT_BATCH_INTERVAL", 2 * SECOND
+    ),
+    "exit goes unnoticed": Bug(EXITS, PROMPTNESS, "isn't reported", TaskManager, "on_died", ignored),
+    "job runs one task": Bug(
+        JOBS, "jobs use their concurrency", "instead of 2", jobs, "to_create",
+        lambda original, mode, done, running: original(
+            replace(mode, max_concurrent=1) if done else mode, done, running
+        ),
+    ),
+    "short history": Bug(
+        EXITS, "task history is kept", "leaves 2 tasks", reaper.TaskReaper, "_history_limit",
+        lambda original, *args: original(*args) - 1,
+    ),
+    "newest history is deleted": Bug(
+        EXITS, "task history is kept", "before the older", reaper, "by_age",
+        lambda original, tasks: original(tasks)[::-1],
+    ),
+    "long grace": Bug(
+        SILENCE, "silent nodes are marked down", "isn't marked", sessions, "GRACE_MULTIPLIER", 12
+    ),
+    "no orphans": Bug(
+        SILENCE, "silent nodes are marked down", "isn't orphaned", dispatcher.Dispatcher,
+        "_orphan", ignored,
+    ),
+    "few snapshots": Bug(
+        EXITS, "snapshots are made in time", "has no snapshot", Snapshotter, "_next",
+        lambda original, *args: original(*args) + 8,
+    ),
+    "long log": Bug(
+        EXITS, "snapshots are made in time", "instead of 2", Snapshotter, "tune",
+        lambda original, own, interval, keep, older: original(own, interval, keep + 1, older),
+    ),
+    "rotation tells no node": Bug(
+        ROTATION, "certificates are renewed in time", "isn't told", rotation, "BATCH", 0
+    ),
+    "late renewal": Bug(
+        RENEWALS, "certificates are renewed in time", "four fifths", Enrolment, "_until_renewal",
+        scaled(3),
+    ),
+    "early renewal": Bug(RENEWALS, WORK, "early", Enrolment, "_until_renewal", scaled(0.5)),
+    "rewrites": Bug(EXITS, WORK, "written again", reaper.TaskReaper, "perform", rewrites_service),
+    "repeated reports": Bug(REST, WORK, "same status", Reporter, "accepted", reports_again),
+    "echoed reports": Bug(
+        REST, WORK, "again though", assignments, "tasks_equal_stable", lambda *_: False
+    ),
+    "empty assignments": Bug(
+        REST, WORK, "without any change", dispatcher.Dispatcher, "_send_assignments", twice
+    ),
+    "quick heartbeats": Bug(REST, WORK, "heartbeat after only", Session, "receive", hurries),
+    "lost session": Bug(REST, WORK, "loses its session", Session, "on_timer", drops_session),
+}
+# fmt: on
+QUICK = ("failed task relieves the old one", "long delay", "repeated reports")
+
+
+@cache
+def correct(scenario: str) -> Run:
+    return simswarm.run(scenario)
+
+
+def violations(run: Run, check: str) -> str:
+    (invariant,) = [one for one in run.invariants if one.name == check]
+    return "\n".join(violation.message for violation in invariant.violations)
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=() if name in QUICK else pytest.mark.slow) for name in BUGS]
+)
+def test_a_planted_bug_is_reported_by_its_check(name, monkeypatch):
+    bug = BUGS[name]
+    right = correct(bug.scenario)
+    assert [one.name for one in right.invariants if not one.holds] == []
+    original, wrong = getattr(bug.owner, bug.name), bug.wrong
+    planted = (lambda *args: wrong(original, *args)) if callable(wrong) else wrong
+    monkeypatch.setattr(bug.owner, bug.name, planted)
+    # the end isn't judged: a swarm with these bugs may take minutes to settle
+    monkeypatch.setattr("simswarm.runner.outcome.checks.OutcomeChecks.settle", ignored)
+    assert bug.message in violations(simswarm.run(bug.scenario), bug.check)
+
+
+def test_a_failed_start_first_update_that_continues_meets_dockers_quirk():
+    run = correct(start_first("continue"))
+    assert violations(run, AVAILABILITY) == ""
+    assert "second update stops old task" in run.result["outcome"]["quirks"]
+
+
+def test_a_slow_network_is_no_reason_to_demand_prompt_work():
+    run = simswarm.run(swarm("", update_to("better"), cluster="network: {latency: 900ms}"))
+    assert [one.name for one in run.invariants if not one.holds] == []
