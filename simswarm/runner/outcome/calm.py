@@ -1,194 +1,149 @@
-"""Finds the periods in which nothing is wrong, so that a check may demand prompt work.
+"""Tells since when nothing has been wrong for a node.
 
-    a fault begins ──> it ends ──aftermath──> calm ──> the next fault, election or change of members
-
-Faults of the network and of managers disturb the whole swarm; those of a worker only that worker.
-A network fault is followed by an aftermath as long as itself, because TCP doubles its waits. A
-swarm on a slow or lossy network, or with wrong clocks, is never calm.
+A fault concerns a node if it hits that node, a manager or the network. So do changes of the Raft
+group. After its end a fault has an aftermath, in which delayed messages arrive, connections are
+tried again and deadlines pass.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import NamedTuple
+from collections import Counter
+from collections.abc import Hashable
 
-from simswarm.check.swarm.deadlines import NEVER
-from simswarm.runner.sim_settings import network_profile
-from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.model import Cluster
-from simswarm.swarm.base.effects import Deliver, Effect, Input
-from simswarm.swarm.base.time import Duration, Instant
+from simswarm.runner.outcome.base import Observed
+from simswarm.runner.outcome.followed_tasks import leaving_nodes
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
-from simswarm.swarm.wire import codec
-from simswarm.swarm.wire.dispatcher import Heartbeat, HeartbeatReply, OpenSession
-from simswarm.swarm.wire.forward import ToLeader
-from simswarm.worlds.sim.driver import Host
+from simswarm.swarm.model.defaults import HEARTBEAT_PERIOD, UNKNOWN_GRACE_MULTIPLIER
+from simswarm.swarm.node.node import Node
+from simswarm.swarm.pki.verify import Untrusted, verify
 from simswarm.worlds.sim.network.profiles import lan, perfect
-from simswarm.worlds.sim.world import World
 
-SWARM = ""
-"""In place of a node's name: all nodes."""
-_HEARTBEAT, _OPEN, _FORWARDED, _REPLY = _TAGS = codec.tags(
-    Heartbeat, OpenSession, ToLeader, HeartbeatReply
-)
-_DISK_FAULTS = ("slow", "slower", "full", "error", "failing")
-
-
-class _Fault(NamedTuple):
-    node: str
-    since: Instant
-    delay: Duration
-    """The longest time for which it holds back a message, a write or a step."""
+AFTERMATH: Duration = 45 * SECOND
+"""Longer than a removed manager waits for its new role (32 s) and then for a session (13 s). The
+fault's own duration is added for the back-off of TCP, and so are the deadlines of Raft and of the
+dispatcher."""
+SHORTEST_TICK: Duration = 50 * MILLISECOND
+"""With shorter ticks, a slow write on a healthy disk may cause an election."""
+EVERYONE = ""
+CALM_KINDS = ("network.", "switch.", "process.", "disk.", "clock.", "node.", "raft.", "event")
+"""The kinds of records that `Calm` needs."""
 
 
 class Calm:
-    """Observes a world's faults and heartbeats. Times are those of the checks' clock."""
+    """The faults of a run, and their aftermath."""
 
-    def __init__(
-        self, world: World, view: ClusterView, cluster: Cluster, clock: Callable[[], Instant]
-    ) -> None:
-        self._world, self._truth, self._now = world, view.truth, clock
-        self._faults: dict[tuple[str, object], _Fault] = {}
-        self._ended: dict[str, Instant] = {SWARM: 0 if _is_fast(cluster) else NEVER}
-        """Node or `SWARM` → the end of the aftermath of its last fault."""
-        self._skews: dict[str, Duration] = {}
-        self._elected: Instant = 0
-        self._managers: set[str] = set()
-        """The nodes that are or were managers."""
-        self._sessions: dict[str, tuple[Instant, Instant]] = {}
-        """Node → when its session was opened, and when its last heartbeat was answered."""
-        self.heard: dict[str, Instant] = {}
-        """Node id → the last time at which the leader got its heartbeat or registration."""
-        self.is_forced_cluster = False
-        """True after `--force-new-cluster`, which undoes committed changes."""
+    def __init__(self, run: Observed) -> None:
+        self._run = run
+        self._active: dict[tuple[str, Hashable], Instant] = {}
+        """(Node or `EVERYONE`, fault) → its beginning."""
+        self._calm_from: dict[str, Instant] = {}
+        self.leader = ""
+        """The manager that was elected last."""
+        self._skews: Counter[str] = Counter()
+        self._managers = set(run.scenario.cluster.manager_names)
+        """All nodes that have ever been managers."""
+        cluster = run.scenario.cluster
+        self._is_never_calm = (
+            cluster.raft.tick < SHORTEST_TICK
+            or bool(cluster.physical_network.links)
+            or any(one.skew or one.drift_ppm or one.service_time for one in cluster.machines)
+        )
 
-    def faultless_since(self, node: str = SWARM) -> Instant:
-        """Return the time since which no fault has affected the managers or this node; `NEVER`
-        while one does."""
-        hit = (fault.node for fault in self._faults.values())
-        if any(name in (SWARM, node) or name in self._managers for name in hit):
-            return NEVER
-        return max(self._ended[SWARM], self._ended.get(node, 0))
+    def member(self, name: str) -> Node | None:
+        """Return a node that runs, is in the swarm, and shares the leader's trust."""
+        run = self._run
+        host, leader = run.world.hosts.get(name), run.world.hosts.get(self.leader)
+        node = None if host is None else host.node
+        if host is None or leader is None or not isinstance(node, Node) or node.is_stopping:
+            return None
+        if node.node_id not in run.view.committed.nodes:
+            return None
+        try:
+            for one, other in ((host, leader), (leader, host)):
+                verify(one.port.chain, other.port.trust, other.wall(run.world.now))
+        except Untrusted:
+            return None
+        return node
 
-    def since(self, node: str = SWARM) -> Instant:
-        """Like `faultless_since`, but an election ends the calm, too."""
-        return max(self.faultless_since(node), self._elected)
-
-    def connected_since(self, node: str) -> Instant:
-        """Return the time since which a node has been calm and in a session; `NEVER` unless a
-        heartbeat was answered in that time."""
-        opened, answered = self._sessions.get(node, (NEVER, 0))
-        since = max(opened, self.since(node))
-        return since if answered > since and node not in self._truth.stopping else NEVER
-
-    # ── called by the world ──────────────────────────────────────────────────────────────────
-
-    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Do nothing: a record reports the boot."""
-
-    def on_crash(self, host: Host) -> None:
-        """Forget a node's session."""
-        self._sessions.pop(host.name, None)
-
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Note heartbeats and their answers."""
-        if type(given) is not Deliver or (tag := codec.tag_of(given.frame)) not in _TAGS:
-            return
-        if tag == _REPLY:
-            if host.name in self._sessions:
-                self._sessions[host.name] = self._sessions[host.name][0], self._now()
-            return
-        sender, message = given.identity, codec.decode(given.frame)
-        if type(message) is ToLeader:
-            sender, tag = message.identity, codec.tag_of(message.frame)
-        if tag in (_HEARTBEAT, _OPEN) and host.name == self._truth.leader:
-            self.heard[sender.node_id] = self._now()
+    def since(self, name: str) -> Instant | None:
+        """Return the time since which nothing has concerned a member; None if something does."""
+        run, concerning = self._run, {EVERYONE, name, *self._managers}
+        if self._is_never_calm or any(node in concerning for node, _ in self._active):
+            return None
+        since = max(self._calm_from.get(node, 0) for node in concerning)
+        if run.clock() <= since or run.world.profile not in (lan(), perfect()):
+            return None
+        managers = [self.member(manager) for manager in run.view.members]
+        if any(node is None or node.manager is None for node in managers):
+            return None
+        objects = [facts.node for facts in run.view.committed.nodes.values()]
+        is_changing = any(node.role is not node.spec.role for node in objects)
+        return None if is_changing or self.member(name) is None else since
 
     def on_record(self, record: TraceRecord) -> None:
-        """Follow faults, elections and sessions."""
+        """Follow a trace record."""
         kind, node = record.kind, record.node
-        if kind.startswith(("network.", "switch.")):
-            self._on_network(record)
-        elif kind.startswith(("process.", "disk.", "clock.")):
-            self._on_machine(record)
-        elif kind == "agent.session":
-            self._sessions.pop(node, None)
-            if record.get("to") == "open":
-                self._sessions[node] = self._now(), 0
-        elif kind == "raft.role":
-            self._elected = self._now()
-            self._managers.add(node)
-        elif kind in ("raft.member", "node.manager"):
-            self._disturb(SWARM)
-        elif kind in ("node.left", "node.stopping", "node.failed", "node.locked"):
-            self._disturb(node)
-        elif kind == "node.certificate":  # it has expired
-            self._set(node, "certificate", is_on=True)
-        elif kind == FORCED_NEW_CLUSTER:
-            self.is_forced_cluster = True
-            self._ended[SWARM] = NEVER
-
-    # ── faults ───────────────────────────────────────────────────────────────────────────────
-
-    def _on_network(self, record: TraceRecord) -> None:
-        fault = record.get("fault")
-        match record.kind:
-            case "network.partition" | "network.link" if "raft" not in record.get("only", ["raft"]):
-                return  # it affects only gossip or the traffic of containers
+        match kind:
             case "network.partition" | "network.link":
-                delay = 3 * ((record.get("latency") or 0) + (record.get("jitter") or 0))
-                self._set(SWARM, fault, is_on=True, delay=delay)
-            case "network.heal" if fault is not None:
-                self._set(SWARM, fault, is_on=False)
-                return
-            case "network.heal" if not record.get("groups"):
-                if len(record.get("targets")) == len(self._world.hosts):
-                    for _, healed in [key for key in self._faults if key[0] == SWARM]:
-                        if not isinstance(healed, tuple):
-                            self._set(SWARM, healed, is_on=False)
+                self._set(EVERYONE, record.get("fault"), is_active=True)
+            case "network.heal":
+                self._on_heal(record)
             case "switch.crash" | "switch.restart":
-                self._set(SWARM, record.get("targets"), is_on=record.kind == "switch.crash")
-        self._disturb(SWARM)
-
-    def _on_machine(self, record: TraceRecord) -> None:
-        node = record.node
-        match record.kind:
+                self._set(EVERYONE, record.get("targets"), is_active=kind == "switch.crash")
+            case "process.crash" | "node.stopping" | "process.restart":
+                self._set(node, "pause", is_active=False)
+                self._set(node, "down", is_active=kind != "process.restart")
             case "process.pause" | "process.resume":
-                self._set(node, "pause", is_on=record.kind == "process.pause")
-            case "process.crash":
-                self._set(node, "pause", is_on=False)
-            case "process.slow":
-                delay = record.get("service_time") or 0
-                self._set(node, "slow", is_on=delay > 0, delay=delay)
-            case "process.late" if record.get("lateness"):
-                self._set(node, "late", is_on=True)  # for ever: a timer may be late by any time
-            case "disk.fault" if not record.get("corrupt"):
-                is_on = any(map(record.get, _DISK_FAULTS))
-                self._set(node, "disk", is_on=is_on, delay=2 * (record.get("slow") or 0))
+                self._set(node, "pause", is_active=kind == "process.pause")
+            case "process.slow" | "process.late" | "disk.fault" if not record.get("corrupt"):
+                self._set(node, kind, is_active=any(record.values[1:]))
             case "clock.fault":
-                moved = (record.get("skew") or 0) + (record.get("jump") or 0)
-                skew = self._skews[node] = self._skews.get(node, 0) + moved
-                self._set(node, "skew", is_on=skew != 0)
+                self._skews[node] += record.get("skew") + record.get("jump")
+                self._set(node, "skew", is_active=bool(self._skews[node]))
                 if (drift := record.get("drift")) is not None:
-                    self._set(node, "drift", is_on=drift != 0)
-        self._disturb(node)
+                    self._set(node, "drift", is_active=bool(drift))
+            case "event":
+                for name in leaving_nodes(record, (EVERYONE,)):
+                    self._set(name, "leave", is_active=True)
+            case "node.left":
+                self._set(node, "leave", is_active=False)
+            case _ if kind == FORCED_NEW_CLUSTER:
+                self._is_never_calm = True
+            case _:
+                self._on_change_of_members(record)
 
-    def _set(self, node: str, name: object, *, is_on: bool, delay: Duration = 0) -> None:
-        """Begin or end a fault."""
-        now, known = self._now(), self._faults.pop((node, name), None)
-        if is_on:
-            since, longest = (now, 0) if known is None else known[1:]
-            self._faults[node, name] = _Fault(node, since, max(delay, longest))
-        elif known is not None:
-            backoff = now - known.since if node == SWARM else 0
-            self._disturb(node, backoff + known.delay)
+    def _on_change_of_members(self, record: TraceRecord) -> None:
+        kind, is_new = record.kind, record.get("from") is None
+        if kind == "raft.role":
+            self._managers.add(record.node)
+            self.leader = self._run.view.truth.leader or self.leader
+        if record.t <= 0 and not self._run.clock():
+            return  # the swarm has formed since
+        if kind in ("raft.role", "raft.member", "node.manager", "network.reset"):
+            self._disturb(EVERYONE)
+        elif kind == "node.role":
+            self._disturb(record.get("subject") if is_new else EVERYONE)
 
-    def _disturb(self, node: str, aftermath: Duration = 0) -> None:
-        scope = SWARM if node in self._managers else node
-        self._ended[scope] = max(self._ended.get(scope, 0), self._now() + aftermath)
+    def _on_heal(self, record: TraceRecord) -> None:
+        """End one network fault, or all. One that is healed only in part stays active."""
+        if (fault := record.get("fault")) is not None:
+            self._set(EVERYONE, fault, is_active=False)
+        elif not record.get("groups") and set(record.get("targets")) >= set(self._run.view.nodes):
+            for node, active in tuple(self._active):
+                if isinstance(active, int):
+                    self._set(node, active, is_active=False)
 
+    def _set(self, node: str, fault: Hashable, *, is_active: bool) -> None:
+        now = self._run.clock()
+        if is_active:
+            self._active.setdefault((node, fault), now)
+        else:
+            self._disturb(node, now - self._active.pop((node, fault), now))
 
-def _is_fast(cluster: Cluster) -> bool:
-    """Return True if messages and writes take milliseconds, and all clocks are right."""
-    is_exact = not any(one.skew or one.drift_ppm or one.service_time for one in cluster.machines)
-    return is_exact and cluster.topology is None and network_profile(cluster) in (lan(), perfect())
+    def _disturb(self, node: str, duration: Duration = 0) -> None:
+        raft, cluster = self._run.scenario.cluster.raft, self._run.view.committed.cluster
+        period = (cluster and cluster.spec.dispatcher_heartbeat) or HEARTBEAT_PERIOD
+        deadlines = UNKNOWN_GRACE_MULTIPLIER * period + 2 * raft.election_tick * raft.tick
+        end = self._run.clock() + duration + AFTERMATH + deadlines
+        self._calm_from[node] = max(end, self._calm_from.get(node, 0))

@@ -10,7 +10,10 @@ from collections.abc import Callable, Sequence
 
 from simswarm.check.invariant import Announce, notify, stop
 from simswarm.runner.event_executor import EventExecutor
+from simswarm.runner.outcome.agreement import NodesAgreeWithManagers
 from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
+from simswarm.runner.outcome.containers import ContainersFollowTheirTasks
+from simswarm.runner.outcome.incidents import IncidentsHaveCauses
 from simswarm.runner.outcome.leader_duties import (
     CertificatesAreRenewedInTime,
     JobsUseTheirConcurrency,
@@ -18,19 +21,48 @@ from simswarm.runner.outcome.leader_duties import (
     SnapshotsAreMadeInTime,
     TaskHistoryIsKept,
 )
+from simswarm.runner.outcome.operations.certificates import CertificatesAreRenewed, RotationsEnd
+from simswarm.runner.outcome.operations.cluster import (
+    CallsAreAnswered,
+    ManagersCatchUp,
+    NodeStatesBecomeTrue,
+)
+from simswarm.runner.outcome.operations.jobs import JobsComplete
+from simswarm.runner.outcome.operations.removals import DrainsEnd, RemovalsEnd
+from simswarm.runner.outcome.operations.roles import MembershipChangesEnd
+from simswarm.runner.outcome.operations.services import ServicesReachTheirReplicas
+from simswarm.runner.outcome.operations.updates import UpdatesEnd
+from simswarm.runner.outcome.operations.volumes import VolumeOperationsEnd
+from simswarm.runner.outcome.task_causes import FailedTasksHaveCauses
 from simswarm.runner.outcome.task_pace import TasksAdvancePromptly
 from simswarm.runner.outcome.update_availability import UpdatesKeepAvailability
 from simswarm.runner.outcome.update_pace import UpdatesKeepTheirPace
 from simswarm.runner.outcome.work import WorkStaysWithinBounds
 from simswarm.runner.timeline import Timeline
-from simswarm.swarm.base.time import SECOND, format_duration
+from simswarm.swarm.base.time import SECOND, Instant, format_duration
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.store import Change
 
 CHECKS: tuple[type[OutcomeCheck], ...] = (
     # networks
     # operations
+    ManagersCatchUp,
+    NodeStatesBecomeTrue,
+    CallsAreAnswered,
+    MembershipChangesEnd,
+    RotationsEnd,
+    CertificatesAreRenewed,
+    ServicesReachTheirReplicas,
+    UpdatesEnd,
+    JobsComplete,
+    RemovalsEnd,
+    DrainsEnd,
+    VolumeOperationsEnd,
     # tasks and nodes
+    FailedTasksHaveCauses,
+    ContainersFollowTheirTasks,
+    NodesAgreeWithManagers,
+    IncidentsHaveCauses,
     # updates and work
     UpdatesKeepAvailability,
     UpdatesKeepTheirPace,
@@ -54,6 +86,8 @@ class OutcomeChecks:
         self.checks = tuple(check(run) for check in CHECKS)
         self.unsettled = "the run ended early"
         """The reason why the state at the end wasn't judged; empty if it was."""
+        self.settling_began: Instant | None = None
+        """The end of the scenario itself, in nanoseconds since t = 0."""
         self._interested: dict[str, list[OutcomeCheck]] = {}
         """The checks that follow each kind of record."""
         for check in self.checks:
@@ -82,6 +116,7 @@ class OutcomeChecks:
     def settle(self, run_one_second: Callable[[], None]) -> None:
         """Run the swarm until it has achieved everything; what it lacks at the limit is a
         violation."""
+        self.settling_began = self._run.view.now
         missing: dict[OutcomeCheck, str] = {}
         self.unsettled = self._wait_for_faults_to_end(run_one_second)
         for _ in range(SETTLING_LIMIT // SECOND):

@@ -104,7 +104,7 @@ class TaskHistoryIsKept(OutcomeCheck):
 
     def on_committed(self, changes: Sequence[Change]) -> None:
         history = self.run.monitor.history
-        if history.cluster is None or self.run.calm.is_forced_cluster:
+        if history.cluster is None or self.run.disturbances.is_forced_cluster:
             return
         for task in history.deleted:
             service = history.services.get(task.service_id)
@@ -169,7 +169,7 @@ class SilentNodesAreMarkedDown(TimedCheck):
         if node is None or node.status.state not in (NodeState.READY, NodeState.UNKNOWN):
             return
         periods = MISSED_HEARTBEATS * (1 if node.status.state == NodeState.READY else 2)
-        since = max(self._changed[key], self.calm.heard.get(key, 0), self.calm_since())
+        since = max(self._changed[key], self.disturbances.heard.get(key, 0), self.calm_since())
         left = min(since, now) + periods * self._period + REACTION - now
         self.checked += 1
         if left > 0:

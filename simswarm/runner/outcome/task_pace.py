@@ -152,7 +152,7 @@ class TasksAdvancePromptly(TimedCheck):
         host = None if node is None else self.run.world.hosts.get(node.name)
         if host is None or not isinstance(host.node, Node) or host.node.node_id != task.node_id:
             return ""
-        is_calm = self.calm.connected_since(host.name) < slot.changed
+        is_calm = self.disturbances.connected_since(host.name) < slot.changed
         return host.name if is_calm and not self.run.scenario.cluster.secret_drivers else ""
 
     def _step_of_node(self, task: Task, node: str) -> str:

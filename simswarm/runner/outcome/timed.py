@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.calm import SWARM
+from simswarm.runner.outcome.disturbances import SWARM
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
 
 REACTION: Duration = 500 * MILLISECOND
@@ -18,11 +18,11 @@ class TimedCheck(OutcomeCheck):
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
         self.history = run.monitor.history
-        self.calm = run.calm
+        self.disturbances = run.disturbances
 
     def calm_since(self, node: str = SWARM) -> Instant:
         """Return the time since which nothing has hindered the leader, or this node."""
-        return max(self.calm.since(node), self.history.stalled_until)
+        return max(self.disturbances.since(node), self.history.stalled_until)
 
     def look_again(self, key: str, after: Duration) -> None:
         """Set a deadline, in place of an earlier one with this key."""

@@ -55,7 +55,7 @@ class UpdatesKeepAvailability(OutcomeCheck):
 
     def on_committed(self, changes: Sequence[Change]) -> None:
         history = self._history
-        if self.run.calm.is_forced_cluster:
+        if self.run.disturbances.is_forced_cluster:
             return
         if self._leadership != (leadership := (history.elections(), history.leadership)):
             self._leadership = leadership

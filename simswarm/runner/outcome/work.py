@@ -143,7 +143,7 @@ class WorkStaysWithinBounds(TimedCheck):
     # ── writes ───────────────────────────────────────────────────────────────────────────────
 
     def on_committed(self, changes: Sequence[Change]) -> None:
-        if self.calm.is_forced_cluster:
+        if self.disturbances.is_forced_cluster:
             return
         for change in changes:
             item = change.object
@@ -227,7 +227,7 @@ class WorkStaysWithinBounds(TimedCheck):
         if any(node.spec.role != node.role for node in self.history.nodes.values()):
             return  # a leader that is to be demoted hands over
         # the fault's effect takes a timeout to be noticed, and each timeout may be twice as long
-        if self.clock() - self.calm.faultless_since() > 4 * timeout + ANSWER_LIMIT:
+        if self.clock() - self.disturbances.faultless_since() > 4 * timeout + ANSWER_LIMIT:
             self.fail(f"{name} is no longer the leader, though nothing is wrong")
 
     def _check_session_end(self, name: str, reason: str) -> None:
@@ -297,7 +297,7 @@ class WorkStaysWithinBounds(TimedCheck):
             self._writes.pop(message.node_id, None)
         elif type(message) is OpenAssignments:
             process.streams += 1
-            if process.streams > 1 and self.calm.connected_since(host.name) < self.clock():
+            if process.streams > 1 and self.disturbances.connected_since(host.name) < self.clock():
                 self.fail(f"{host.name} asks for all its tasks again, though nothing is wrong")
 
     def _check_assignments(self, leader: _Process, target: str, message: Assignments) -> None:
@@ -328,7 +328,7 @@ class WorkStaysWithinBounds(TimedCheck):
         process, key = self._processes[name], (type(command), task_id)
         process.commands[key] += 1
         count = process.commands[key]
-        if count > COMMANDS_PER_TASK + process.retries and not self.calm.is_forced_cluster:
+        if count > COMMANDS_PER_TASK + process.retries and not self.disturbances.is_forced_cluster:
             task = f" for task {task_id[:12]}" if task_id else ""
             self.fail(f"{name} gives its engine {type(command).__name__} {count} times{task}")
 
@@ -345,7 +345,10 @@ class WorkStaysWithinBounds(TimedCheck):
         process.renewal = now.mono + wait // host.config.long_timer_speedup
         self.checked += 1
         self._renewals[node_id := host.node.node_id] += is_early
-        if self._renewals[node_id] > self._common_renewals and not self.calm.is_forced_cluster:
+        if (
+            self._renewals[node_id] > self._common_renewals
+            and not self.disturbances.is_forced_cluster
+        ):
             self.fail(f"{host.name} renews its certificate early, without a reason")
 
 

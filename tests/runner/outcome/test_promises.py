@@ -158,7 +158,7 @@ BUGS = {
     "late assignments": Bug(
         EXITS, PROMPTNESS, "its node hasn't", dispatcher, "ASSIGNMENT_BATCH_INTERVAL", 2 * SECOND
     ),
-    "exit goes unnoticed": Bug(EXITS, PROMPTNESS, "isn't reported", TaskManager, "on_died", ignored),
+    "unnoticed exit": Bug(EXITS, PROMPTNESS, "isn't reported", TaskManager, "on_died", ignored),
     "job runs one task": Bug(
         JOBS, "jobs use their concurrency", "instead of 2", jobs, "to_create",
         lambda original, mode, done, running: original(
