@@ -96,7 +96,7 @@ class Monitor:
         self._managers: dict[str, object] = {}
         """The last known manager object of each node; a node creates one when it is promoted."""
         self.stalls = LeaderStalls(clock)
-        history = self.history = CommittedHistory(clock, self.raft.elections, self.stalls)
+        history = self._history = CommittedHistory(clock, self.raft.elections, self.stalls)
         self._deadlines = history.deadlines
         given = AddressesAreUnique(history)
         self.loops = nodes.OnlyLeaderRunsControlLoops(history)
@@ -409,7 +409,7 @@ class Monitor:
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         if self._is_stopped:
             return
-        self.history.on_committed(changes, index)
+        self._history.on_committed(changes, index)
         kinds = frozenset([type(change.object) for change in changes])
         if kinds not in self._interested:
             self._interested[kinds] = [

@@ -15,8 +15,8 @@ from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
 from simswarm.runner.outcome.containers import ContainersFollowTheirTasks
 from simswarm.runner.outcome.incidents import IncidentsHaveCauses
 from simswarm.runner.outcome.leader_duties import (
-    CertificatesAreRenewedInTime,
     JobsUseTheirConcurrency,
+    RootRotationsKeepTheirPace,
     SilentNodesAreMarkedDown,
     SnapshotsAreMadeInTime,
     TaskHistoryIsKept,
@@ -71,7 +71,7 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     TaskHistoryIsKept,
     SilentNodesAreMarkedDown,
     SnapshotsAreMadeInTime,
-    CertificatesAreRenewedInTime,
+    RootRotationsKeepTheirPace,
     WorkStaysWithinBounds,
 )
 

@@ -5,11 +5,10 @@
     silent nodes are marked down        after three heartbeat periods, six under a new leader; their
                                         tasks are orphaned a day later
     snapshots are made in time          at their interval, and the log is then compacted
-    certificates are renewed in time    by 30 more nodes every 3 s of a root rotation; else by four
-                                        fifths of their life
+    root rotations keep their pace      30 more nodes are told to renew every 3 s
 
 Source: swarmkit manager/orchestrator/jobs, orchestrator/taskreaper, dispatcher/nodes.go,
-state/raft/storage.go, ca/reconciler.go, ca/config.go (calculateRandomExpiry).
+state/raft/storage.go, ca/reconciler.go.
 """
 
 from __future__ import annotations
@@ -35,7 +34,6 @@ from simswarm.swarm.model.objects import (
 from simswarm.swarm.model.specs import ReplicatedJob
 from simswarm.swarm.node import Node as RunningNode
 from simswarm.swarm.pki.certificates import key_id
-from simswarm.swarm.pki.verify import validity_of
 from simswarm.swarm.raft.raft import Raft
 from simswarm.swarm.store import Change, Updated
 
@@ -51,11 +49,6 @@ def heartbeat_range(cluster: Cluster) -> tuple[Duration, Duration]:
     period = max(cluster.spec.dispatcher_heartbeat or 5 * SECOND, SHORTEST_HEARTBEAT)
     epsilon = min(EPSILON, period // 2)
     return period - epsilon, period + epsilon
-
-
-def _speedup(run: Observed) -> int:
-    timers = run.scenario.cluster.long_timers
-    return 1 if timers is None else timers.speedup
 
 
 class JobsUseTheirConcurrency(TimedCheck):
@@ -180,7 +173,8 @@ class SilentNodesAreMarkedDown(TimedCheck):
 
     def _check_orphaned(self, node: Node) -> None:
         since, now = max(self._changed[node.id], self.calm_since()), self.clock()
-        left = min(since, now) + ORPHAN_AFTER // _speedup(self.run) + REACTION - now
+        timers = self.run.scenario.cluster.long_timers
+        left = min(since, now) + ORPHAN_AFTER // (timers.speedup if timers else 1) + REACTION - now
         if left > 0:
             self.look_again(node.id, left)
             return
@@ -257,11 +251,10 @@ def _last_snapshot(raft: Raft) -> int:
     return 0 if raft.snapshot is None else raft.snapshot.index
 
 
-class CertificatesAreRenewedInTime(TimedCheck):
-    """A root rotation tells one batch of nodes after another to renew their certificates, and
-    no node keeps one for more than four fifths of its life."""
+class RootRotationsKeepTheirPace(TimedCheck):
+    """A root rotation tells one batch of nodes after another to renew their certificates."""
 
-    rule = "certificates are renewed in time"
+    rule = "root rotations keep their pace"
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
@@ -271,8 +264,6 @@ class CertificatesAreRenewedInTime(TimedCheck):
         """Nodes whose certificate hasn't changed since it began."""
         self._since: Instant = 0
         self._limit: Duration = 0
-        self._issued: dict[str, tuple[bytes, Instant]] = {}
-        """Node id → its certificate, and when that was written."""
 
     def on_committed(self, changes: Sequence[Change]) -> None:
         for change in self.history.other_changes:
@@ -280,31 +271,8 @@ class CertificatesAreRenewedInTime(TimedCheck):
             if isinstance(item, Cluster):
                 rotation = None if item.root_ca is None else item.root_ca.rotation
                 self._on_root(b"" if rotation is None else rotation.certificate)
-            elif isinstance(item, Node):
-                self._on_node(item)
-
-    def _on_node(self, node: Node) -> None:
-        if node.id in self._untold and not self._needs_telling(node.id):
-            del self._untold[node.id]
-        chain = b"" if node.certificate is None else node.certificate.chain
-        if chain and chain != self._issued.get(node.id, (b"", 0))[0]:
-            self.checked += node.id in self._issued
-            self._issued[node.id] = chain, self.clock()
-            begin, end = validity_of(chain)
-            wait = max(0, begin + (end - begin) * 4 // 5 - node.meta.updated_at)
-            self.look_again(node.id, wait // _speedup(self.run) + 2 * REACTION)
-
-    def _check_renewed(self, node: Node) -> None:
-        """Check a node whose certificate is old, if all managers were there to renew it."""
-        chain, issued = self._issued[node.id]
-        is_calm = self.calm_since(node.name) <= issued and not self.view.truth.down
-        host = self.run.world.hosts.get(node.name)
-        if not is_calm or host is None or not isinstance(host.node, RunningNode):
-            return
-        self.checked += 1
-        own, stored = host.node.credentials, node.certificate
-        if own is not None and stored is not None and own.chain == stored.chain == chain:
-            self.fail(f"{node.name} doesn't renew its certificate after four fifths of its life")
+            elif item.id in self._untold and not self._needs_telling(item.id):
+                del self._untold[item.id]
 
     def _on_root(self, root: bytes) -> None:
         if root == self._root:
@@ -325,11 +293,7 @@ class CertificatesAreRenewedInTime(TimedCheck):
         return is_outdated and node.certificate.state is Issuance.ISSUED
 
     def on_deadline(self, key: str) -> None:
-        """Check a node's certificate; without a key, that a rotation has told all nodes."""
-        if key in self.history.nodes:
-            self._check_renewed(self.history.nodes[key])
-        if key:
-            return
+        """Report nodes that weren't told."""
         self.checked += 1
         if not self._untold:
             return

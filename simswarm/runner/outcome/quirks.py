@@ -95,8 +95,3 @@ class Quirk(Enum):
         "start-first update leaves it, shuts the old one down even if the other doesn't run.",
         "swarmkit manager/orchestrator/update/updater.go (worker, useExistingTask)",
     )
-    RUNNING_BEFORE_HEALTHY = (
-        "A task whose wait for its health check is interrupted counts as running at once, so that "
-        "an update goes on.",
-        "moby/moby#35508",
-    )

@@ -5,11 +5,10 @@ A running task on an available node is shut down only
     together with the creation of its replacement    stop-first
     after another task of its slot has run           start-first
 
-and an update takes a task for running only if its container has started and is healthy.
-
 Source: swarmkit manager/orchestrator/update/updater.go (updateTask, useExistingTask).
-Not here: the number of slots that are down at once, paused updates (`check/swarm/updates.py`), and
-changes that need no new tasks (`check/swarm/replacement.py`).
+Not here: the number of slots that are down at once, paused updates (`check/swarm/updates.py`),
+changes that need no new tasks (`check/swarm/replacement.py`), tasks that are reported as running
+too early (`containers.py`).
 """
 
 from __future__ import annotations
@@ -18,11 +17,9 @@ from collections.abc import Iterable, Sequence
 
 from simswarm.check.swarm.committed_history import is_desired, slot_of
 from simswarm.check.swarm.placement import first_unmet
-from simswarm.check.swarm.replacement import is_updating
 from simswarm.check.swarm.tasks import describe
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
 from simswarm.runner.outcome.quirks import Quirk
-from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.objects import Node, Service, Task, TaskState, UpdateState
 from simswarm.swarm.store import Change
 
@@ -33,7 +30,6 @@ class UpdatesKeepAvailability(OutcomeCheck):
     """An update shuts a running task down only as its order allows."""
 
     rule = "updates keep the promised availability"
-    record_kinds = ("engine.container", "engine.health")
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
@@ -43,15 +39,6 @@ class UpdatesKeepAvailability(OutcomeCheck):
         """Tasks beside which another task of the slot has run."""
         self._found_in_pair: set[str] = set()
         """Tasks that shared their slot with another one when an update may have begun."""
-        self._was_healthy: dict[str, bool] = {}
-        """Task whose container was started → True if it has been healthy."""
-
-    def on_record(self, record: TraceRecord) -> None:
-        if record.kind == "engine.health":
-            if record.get("healthy"):
-                self._was_healthy[record.get("task")] = True
-        elif record.get("action") == "start":
-            self._was_healthy[record.get("task")] = record.get("healthy") is not False
 
     def on_committed(self, changes: Sequence[Change]) -> None:
         history = self._history
@@ -79,7 +66,6 @@ class UpdatesKeepAvailability(OutcomeCheck):
         if is_deleted:
             self._relieved.discard(task.id)
             self._found_in_pair.discard(task.id)
-            self._was_healthy.pop(task.id, None)
             if is_desired(task):
                 self._note_pairs(history.tasks_of(task.service_id))
         elif service is None:
@@ -89,8 +75,6 @@ class UpdatesKeepAvailability(OutcomeCheck):
                 self._note_pairs(history.tasks_in(slot_of(task)))
         elif task.status.state == TaskState.RUNNING != old.status.state:
             self._relieved.update(other.id for other in history.slot_siblings(task))
-            if is_updating(service):
-                self._check_running(task)
 
     def _note_pairs(self, tasks: Iterable[Task]) -> None:
         history = self._history
@@ -126,18 +110,3 @@ class UpdatesKeepAvailability(OutcomeCheck):
             for other in self._history.tasks_in(slot)
         ):
             self.excuse(Quirk.SECOND_UPDATE_STOPS_OLD_TASK)
-
-    def _check_running(self, task: Task) -> None:
-        """Check a task that is reported as running, which lets the update go on."""
-        self.checked += 1
-        if task.id not in self._was_healthy:
-            self.fail(f"{describe(task)} counts as running, though its container wasn't started")
-            return
-        node = self._history.nodes.get(task.node_id)
-        container = None if node is None else self.view.truth.containers.get((node.name, task.id))
-        if container is None or self._was_healthy[task.id]:
-            return
-        if container.is_bound:
-            self.fail(f"{describe(task)} counts as running, though its container was never healthy")
-        else:
-            self.excuse(Quirk.RUNNING_BEFORE_HEALTHY)

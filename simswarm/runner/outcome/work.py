@@ -345,10 +345,8 @@ class WorkStaysWithinBounds(TimedCheck):
         process.renewal = now.mono + wait // host.config.long_timer_speedup
         self.checked += 1
         self._renewals[node_id := host.node.node_id] += is_early
-        if (
-            self._renewals[node_id] > self._common_renewals
-            and not self.disturbances.is_forced_cluster
-        ):
+        is_unexplained = self._renewals[node_id] > self._common_renewals
+        if is_unexplained and not self.disturbances.is_forced_cluster:
             self.fail(f"{host.name} renews its certificate early, without a reason")
 
 

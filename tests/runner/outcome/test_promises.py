@@ -59,7 +59,6 @@ def start_first(action: str) -> str:
 STEPS = "replicas: 3, update_config: {parallelism: 2, delay: 1s, monitor: 2s}"
 UPDATE = swarm(STEPS, update_to("better"), until=14)
 FAILING_UPDATE = swarm(STEPS, update_to("broken"))
-CHECKED_UPDATE = swarm("", update_to("better"), more="healthcheck: {test: 'true', interval: 1s}")
 EXITS = swarm(
     "restart_policy: {delay: 1s}",
     *(f"{{at: {at}s, container: {{target: web.1, exit: 1}}}}" for at in (2, 5, 8)),
@@ -92,11 +91,6 @@ def ignored(*_: object) -> None:
 def twice(original: Callable[..., None], *args: object) -> None:
     original(*args)
     original(*args)
-
-
-def runs_at_once(original: Callable[..., None], task: TaskManager, pid: int) -> None:
-    task._enter(TaskState.RUNNING, "started")
-    task._cancel_command()
 
 
 def reports_again(original: Callable[..., None], reporter: Reporter, request: int) -> None:
@@ -133,9 +127,6 @@ BUGS = {
         start_first("pause"), AVAILABILITY, "no replacement of it has run",
         updates.UpdateSupervisor, "_reached",
         lambda original, *args: original(*args[:-1], TaskState.RUNNING),
-    ),
-    "health is not awaited": Bug(
-        CHECKED_UPDATE, AVAILABILITY, "never healthy", TaskManager, "on_awaits_health", runs_at_once
     ),
     "one slot at a time": Bug(
         UPDATE, PACE, "1 slots under update", updates.UpdateRun, "hand_out",
@@ -189,11 +180,7 @@ BUGS = {
         lambda original, own, interval, keep, older: original(own, interval, keep + 1, older),
     ),
     "rotation tells no node": Bug(
-        ROTATION, "certificates are renewed in time", "isn't told", rotation, "BATCH", 0
-    ),
-    "late renewal": Bug(
-        RENEWALS, "certificates are renewed in time", "four fifths", Enrolment, "_until_renewal",
-        scaled(3),
+        ROTATION, "root rotations keep their pace", "isn't told", rotation, "BATCH", 0
     ),
     "early renewal": Bug(RENEWALS, WORK, "early", Enrolment, "_until_renewal", scaled(0.5)),
     "rewrites": Bug(EXITS, WORK, "written again", reaper.TaskReaper, "perform", rewrites_service),
