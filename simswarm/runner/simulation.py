@@ -102,7 +102,15 @@ class Simulation:
         if scenario.x_outcome:
             disturbances = Disturbances(world, view, scenario.cluster, self._uptime)
             world.observers.append(disturbances)
-            run = Observed(scenario, world, view, self.monitor, disturbances, self._uptime)
+            run = Observed(
+                scenario,
+                world,
+                view,
+                self.monitor,
+                disturbances,
+                self._uptime,
+                self.traffic.servers,
+            )
             self.outcome = OutcomeChecks(run, self.timeline, self.actions, self._on_violation)
             self.monitor.outcome = self.outcome.checks
         # only the monitor needs to see steps, so that one call for each is enough

@@ -16,6 +16,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import MINUTE, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.store import Change
+from simswarm.worlds.sim.traffic.servers import Servers
 from simswarm.worlds.sim.world import World
 
 SETTLING_LIMIT: Duration = 6 * MINUTE
@@ -33,6 +34,7 @@ class Observed:
     disturbances: Disturbances
     clock: Callable[[], Instant]
     """Nanoseconds since the swarm was up; 0 before. It never goes back."""
+    servers: Servers
 
 
 class OutcomeCheck(Invariant):

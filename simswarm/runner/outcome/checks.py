@@ -21,6 +21,13 @@ from simswarm.runner.outcome.leader_duties import (
     SnapshotsAreMadeInTime,
     TaskHistoryIsKept,
 )
+from simswarm.runner.outcome.network.group import OneGossipGroup
+from simswarm.runner.outcome.network.keys import KeysFollow
+from simswarm.runner.outcome.network.requests import RequestsSucceed
+from simswarm.runner.outcome.network.rest import GossipComesToRest
+from simswarm.runner.outcome.network.spread import ChangesSpread
+from simswarm.runner.outcome.network.suspicions import DeathsAreNoticed, SuspicionsHaveCauses
+from simswarm.runner.outcome.network.tables import TablesAreRight
 from simswarm.runner.outcome.operations.certificates import CertificatesAreRenewed, RotationsEnd
 from simswarm.runner.outcome.operations.cluster import (
     CallsAreAnswered,
@@ -45,6 +52,14 @@ from simswarm.swarm.store import Change
 
 CHECKS: tuple[type[OutcomeCheck], ...] = (
     # networks
+    OneGossipGroup,
+    TablesAreRight,
+    RequestsSucceed,
+    ChangesSpread,
+    SuspicionsHaveCauses,
+    DeathsAreNoticed,
+    GossipComesToRest,
+    KeysFollow,
     # operations
     ManagersCatchUp,
     NodeStatesBecomeTrue,
