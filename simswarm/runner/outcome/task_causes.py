@@ -130,7 +130,9 @@ class FailedTasksHaveCauses(TaskCheck):
     def _is_node_lost(self, task: Task) -> bool:
         down_for = self.clock() - self._down_since.get(task.node_id, self.clock())
         is_removed = task.node_id not in self.view.committed.nodes
-        return is_removed or down_for >= wait_of_fast_clock(ORPHAN_AFTER)
+        timers = self.run.scenario.cluster.long_timers
+        day = ORPHAN_AFTER // (timers.speedup if timers else 1)
+        return is_removed or down_for >= wait_of_fast_clock(day)
 
     def _is_misplaced(self, task: Task) -> bool:
         known = self.view.committed
