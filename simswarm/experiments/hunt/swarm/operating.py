@@ -2,7 +2,7 @@
 
     draw_scenario(seed) ──> cluster, images, stack, events with exact times
 
-Every drain, label and role is undone before the event `calm`. No expectation is generated: the
+Most drains, labels and roles are undone before the event `calm`. No expectation is generated: the
 checks by outcome (`runner/outcome/`) judge what the swarm has achieved.
 
 Not here: the services (`services.py`), the settings (`settings.py`), faults (`target.py`).
@@ -199,11 +199,14 @@ def _cluster_volume(draft: Draft, _: DrawnService) -> Events:
     later = dice.choice(
         (f"service rm {service}", f"volume update --availability drain {name}", "volume ls")
     )
-    return [
+    events: Events = [
         (0, {"docker": f"volume create {access} {name}"}),
         (1, {"docker": f"{create} good:1"}),
         (dice.number(3, MAX_SECONDS), {"docker": later}),
     ]
+    if dice.one_in(2):  # refused while the volume is in use
+        events.append((dice.number(0, 2 * MAX_SECONDS), {"docker": f"volume rm {name}"}))
+    return events
 
 
 # ── nodes ────────────────────────────────────────────────────────────────────────────────────
@@ -211,9 +214,9 @@ def _cluster_volume(draft: Draft, _: DrawnService) -> Events:
 
 def _drain(draft: Draft, service: DrawnService) -> Events:
     verb = draft.dice.choice(("drain", "drain", "pause_node"))
-    return [
-        (0, {verb: draft.dice.choice(draft.nodes), "for": f"{draft.dice.number(1, MAX_SECONDS)}s"})
-    ]
+    event = {verb: draft.dice.choice(draft.nodes)}
+    seconds = draft.dice.number(0, MAX_SECONDS)  # 0: for good
+    return [(0, event | {"for": f"{seconds}s"} if seconds else event)]
 
 
 def _relabel(draft: Draft, service: DrawnService) -> Events:
@@ -225,7 +228,8 @@ def _relabel(draft: Draft, service: DrawnService) -> Events:
 
 def _new_role(draft: Draft, service: DrawnService) -> Events:
     node = draft.dice.choice(draft.nodes[draft.managers :])
-    return [(0, {"promote": node}), (draft.dice.number(2, MAX_SECONDS), {"demote": node})]
+    demote = (draft.dice.number(2, MAX_SECONDS), {"demote": node})
+    return [(0, {"promote": node}), *draft.dice.choice(((demote,), (demote,), ()))]
 
 
 def _join_node(draft: Draft, service: DrawnService) -> Events:
@@ -291,7 +295,7 @@ def draw_scenario(seed: int) -> Data:
     dice = Dice(Entropy(seed, "/hunt/sequence"))
     extra, sequence = draw_sequence(dice, draft.nodes)
     start = CALM - LONGEST * SECOND - dice.number(10, 60) * STEP
-    data = {
+    data: Data = {
         "simswarm": 1,
         "name": f"unusual-{seed}",
         "seed": seed,
@@ -313,4 +317,6 @@ def draw_scenario(seed: int) -> Data:
         *({"at": format_duration(at), **event} for at, event in events),
         {"id": "calm", "at": format_duration(CALM), "note": "nothing more happens"},
     ]
+    if dice.one_in(8):  # only now, because a locked manager doesn't come back from a crash
+        data["events"].append({"at": format_duration(CALM), "docker": "swarm update --autolock"})
     return data

@@ -24,7 +24,13 @@ from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.defaults import ADDRESS_POOL
-from simswarm.swarm.model.networks import OVERLAY, AddressPlan, parse_subnet
+from simswarm.swarm.model.networks import (
+    OVERLAY,
+    AddressPlan,
+    Attachment,
+    VirtualAddress,
+    parse_subnet,
+)
 from simswarm.swarm.model.objects import (
     STATE_NAMES,
     Network,
@@ -33,6 +39,7 @@ from simswarm.swarm.model.objects import (
     Task,
     TaskState,
     Volume,
+    is_terminal,
 )
 from simswarm.swarm.model.specs import (
     Availability,
@@ -47,8 +54,8 @@ from simswarm.swarm.store import Change, Deleted, Updated
 LONGEST_WAIT: Duration = 80 * SECOND
 """Operations on tasks that may take longer aren't awaited: simulated time costs CPU time."""
 FIRST_DYNAMIC_PORT = 30_000
-RESERVED_ADDRESSES = 4
-"""A subnet's first and last address, its gateway, and one to spare."""
+RESERVED_ADDRESSES = 3
+"""A subnet's first and last address, and its gateway."""
 
 Obstacle = Verdict | Quirk | None
 
@@ -84,6 +91,9 @@ class TaskCheck(GoalCheck):
         self._earlier: dict[str, Durations] = {}
         """By service id: the longest durations of its tasks that are deleted, or whose image may
         have changed since."""
+        self._has_unnoticed_room = False
+        """True once a service has changed its networks or ports. The allocator may not notice
+        the addresses that this frees."""
         self._images_change = any(
             isinstance(event.action, actions.ChangeImages | actions.Push)
             for event in run.scenario.events
@@ -114,6 +124,7 @@ class TaskCheck(GoalCheck):
                 if facts := self.view.committed.services.get(item.id):
                     for task in facts.tasks.values():
                         self._note_if_outdated(task)
+                self._has_unnoticed_room |= _connections(item) != _connections(old)
                 self.on_service(item, old)
 
     def _follow(self, task: Task, old: Task | None, *, is_deleted: bool) -> None:
@@ -269,10 +280,10 @@ class TaskCheck(GoalCheck):
         return (
             any(port.published >= FIRST_DYNAMIC_PORT for port in ports)
             or any(reference.address for reference in references)
-            or any(network is None or self._may_be_full(network) for network in networks)
+            or any(network is None or self._may_be_full(network, facts) for network in networks)
         )
 
-    def _may_be_full(self, network: Network) -> bool:
+    def _may_be_full(self, network: Network, facts: ServiceFacts) -> bool:
         known, spec = self.view.committed, network.spec
         if network.state is None:
             pool = "" if known.cluster is None else known.cluster.spec.address_pool
@@ -280,8 +291,17 @@ class TaskCheck(GoalCheck):
             return spec.ipv6 or spec.driver_name != OVERLAY or not is_plain or pool != ADDRESS_POOL
         subnets = (parse_subnet(subnet.range or subnet.subnet) for subnet in network.subnets)
         size = sum(one.num_addresses - RESERVED_ADDRESSES for one in subnets if one is not None)
-        tasks = sum(task.status.state <= TaskState.RUNNING for task in self.history.tasks.values())
-        return tasks + len(known.services) + len(known.nodes) >= size
+        tasks = [one for one in self.history.tasks.values() if not is_terminal(one.status.state)]
+        if self._has_unnoticed_room:
+            return len(tasks) + len(known.services) + len(known.nodes) >= size
+        others = (one.service.endpoint for one in known.services.values() if one is not facts)
+        holders: list[Attachment | VirtualAddress] = [
+            *(one for task in tasks for one in task.networks),
+            *(one for node in self.history.nodes.values() for one in node.attachments),
+            *(one for endpoint in others if endpoint is not None for one in endpoint.virtual_ips),
+        ]
+        own = 2  # the service's virtual address, and the task's
+        return sum(one.network_id == network.id for one in holders) + own > size
 
     def _awaits_network_name(self, task: Task) -> bool:
         """True if the task's node still has a removed network with the name of one of its own."""
@@ -295,3 +315,7 @@ class TaskCheck(GoalCheck):
 
 def _amount(resources: Iterable[GenericResource], kind: str) -> int:
     return sum(1 if one.value else one.count for one in resources if one.kind == kind)
+
+
+def _connections(service: Service) -> object:
+    return service.spec.task.networks, service.spec.endpoint
