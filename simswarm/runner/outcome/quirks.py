@@ -87,6 +87,10 @@ class Quirk(Enum):
         "A change to an equal spec starts no update while the last one waits for its tasks.",
         "swarmkit manager/orchestrator/update/updater.go (Supervisor.Update)",
     )
+    NEW_PLACEMENT_HIDES_NEW_PORTS = (
+        "A task keeps its old ports if the placement changes with them and its node still suits.",
+        "swarmkit manager/orchestrator/task.go (IsTaskDirty)",
+    )
     GLOBAL_UPDATE_WITHOUT_TASKS = (
         "The update of a global service doesn't end if no active node has a task of it.",
         "swarmkit manager/orchestrator/global/global.go (reconcileServices)",

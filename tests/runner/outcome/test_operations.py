@@ -221,6 +221,11 @@ def test_operations_that_may_not_end_soon_are_not_awaited(command):
             (docker(f"{JOB} long", 1), docker("service rm job")),
         ),
         (
+            "new placement hides new ports",
+            {},
+            (docker("service update --constraint-add node.hostname!=x --publish-add 80:80 web"),),
+        ),
+        (
             "rollback of job never ends",
             {},
             (

@@ -118,12 +118,13 @@ class CallsAreAnswered(GoalCheck):
 
     def _check(self, call: TraceRecord) -> None:
         target, method = call.get("target", ""), call.get("method", "")
-        began = self.clock() - int(call.get("duration", 0) * 1e9)
+        duration = round(call.get("duration", 0) * 1e9)
+        began = self.clock() - duration
         if self._disturbed.get(target, -1) >= began or any(word in method for word in _UNLIMITED):
             return
         self.checked += 1
         is_silent = (call.get("error") or "").endswith("does not answer")
-        if is_silent and target not in self._slowed:
+        if is_silent and duration >= RESPONSE_TIMEOUT and target not in self._slowed:
             self.fail(f"{target} was up, but never answered '{method}'")
 
     def goals(self, machines: Machines) -> Iterator[Goal]:

@@ -53,7 +53,7 @@ class Machines:
             if one.node.manager is not None and one.name in run.view.members
         }
         """The members of the Raft group that can work, by name."""
-        self._addresses = {one.host.config.address for one in valid.values() if one.node.manager}
+        self._addresses = {run.world.hosts[name].config.address for name in self.managers}
         self.working = {
             id: one
             for id, one in valid.items()
@@ -64,8 +64,9 @@ class Machines:
     def knows_manager(self, node: Node) -> bool:
         """True if a machine has the address of a manager that works. One that was away while all
         its managers were replaced has none."""
-        known = node.lifecycle.config.managers
-        return node.manager is not None or not known or not self._addresses.isdisjoint(known)
+        config = node.lifecycle.config
+        known = (config.address, *config.managers)
+        return not config.managers or not self._addresses.isdisjoint(known)
 
     @property
     def can_have_leader(self) -> bool:

@@ -25,8 +25,10 @@ class RemovalsEnd(TaskCheck):
         super().__init__(run)
         self._open: dict[str, Task] = {}
         """The tasks that have been told to stop, or whose service is gone, by id."""
-        self._deleted: dict[str, Task] = {}
-        """The deleted tasks that may have a container, by id."""
+        self._deleted: dict[str, dict[str, Task]] = {}
+        """The deleted tasks that may have a container, by node id and id."""
+        self._kept: set[str] = set()
+        """The tasks of jobs that were created while a manager ran an engine that keeps them."""
         self._is_listed = False
         """From the first look on, only removed services add containers: others may do so for
         ever."""
@@ -34,7 +36,15 @@ class RemovalsEnd(TaskCheck):
     def on_task(self, task: Task, old: Task | None, *, is_deleted: bool) -> None:
         is_awaited = not self._is_listed or task.service_id not in self.history.services
         if is_deleted and task.node_id and (is_awaited or task.id in self._open):
-            self._deleted[task.id] = task
+            self._deleted.setdefault(task.node_id, {})[task.id] = task
+        if old is None and task.job_iteration is not None and self._has_old_manager():
+            self._kept.add(task.id)
+
+    def _has_old_manager(self) -> bool:
+        hosts = self.run.world.hosts
+        configs = (hosts[name].config for name in self.view.members if name in hosts)
+        engines = (config.description.engine_version for config in configs)
+        return not all(rules_of(engine).remove_tasks_of_removed_jobs for engine in engines)
 
     def task_goals(self, machines: Machines) -> Iterator[Goal]:
         self._is_listed = True
@@ -47,11 +57,10 @@ class RemovalsEnd(TaskCheck):
             yield Goal(id, self._state_of(tasks.get(id), machines), self._time_to_stop(task))
         for node_id, machine in machines.working.items():
             present = {one.config.task for one in machine.host.engine.containers.values()}
-            for id, task in self._deleted.items():
-                if task.node_id == node_id:
-                    missing = f"{machine.name} still has the container of deleted task {task.name}"
-                    takes = self._time_to_stop(task) if id in present else 0
-                    yield Goal((node_id, id), unless(id not in present, missing), takes)
+            for id, task in self._deleted.get(node_id, {}).items():
+                missing = f"{machine.name} still has the container of deleted task {task.name}"
+                takes = self._time_to_stop(task) if id in present else 0
+                yield Goal((node_id, id), unless(id not in present, missing), takes)
 
     def _time_to_stop(self, task: Task) -> Duration:
         durations = self.durations(task.service_id, (task,))
@@ -68,8 +77,7 @@ class RemovalsEnd(TaskCheck):
             return Verdict.NOT_JUDGED
         if task.service_id in self.history.services:
             return self.describe(task)
-        rules = rules_of(self.run.scenario.cluster.engine)
-        if task.job_iteration is not None and not rules.remove_tasks_of_removed_jobs:
+        if task.job_iteration is not None and (task.id in self._kept or self._has_old_manager()):
             return Quirk.REMOVED_JOB_KEEPS_ITS_TASKS
         return f"{self.describe(task)}, though its service was removed"
 

@@ -47,7 +47,9 @@ class MembershipChangesEnd(TaskCheck):
                 yield Goal((name, "joins"), f"{name} is still joining")
 
     def _state_of(self, node: objects.Node, leader: Manager, machines: Machines) -> State:
-        role, is_member = node.spec.role, leader.member_of(node) is not None
+        role, member = node.spec.role, leader.member_of(node)
+        # a founder is known by its name, which a worker may have taken over
+        is_member = member is not None and (bool(member.node_id) or node.role is NodeRole.MANAGER)
         word, manages = role.name.lower(), role is NodeRole.MANAGER
         if is_member and not manages:
             others = [name for name in machines.managers if name != node.name]

@@ -19,6 +19,7 @@ from simswarm.runner.outcome.operations.obstacles import TaskCheck
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.runner.state.committed import NodeFacts, ServiceFacts
 from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.defaults import OLD_TASK_TIMEOUT, UPDATE_MONITOR
 from simswarm.swarm.model.objects import Service, Task, TaskState, UpdateState
@@ -115,6 +116,8 @@ class UpdatesEnd(TaskCheck):
         if facts.updating:
             kind = "update" if _state(service) == UpdateState.UPDATING else "rollback"
             return f"the {kind} of {facts.name} hasn't ended"
+        if all(_has_only_old_placement_and_ports(task, service) for task in outdated):
+            return Quirk.NEW_PLACEMENT_HIDES_NEW_PORTS
         configs = filter(None, (service.spec.update, service.spec.rollback))
         if service.id in self._failing and any(c.order == UpdateOrder.START_FIRST for c in configs):
             return Verdict.NOT_JUDGED  # old tasks stay while the new ones fail
@@ -129,13 +132,21 @@ class UpdatesEnd(TaskCheck):
                 yield task
 
     def _outdated(self, facts: ServiceFacts) -> list[Task]:
-        nodes = self.view.committed.nodes
         return [
             task
             for task in self._updatable(facts)
-            if not facts.is_current(task)
-            or (_is_active(node := nodes.get(task.node_id)) and not _meets_constraints(node, facts))
+            if not facts.is_current(task) or self._is_misplaced(task, facts)
         ]
+
+    def _is_misplaced(self, task: Task, facts: ServiceFacts) -> bool:
+        """True if a task's node doesn't meet constraints that the service has got since. On a node
+        with generic resources, the enforcer of old engines may overlook that."""
+        node = self.view.committed.nodes.get(task.node_id)
+        if node is None or task.spec.placement == facts.service.spec.task.placement:
+            return False
+        description = node.node.description
+        is_plain = description is not None and not description.resources.generic
+        return is_plain and _is_active(node) and not _meets_constraints(node, facts)
 
     def _time_allowed(self, facts: ServiceFacts) -> Duration:
         """Return the time that the rest of an update may take. It waits for its delay also after
@@ -160,9 +171,19 @@ def _state(service: Service) -> UpdateState:
     return UpdateState.UNKNOWN if service.update_status is None else service.update_status.state
 
 
+def _has_only_old_placement_and_ports(task: Task, service: Service) -> bool:
+    wanted = service.spec.task
+    return (
+        task.spec != wanted
+        and task.spec == replace(wanted, placement=task.spec.placement)
+        and task.endpoint_spec != service.spec.endpoint
+    )
+
+
 def _is_active(node: NodeFacts | None) -> bool:
-    is_up = node is not None and not node.is_down
-    return node is not None and is_up and node.node.spec.availability == Availability.ACTIVE
+    if node is None or node.is_down:
+        return False
+    return node.node.spec.availability == Availability.ACTIVE
 
 
 def _meets_constraints(node: NodeFacts | None, facts: ServiceFacts) -> bool:
