@@ -87,6 +87,10 @@ class Quirk(Enum):
         "A change to an equal spec starts no update while the last one waits for its tasks.",
         "swarmkit manager/orchestrator/update/updater.go (Supervisor.Update)",
     )
+    NEW_PLACEMENT_HIDES_NEW_PORTS = (
+        "A task keeps its old ports if the placement changes with them and its node still suits.",
+        "swarmkit manager/orchestrator/task.go (IsTaskDirty)",
+    )
     GLOBAL_UPDATE_WITHOUT_TASKS = (
         "The update of a global service doesn't end if no active node has a task of it.",
         "swarmkit manager/orchestrator/global/global.go (reconcileServices)",
@@ -136,3 +140,8 @@ class Quirk(Enum):
     )
 
     # updates and work
+    SECOND_UPDATE_STOPS_OLD_TASK = (
+        "An update that finds an up-to-date task beside the old one, as a failed or interrupted "
+        "start-first update leaves it, shuts the old one down even if the other doesn't run.",
+        "swarmkit manager/orchestrator/update/updater.go (worker, useExistingTask)",
+    )
