@@ -143,7 +143,7 @@ class SmallHunts:
     def scenario(self, hunt, seed):
         pass
 
-    def run(self, hunt, seed):
+    def run(self, hunt, seed, repeat=0):
         self.now += 1
         try:
             delay, running, limit = self.function(seed)
@@ -152,6 +152,8 @@ class SmallHunts:
         if seed == 2 or (limit != 9 and seed == 3):
             return RunOutcome("fail", (Failure("invariant", "limits hold"),))
         trace = [task(str(number), t=delay) for number in range(running)]
+        if delay != 7 or repeat == 2:
+            trace.append(task("late", "failed", error="by chance"))
         return RunOutcome("pass", (), run=SimpleNamespace(trace=trace))
 
 
@@ -199,12 +201,12 @@ def test_changes_are_classified_resumed_and_published(measure_small, tmp_path):
     assert (by_edit["10"].hunts, by_edit["10"].seconds) == (2, 2.0)
 
     journal = folder / "journal.ndjson"
-    *kept, last = journal.read_text().splitlines(keepends=True)
+    *kept, last, end = journal.read_text().splitlines(keepends=True)
     journal.write_text("".join(kept) + last[:20])
-    with pytest.raises(FailedPrecondition, match="has 1 more to hunt"):
+    with pytest.raises(FailedPrecondition, match="is unfinished"):
         page.write(read(folder), done, [], tmp_path)
     assert measure_small(folder) == done
-    assert journal.read_text() == "".join([*kept, last])
+    assert journal.read_text() == "".join([*kept, last, end])
     with pytest.raises(FailedPrecondition, match="another commit, sample or budget"):
         measure_small(folder, budget=4.0)
 

@@ -1,6 +1,7 @@
 """Hunts every change of a sample, each in a forked child, and keeps the results in a journal.
 
-The journal's rows are the sample, the hunts of the correct code, and then one for each change.
+The journal's rows are the plan; the sample with the hunts of the correct code; one for each change;
+and at the end what differs by chance between runs of the correct code.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import importlib
 import multiprocessing
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from multiprocessing.connection import Connection, wait
 from pathlib import Path
@@ -20,6 +21,7 @@ import msgspec
 
 from simswarm.experiments.journal import Journal, locked_folder
 from simswarm.swarm.base.errors import FailedPrecondition
+from tools.benchmarks.random_bugs import visible
 from tools.benchmarks.random_bugs.changes import Change, Site, draw, locate, sites_under
 from tools.benchmarks.random_bugs.planting import Planter
 from tools.benchmarks.random_bugs.trials import (
@@ -29,6 +31,7 @@ from tools.benchmarks.random_bugs.trials import (
     baselines,
     limit_memory,
     trial,
+    unstable,
 )
 
 T = TypeVar("T")
@@ -56,6 +59,9 @@ class Measurement:
     changes: list[Change]
     baselines: list[Baseline]
     trials: dict[str, Trial]
+    """By key. What is `unstable` is left out of their differences."""
+    unstable: list[tuple[str, int, list[str]]] | None = None
+    """The results of `trials.unstable`; None until the measurement is complete."""
 
 
 def read(folder: Path) -> Measurement:
@@ -69,8 +75,19 @@ def read(folder: Path) -> Measurement:
     if len(lines) < 2:
         raise FailedPrecondition(f"{folder} has no measurement: start one with `hunt {folder}`")
     plan, start, *rest = map(msgspec.json.decode, lines)
-    trials = {row["key"]: row for row in rest}
-    return msgspec.convert({"plan": plan, **start, "trials": trials}, Measurement)
+    trials = {row["key"]: row for row in rest if "key" in row}
+    end = next((row for row in rest if "unstable" in row), {})
+    raw = msgspec.convert({"plan": plan, **start, "trials": trials, **end}, Measurement)
+    by_chance = {(hunt, seed): subjects for hunt, seed, subjects in raw.unstable or ()}
+
+    def filtered(result: Trial) -> Trial:
+        differing = [
+            (hunt, seed, visible.without(facts, by_chance.get((hunt, seed), ())))
+            for hunt, seed, facts in result.differing
+        ]
+        return replace(result, differing=differing)
+
+    return replace(raw, trials={key: filtered(result) for key, result in raw.trials.items()})
 
 
 def measure(plan: Plan, root: Path, origin: Path, folder: Path, jobs: int) -> None:
@@ -115,6 +132,14 @@ def measure(plan: Plan, root: Path, origin: Path, folder: Path, jobs: int) -> No
         for count, result in enumerate(in_children(work, jobs), len(known.trials) + 1):
             journal.add([asdict(result)])
             print(f"{count} of {len(changes)} changes hunted", file=sys.stderr)
+        if known.unstable is None:
+            print("repeating the hunts of the correct code with other delays", file=sys.stderr)
+            repeats = {
+                f"{run.hunt} {run.seed}": partial(unstable, hunts, run)
+                for run in known.baselines
+                if not run.alarm
+            }
+            journal.add([{"unstable": sorted(in_children(repeats, jobs))}])
 
 
 def located(changes: Sequence[Change], root: Path) -> dict[str, Site]:

@@ -14,7 +14,7 @@ import msgspec
 from simswarm.swarm.base.errors import FailedPrecondition
 from tools.benchmarks.random_bugs.changes import PACKAGES, Change
 from tools.benchmarks.random_bugs.measurement import Measurement
-from tools.benchmarks.random_bugs.trials import HANG, MEMORY, SLOWEST, Trial
+from tools.benchmarks.random_bugs.trials import HANG, MEMORY, REPEATS, SLOWEST, Trial
 from tools.benchmarks.random_bugs.visible import ASPECTS
 from tools.benchmarks.survival import share_interval
 from tools.origin import written_by
@@ -84,8 +84,10 @@ def _problems(before: Measurement, after: Measurement, known: Sequence[Kind]) ->
     if (before.changes, before.plan.budget) != (after.changes, after.plan.budget):
         return ["the measurements have different samples or budgets"]
     for measurement in (before, after):
-        if left := len(measurement.changes) - len(measurement.trials):
-            return [f"{measurement.plan.commit[:8]} has {left} more to hunt: run `hunt` again"]
+        if measurement.unstable is None:
+            return [
+                f"the measurement of {measurement.plan.commit[:8]} is unfinished: repeat `hunt`"
+            ]
     unseen = Counter(key for key, trial in after.trials.items() if trial.verdict == "unseen")
     listed = Counter(key for kind in known for key in kind.changes)
     return [f"{key} is unseen, and has no kind in {KINDS.name}" for key in unseen - listed] + [
@@ -212,9 +214,14 @@ def _method(before: Measurement, after: Measurement, gone: int) -> list[str]:
         "",
         *(f"- {aspect}: {meaning}" for aspect, meaning in ASPECTS.items()),
         "",
-        "This rule errs both ways. A harmless change of timing can lead to another correct result, "
-        "and then counts as missed. A delay alone doesn't count, and neither does a change that "
-        "would matter only in a situation that no hunt brings about.",
+        f"The correct code runs each scenario {REPEATS} more times with other random delays. What "
+        "differs between those runs doesn't count, such as the tasks of a service that keeps "
+        "failing.",
+        "",
+        "This rule errs both ways. A harmless change of timing can still lead to another correct "
+        "result, and then counts as missed. A delay alone doesn't count, and neither does a change "
+        "that would matter only in a situation that no hunt brings about. The row of changes with "
+        "any effect doesn't depend on the rule.",
         "",
         "```sh",
         f"{COMMAND} hunt .simswarm/before --commit {before.plan.commit[:8]}",

@@ -33,6 +33,9 @@ MEMORY = 3 * 2**30
 """Bytes of address space for the hunts of one change."""
 SLOWEST = 2.0
 """A change that slows the hunts is stopped after this multiple of the budget."""
+REPEATS = 3
+"""Further runs of the correct code in each scenario, which show what differs by chance."""
+_SEED_STEP = 100_000
 
 Verdict = Literal["gone", "not reached", "without effect", "unseen", "found"]
 Finder = Literal["", "check", "exception", "limit"]
@@ -103,14 +106,18 @@ class Hunts:
             self._drawn[hunt, seed] = self.swarms[hunt].scenario(seed)
         return self._drawn[hunt, seed]
 
-    def run(self, hunt: str, seed: int) -> RunOutcome:
-        """Run one hunt. The swarm's caches are emptied first, since they would hide a change."""
+    def run(self, hunt: str, seed: int, repeat: int = 0) -> RunOutcome:
+        """Run one hunt. A `repeat` has the same events and faults, and other random delays.
+
+        The swarm's caches are emptied first, since they would hide a change.
+        """
         for name, module in list(sys.modules.items()):
             if name.startswith("simswarm.swarm."):
                 for value in vars(module).values():
                     if hasattr(value, "cache_clear"):
                         value.cache_clear()
-        return run_scenario(self.scenario(hunt, seed), digest=False)
+        other = seed + repeat * _SEED_STEP if repeat else None
+        return run_scenario(self.scenario(hunt, seed), other, digest=False)
 
 
 def baselines(hunts: Hunts, reached: set[str], budget: float) -> list[Baseline]:
@@ -133,6 +140,17 @@ def baselines(hunts: Hunts, reached: set[str], budget: float) -> list[Baseline]:
         if sum(run.seconds for run in done if run.alarm) > budget:
             break
     return done
+
+
+def unstable(hunts: Hunts, baseline: Baseline) -> tuple[str, int, list[str]]:
+    """Return a hunt, its seed, and the `visible.subjects` in which its correct runs differ."""
+    found: set[str] = set()
+    for repeat in range(1, REPEATS + 1):
+        outcome = hunts.run(baseline.hunt, baseline.seed, repeat)
+        if outcome.run is not None and outcome.failure is None:
+            facts = visible.facts(outcome.run.trace)
+            found |= visible.subjects(visible.differences(baseline.facts, facts))
+    return baseline.hunt, baseline.seed, sorted(found)
 
 
 def trial(key: str, hunts: Hunts, correct: Sequence[Baseline]) -> Trial:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from hashlib import sha256
 
 import msgspec
@@ -66,6 +66,24 @@ def differences(correct: Facts, changed: Facts) -> Facts:
         for aspect in ASPECTS
         if correct[aspect] != changed[aspect]
     }
+
+
+def subjects(found: Facts) -> set[str]:
+    """Return what some `differences` are about, without their signs and counts."""
+    return {_subject(aspect, line) for aspect, lines in found.items() for line in lines}
+
+
+def without(found: Facts, unstable: Collection[str]) -> Facts:
+    """Return `differences` without those about some `subjects`."""
+    kept = {
+        aspect: [line for line in lines if _subject(aspect, line) not in unstable]
+        for aspect, lines in found.items()
+    }
+    return {aspect: lines for aspect, lines in kept.items() if lines}
+
+
+def _subject(aspect: str, line: str) -> str:
+    return f"{aspect}: {line[2:].partition(' ×')[0]}"
 
 
 def _states(record: TraceRecord) -> Iterator[tuple[str, Sequence[str], str]]:
