@@ -1,6 +1,7 @@
 """Checks that a task takes its next step promptly while the swarm is calm.
 
     new                             gets its addresses, if its networks have room
+    pending                         gets a node, or the reason why there is none
     waits to replace another        is told to run after the restart delay, once that one has ended
     assigned, or ready and to run   its node goes on with it
     its container runs or has ended the managers hear of it
@@ -26,6 +27,7 @@ from simswarm.runner.outcome.base import Observed
 from simswarm.runner.outcome.timed import REACTION, TimedCheck
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.model.defaults import SCHEDULER_MAX_LATENCY
 from simswarm.swarm.model.objects import STATE_NAMES, Task, TaskState
 from simswarm.swarm.node import Node
 from simswarm.swarm.store import Change
@@ -115,6 +117,9 @@ class TasksAdvancePromptly(TimedCheck):
         steps = []
         if task.status.state == TaskState.NEW and self._has_room(task):
             steps.append(("still has no addresses", slot.changed + REACTION))
+        if self._awaits_scheduler(task):
+            time = SCHEDULER_MAX_LATENCY + REACTION + MILLISECOND * len(self.history.tasks)
+            steps.append(("has neither a node nor a reason", slot.changed + time))
         if task.desired_state == TaskState.READY and task.id in slot.starts:
             created, delay = slot.starts[task.id]
             others = (other for other in self.history.tasks_in(slot.key) if other is not task)
@@ -127,6 +132,16 @@ class TasksAdvancePromptly(TimedCheck):
             since = max(slot.changed, self._changed.get(task.node_id, 0))
             steps.append((step, since + self._time_for_node(task)))
         return steps
+
+    def _awaits_scheduler(self, task: Task) -> bool:
+        """Return True if a pending task has no node and no error. Swarm explains only tasks of the
+        present spec."""
+        service = self.history.services.get(task.service_id)
+        if service is None or task.status.state != TaskState.PENDING or not is_desired(task):
+            return False
+        is_present = task.spec_version == service.spec_version
+        is_open = not task.node_id and not task.status.error
+        return is_open and is_present and task.meta.version > service.meta.version
 
     def _has_room(self, task: Task) -> bool:
         """Return True if a task's service and networks are allocated, and addresses are left."""

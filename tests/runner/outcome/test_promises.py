@@ -19,6 +19,7 @@ from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.ca import rotation
 from simswarm.swarm.manager.dispatcher import assignments, dispatcher, sessions
 from simswarm.swarm.manager.orchestrator import jobs, reaper, restart, updates
+from simswarm.swarm.manager.scheduler.scheduler import Scheduler
 from simswarm.swarm.model.objects import Service, TaskState
 from simswarm.swarm.node.enrolment import Enrolment
 from simswarm.swarm.raftmember.snapshots import Snapshotter
@@ -142,6 +143,10 @@ BUGS = {
     "failures are tolerated": Bug(
         FAILING_UPDATE, PACE, "goes on after", updates.UpdateRun, "__init__",
         with_config(max_failure_ratio=0.9),
+    ),
+    "no reason for waiting": Bug(
+        swarm("placement: {constraints: [node.hostname==none]}", until=4), PROMPTNESS,
+        "neither a node nor a reason", Scheduler, "_explain", ignored,
     ),
     "long restart delay": Bug(
         EXITS, PROMPTNESS, "isn't told to run", restart, "restart_delay", scaled(2.5)
