@@ -5,7 +5,7 @@ They hold under any fault, and allow Docker's deviations from the papers
 (`docs/explanation/gossip.md`). Their cost grows with the tables, so only the first `FOLLOWED` nodes
 are checked.
 
-Not here: that all tables agree in the end (`scenarios/hunting/gossip.yaml` expects that).
+Not here: that all tables agree in the end (`runner/outcome/network/`).
 """
 
 from __future__ import annotations

@@ -19,6 +19,7 @@ from simswarm.runner.outcome.network.keys import KeysFollow
 from simswarm.runner.outcome.network.requests import RequestsSucceed
 from simswarm.runner.outcome.network.rest import GossipComesToRest
 from simswarm.runner.outcome.network.spread import ChangesSpread
+from simswarm.runner.outcome.network.stopping import StoppingTasksGetNoRequests
 from simswarm.runner.outcome.network.suspicions import DeathsAreNoticed, SuspicionsHaveCauses
 from simswarm.runner.outcome.network.tables import TablesAreRight
 from simswarm.runner.outcome.operations.certificates import CertificatesAreRenewed, RotationsEnd
@@ -45,6 +46,7 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     TablesAreRight,
     RequestsSucceed,
     ChangesSpread,
+    StoppingTasksGetNoRequests,
     SuspicionsHaveCauses,
     DeathsAreNoticed,
     GossipComesToRest,

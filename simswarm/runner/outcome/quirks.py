@@ -34,6 +34,11 @@ class Quirk(Enum):
         "key, and can't gossip until the next rotation.",
         "swarmkit#1954",
     )
+    SYNC_ENABLES_A_TASK = (
+        "A node that learns by a full sync that a task is disabled takes it for a new one, and "
+        "sends it requests until it has ended.",
+        "libnetwork networkdb/cluster.go (bulkSyncNode), agent.go (handleEpTableEvent)",
+    )
     UNBOUND_TASK = (
         "A task that is updated while it waits for its health check never gets names or requests.",
         "moby#35508",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import cProfile
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -11,6 +12,7 @@ import simswarm
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.node.networks import NodeNetworks
 
 SCENARIOS = Path(__file__).resolve().parents[3] / "scenarios" / "teaching"
@@ -147,3 +149,27 @@ def test_a_node_that_missed_two_rotations_is_apart_even_with_a_manager(rotating,
         rotating.restart("w2")
     rotating.advance("15s" if remedy == "restart" else "50s")
     assert [len(names(rotating, node, "tasks.web")) for node in ("w1", "w2")] == [3, 3]
+
+
+def attached(tables: NodeNetworks, network: str, address: str | None):
+    """Tell a node that it has this address on a network, or none."""
+    attachments = tuple(
+        replace(one, addresses=(address,)) if one.network_id == network else one
+        for one in tables.attachments
+        if address or one.network_id != network
+    )
+    tables.on_session(SimpleNamespace(attachments=attachments), ())
+
+
+@pytest.mark.parametrize(("address", "kept"), [(None, []), ("10.0.1.99/24", ["10.0.1.99"])])
+def test_a_node_keeps_its_address_on_a_network_until_its_last_container_has_ended(
+    swarm, address, kept
+):
+    tables = networks(swarm, "w1")
+    (front,) = {network for network, _ in tables.discovery.names}
+    before, overlay = tables.own_address(front), tables.overlays[front]
+    attached(tables, front, address)
+    assert tables.own_address(front) == before
+    tables.follow(())
+    assert [one for one in overlay.peers if overlay.host_of(one) == ""] == kept
+    assert tables.own_address(front) == "".join(kept)

@@ -64,6 +64,10 @@ class CalmTime:
             self._look()
         return 0 if self._is_disturbed else self._run.world.now - self._since
 
+    def has_lasted(self, time: Duration) -> bool:
+        """True if nothing has been disturbed for this time, or ever."""
+        return self.lasted >= max(1, min(time, self._run.world.now))
+
     def on_record(self, record: TraceRecord) -> None:
         """Follow a record of any kind."""
         if not record.kind.startswith(DISTURBANCES) or record.kind == "process.boot":

@@ -1,7 +1,7 @@
 """Checks that gossip itself spreads changes, and doesn't leave them to the full sync every 30 s.
 
-Gossip may miss a node by chance, so single late changes are allowed. The check fails if most
-changes of one kind are late although nothing disturbed them.
+Gossip may miss a node by chance, so a change is late only if it has missed most nodes. The check
+fails if most changes of one kind are late although nothing disturbed them.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
 from simswarm.runner.outcome.network.disturbances import DISTURBANCES, CalmTime, all_tables
+from simswarm.runner.outcome.quirks import Quirk
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.gossip.networkdb import Key, NodeState
@@ -18,7 +19,7 @@ from simswarm.swarm.node.networks import ENDPOINTS, NodeNetworks
 
 SPREAD_TIME: Duration = 1900 * MILLISECOND
 """Docker gives gossip 2 s before it stops a container (moby: defaultGossipConvergeDelay)."""
-LEAST_LATE = 4
+LEAST_LATE = 3
 """The number of different seconds with late changes that can't be chance."""
 KINDS = {
     "add": "new tasks",
@@ -41,10 +42,13 @@ class _Change:
     """Its id."""
     task: str
     waiting: dict[str, NodeNetworks]
+    receivers: int
+    """The number of nodes that had to hear of it."""
+    is_replaced: bool = False
 
 
 class ChangesSpread(OutcomeCheck):
-    """While nothing disturbs gossip, most changes of each kind reach all nodes within 2 s."""
+    """While nothing disturbs gossip, most changes of each kind reach most nodes within 2 s."""
 
     rule = "changes spread by gossip"
     record_kinds = (*DISTURBANCES, "overlay.")
@@ -77,7 +81,7 @@ class ChangesSpread(OutcomeCheck):
     def _on_network(self, node: str, own: NodeNetworks, network: str, action: str) -> None:
         for change in self._open:
             if change.network == network and change.owner is own:
-                change.at = -1
+                change.is_replaced = True
             elif change.network == network and change.task:
                 change.waiting.pop(node, None)
         others = {
@@ -101,9 +105,12 @@ class ChangesSpread(OutcomeCheck):
         for change in self._open:
             if change.task == task and change.network == network:
                 if is_owner:
-                    change.at = -1  # The next change replaces it.
+                    change.is_replaced = True
                 elif action == ("add" if change.kind == "fetch" else change.kind):
                     change.waiting.pop(record.node, None)
+                elif (action, change.kind) == ("add", "disable") and record.node in change.waiting:
+                    del change.waiting[record.node]
+                    self.excuse(Quirk.SYNC_ENABLES_A_TASK)
         if is_owner:
             peers = {
                 name: tables
@@ -118,23 +125,25 @@ class ChangesSpread(OutcomeCheck):
         self, kind: str, owner: NodeNetworks, network: str, task: str, by: dict[str, NodeNetworks]
     ) -> None:
         if by:
-            self._open.append(_Change(self.run.world.now, kind, owner, network, task, by))
+            now = self.run.world.now
+            self._open.append(_Change(now, kind, owner, network, task, by, len(by)))
 
     def _judge_due(self) -> None:
         now = self.run.world.now
         while self._open and self._open[0].at + SPREAD_TIME < now:
             change = self._open.popleft()
             present = all_tables(self.run).values()
-            is_undisturbed = self._calm.lasted >= now - change.at + 2 * SECOND
-            if change.at >= 0 and is_undisturbed and change.owner in present:
+            is_undisturbed = self._calm.has_lasted(now - change.at + 2 * SECOND)
+            if not change.is_replaced and is_undisturbed and change.owner in present:
                 waiting = [name for name, one in change.waiting.items() if one in present]
                 self._judge(change, [name for name in waiting if _lacks(change, name)])
 
     def _judge(self, change: _Change, late_nodes: list[str]) -> None:
         self.checked += 1
-        self._seconds[change.kind, bool(late_nodes)].add(change.at // SECOND)
-        late, timely = (len(self._seconds[change.kind, is_late]) for is_late in (True, False))
-        if late_nodes and late >= LEAST_LATE and late > timely:
+        is_late = 2 * len(late_nodes) > change.receivers
+        self._seconds[change.kind, is_late].add(change.at // SECOND)
+        late, timely = (len(self._seconds[change.kind, key]) for key in (True, False))
+        if is_late and late >= LEAST_LATE and late > timely:
             self.fail(
                 f"nodes hear of {KINDS[change.kind]} after more than 2 s, although nothing "
                 f"disturbs gossip: {late} times, last {', '.join(late_nodes)}"

@@ -55,7 +55,7 @@ class SuspicionsHaveCauses(OutcomeCheck):
             for tables in all_tables(self.run).values()
             for known in tables.gossip.db.nodes.values()
         )
-        if self._calm.lasted > AFTERMATH + has_old_name * 4 * LONGEST_SUSPICION:
+        if self._calm.has_lasted(AFTERMATH + has_old_name * 4 * LONGEST_SUSPICION):
             self.fail(
                 f"{record.node} takes {subject} for {member.state.name.lower()}, although it runs "
                 f"and nothing has disturbed gossip for {self._calm.lasted // SECOND} s"
@@ -101,7 +101,7 @@ class DeathsAreNoticed(OutcomeCheck):
         start of the swarm doesn't count."""
         now = self.run.world.now
         is_untouched = self._changed <= now - self.clock()
-        return self._calm.lasted >= min(time, now) and (is_untouched or now - self._changed >= time)
+        return self._calm.has_lasted(time) and (is_untouched or now - self._changed >= time)
 
     def _on_member(self, node: str, subject: str, state: str) -> None:
         now, own = self.run.world.now, self.view.gossip_tables(node)
@@ -120,7 +120,9 @@ class DeathsAreNoticed(OutcomeCheck):
 
     def _check_suspicion(self, node: str, own: NodeNetworks, subject: str) -> None:
         now, calm = self.run.world.now, self._calm.lasted
-        if subject in self._has_said_goodbye and calm >= now - self._changed + AFTERMATH:
+        if subject in self._has_said_goodbye and self._calm.has_lasted(
+            now - self._changed + AFTERMATH
+        ):
             self.fail(f"{node} suspects {subject}, which has shut down in good order")
         # Each member is probed once in a round, and only probes of those that are gone last.
         members = len(own.gossip.db.nodes) + 1  # with an old name of its own
@@ -135,7 +137,7 @@ class DeathsAreNoticed(OutcomeCheck):
         limit = LONGEST_SUSPICION * len(str(len(own.gossip.db.nodes))) + SECOND
         alive = sum(member.state is MemberState.ALIVE for member in members)
         is_only_loss = len(members) == running + 1 and alive == running
-        if is_only_loss and 4 <= running <= 7 and self._calm.lasted >= lasted + 2 * limit:
+        if is_only_loss and 4 <= running <= 7 and self._calm.has_lasted(lasted + 2 * limit):
             limit = CONFIRMED_SUSPICION
         waited = min(lasted, self._calm.lasted, self.run.world.now - self._changed)
         if waited > limit:

@@ -1,0 +1,209 @@
+"""The checks of networks hold on the correct code, excuse Docker's quirks, and find bugs."""
+
+import pytest
+
+import simswarm
+from simswarm.runner.outcome import checks
+from simswarm.runner.outcome.base import OutcomeCheck
+from simswarm.runner.outcome.network.group import OneGossipGroup
+from simswarm.runner.outcome.network.keys import KeysFollow
+from simswarm.runner.outcome.network.requests import RequestsSucceed
+from simswarm.runner.outcome.network.rest import GossipComesToRest
+from simswarm.runner.outcome.network.spread import ChangesSpread
+from simswarm.runner.outcome.network.stopping import StoppingTasksGetNoRequests
+from simswarm.runner.outcome.network.suspicions import DeathsAreNoticed, SuspicionsHaveCauses
+from simswarm.runner.outcome.network.tables import TablesAreRight
+from simswarm.swarm.agent.task import TaskManager
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.gossip.agent import GossipAgent
+from simswarm.swarm.gossip.discovery import LoadBalancer, ServiceDiscovery
+from simswarm.swarm.gossip.keyring import KeyRing
+from simswarm.swarm.gossip.memberlist import MemberList
+from simswarm.swarm.gossip.networkdb import NetworkDB, NetworkEvent
+from simswarm.swarm.gossip.overlay import OverlayPeers
+from simswarm.swarm.gossip.timing import Suspicion
+from simswarm.swarm.manager.ca.rotation import KeyManager
+from simswarm.swarm.node.networks import NodeNetworks
+
+GROUP, TABLES, REQUESTS = OneGossipGroup, TablesAreRight, RequestsSucceed
+SPREAD, STOPPING, REST = ChangesSpread, StoppingTasksGetNoRequests, GossipComesToRest
+SUSPICIONS, DEATHS, KEYS = SuspicionsHaveCauses, DeathsAreNoticed, KeysFollow
+ALL = (GROUP, TABLES, REQUESTS, SPREAD, STOPPING, REST, SUSPICIONS, DEATHS, KEYS)
+WEB = """
+      image: "web:1"
+      ports: ["8000:80"]
+      networks: {front: {aliases: [shop]}}
+      deploy: {replicas: 3, restart_policy: {delay: 0s}, update_config: {order: start-first}}"""
+
+
+def swarm(until, *events, cluster="workers: 1", web=WEB):
+    return f"""\
+simswarm: 1
+x-outcome: checked
+until: {until}s
+cluster: {{managers: 1, raft: {{tick: 200ms}}, node: {{boot: 0s}}, {cluster}}}
+images: {{"web:1": {{pull: 100ms, start: 200ms, listen: 0s, stop: 100ms}}}}
+stack:
+  services:
+    web:{web}
+  networks: {{front: {{}}}}
+events: [{", ".join(events)}]
+"""
+
+
+SMALLER = swarm(7, "{at: 3s, scale: {web: 2}}")
+REMOVED = swarm(7, "{at: 3s, remove: web}")
+GROWING = swarm(
+    16, *(f"{{at: {3 * count - 9}s, scale: {{web: {count}}}}}" for count in range(4, 8))
+)
+OLD_TOMBSTONE = swarm(25, "{at: 3s, scale: {web: 2}}")
+CRASH = swarm(35, "{at: 3s, crash: w1}", cluster="workers: 4")
+SHUTDOWN = swarm(20, "{at: 3s, crash: {target: w1, graceful: true}}")
+ROTATING = swarm(28, cluster="workers: 1, long_timers: {speedup: 5000}")
+
+
+def run(monkeypatch, scenario, *chosen, limit=8):
+    """Run a scenario with only these checks; return their messages and the excused quirks."""
+    monkeypatch.setattr(checks, "CHECKS", chosen)
+    monkeypatch.setattr(checks, "SETTLING_LIMIT", limit * SECOND)
+    done = simswarm.run(scenario)
+    found = [one for one in done.invariants if isinstance(one, chosen)]
+    assert [one.stopped for one in found] == [""] * len(chosen)
+    messages = [violation.message for one in found for violation in one.violations]
+    return messages, done.result["outcome"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "scenario",
+    [SMALLER, REMOVED, GROWING, OLD_TOMBSTONE, CRASH, SHUTDOWN, ROTATING],
+    ids=["smaller", "removed", "growing", "tombstone", "crash", "shutdown", "rotating"],
+)
+def test_the_correct_code_passes(monkeypatch, scenario):
+    messages, outcome = run(monkeypatch, scenario, *ALL)
+    assert (messages, outcome["not_judged"], outcome["quirks"]) == ([], None, [])
+
+
+def nothing(*_, **__):
+    """Stand in for a method that has lost its body."""
+
+
+def without(owner, method):
+    return owner, method, nothing
+
+
+def add_with(**changes):
+    add = ServiceDiscovery.add
+    return ServiceDiscovery, "add", lambda self, endpoint: add(self, replace(endpoint, **changes))
+
+
+def repeat_network_events(self, event, receive=NetworkDB.receive):
+    receive(self, event)
+    if isinstance(event, NetworkEvent):
+        self._queue_network_event(event)
+
+
+def rotate_once(self, name):
+    self._rotate(first=False)
+
+
+BUGS = {
+    "nothing is added": (without(ServiceDiscovery, "add"), SMALLER, TABLES, "missing: "),
+    "tasks stay": (without(ServiceDiscovery, "_remove_from_service"), SMALLER, TABLES, "wrong: "),
+    "names stay": (without(ServiceDiscovery, "_remove_name"), SMALLER, TABLES, "wrong: "),
+    "no names": (without(ServiceDiscovery, "_add_name"), SMALLER, TABLES, "missing: on front"),
+    "no backend": (without(ServiceDiscovery, "_balance"), SMALLER, TABLES, "is balanced over"),
+    "backends stay": (without(ServiceDiscovery, "_unbalance"), SMALLER, TABLES, "is balanced over"),
+    "wrong address": (add_with(address="10.9.9.9"), SMALLER, TABLES, "missing: "),
+    "no alias": (add_with(aliases=()), SMALLER, TABLES, "missing: on front, shop is"),
+    "closed port": (add_with(ports=()), SMALLER, TABLES, "port 8000/tcp is open"),
+    "no peers": (without(OverlayPeers, "_program"), SMALLER, TABLES, " is on "),
+    "peers stay": (without(OverlayPeers, "remove"), SMALLER, TABLES, " is on "),
+    "networks aren't left": (without(NetworkDB, "leave_network"), REMOVED, TABLES, "hasn't left"),
+    "one container gets all": (
+        (LoadBalancer, "next_server", lambda self: self.servers[0]),
+        *(SMALLER, REQUESTS, "reach only 1 of its 2 containers"),
+    ),
+    "no container is chosen": (without(LoadBalancer, "next_server"), SMALLER, REQUESTS, "refused"),
+    "only syncs spread": (without(NetworkDB, "_queue_table_event"), GROWING, SPREAD, "new tasks"),
+    "disabling is void": (without(ServiceDiscovery, "disable"), SMALLER, STOPPING, "still routes"),
+    "no wait": ((TaskManager, "_leave_dns", lambda self: True), SMALLER, STOPPING, "not 2 s"),
+    "nobody joins": (without(GossipAgent, "_contact"), SMALLER, GROUP, "doesn't take"),
+    "nobody dies": (without(MemberList, "on_suspect"), CRASH, GROUP, "a name that is gone"),
+    "acks are lost": (without(GossipAgent, "_on_ack"), GROWING, SUSPICIONS, "although it runs"),
+    "no confirmations": (without(Suspicion, "confirm"), CRASH, DEATHS, "until it calls it dead"),
+    "no goodbye": (without(NodeNetworks, "leave"), SHUTDOWN, DEATHS, "in good order"),
+    "endless repeats": (
+        (NetworkDB, "receive", repeat_network_events),
+        SMALLER,
+        REST,
+        "still gossips",
+    ),
+    "endless joins": ((GossipAgent, "_must_retry", lambda _: True), SMALLER, REST, "a second"),
+    "no sweep": (without(NetworkDB, "sweep"), OLD_TOMBSTONE, REST, "doesn't age"),
+    "old keys stay": (without(KeyRing, "remove"), ROTATING, KEYS, "has the gossip keys"),
+    "the first key stays primary": (without(KeyRing, "set_primary"), SMALLER, KEYS, "sends with"),
+    "one rotation": ((KeyManager, "on_timer", rotate_once), ROTATING, KEYS, "hasn't rotated"),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", BUGS)
+def test_a_planted_bug_is_found(monkeypatch, name):
+    patch, scenario, check, words = BUGS[name]
+    monkeypatch.setattr(*patch)
+    messages, _ = run(monkeypatch, scenario, check)
+    assert words in "".join(messages[:1])
+
+
+def update(options):
+    return swarm(15, f"{{at: 3s, docker: 'service update --detach {options} web'}}")
+
+
+QUIRKS = {
+    "shared virtual ip": update("--publish-rm 80 --publish-add 9090:80"),
+    "changed service names": update("--network-rm front --network-add name=front,alias=store"),
+    "missed gossip keys": swarm(
+        25,
+        "{at: 2s, partition: {groups: [[w1]], only: raft}, for: 17s}",
+        cluster="workers: 1, long_timers: {speedup: 5000}",
+    ),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("quirk", QUIRKS)
+def test_a_quirk_of_docker_is_excused_by_its_name(monkeypatch, quirk):
+    messages, outcome = run(monkeypatch, QUIRKS[quirk], KEYS, TABLES, REQUESTS, limit=120)
+    assert (messages, outcome["quirks"]) == ([], [quirk])
+
+
+@pytest.mark.slow
+def test_a_changed_port_excuses_no_name(monkeypatch):
+    monkeypatch.setattr(ServiceDiscovery, "_remove_name", nothing)
+    (message,), _ = run(monkeypatch, QUIRKS["shared virtual ip"], TABLES)
+    assert "wrong: on front" in message
+
+
+class LateLeave(OutcomeCheck):
+    """Lets m1 hear that w1 has left `front`, when the swarm begins to settle."""
+
+    rule = "late leave"
+
+    def missing(self):
+        if not self.checked:
+            self.checked = 1
+            own, other = map(self.view.gossip_tables, ("m1", "w1"))
+            (front,) = {network for network, _ in own.discovery.names}
+            own.gossip.db._mark_deleted(front, other.gossip.name)
+        return ""
+
+
+def test_false_tombstones_are_excused_only_if_their_owner_has_left_the_network(monkeypatch):
+    away = swarm(12, "{at: 2s, scale: {web: 0}}", "{at: 8s, scale: {web: 2}}")
+    messages, outcome = run(monkeypatch, away, LateLeave, TABLES, REQUESTS)
+    assert (messages, outcome["quirks"]) == ([], ["false tombstone"])
+    (message,), outcome = run(monkeypatch, SMALLER, LateLeave, TABLES)
+    assert "the tables of m1 differ (missing: on front" in message
+    assert outcome["quirks"] == []
