@@ -30,6 +30,7 @@ from simswarm.runner.expectations.converged import StableSpan
 from simswarm.runner.expectations.monitor import ExpectationMonitor
 from simswarm.runner.outcome.base import Observed
 from simswarm.runner.outcome.checks import OutcomeChecks
+from simswarm.runner.outcome.disturbances import Disturbances
 from simswarm.runner.state.readiness import stale_tables
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import snapshot
@@ -99,7 +100,17 @@ class Simulation:
         self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
         self.outcome: OutcomeChecks | None = None
         if scenario.x_outcome:
-            run = Observed(scenario, world, view, self.monitor, self._uptime, self.traffic.servers)
+            disturbances = Disturbances(world, view, scenario.cluster, self._uptime)
+            world.observers.append(disturbances)
+            run = Observed(
+                scenario,
+                world,
+                view,
+                self.monitor,
+                disturbances,
+                self._uptime,
+                self.traffic.servers,
+            )
             self.outcome = OutcomeChecks(run, self.timeline, self.actions, self._on_violation)
             self.monitor.outcome = self.outcome.checks
         # only the monitor needs to see steps, so that one call for each is enough

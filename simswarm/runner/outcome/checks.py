@@ -14,6 +14,13 @@ from simswarm.runner.outcome.agreement import NodesAgreeWithManagers
 from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
 from simswarm.runner.outcome.containers import ContainersFollowTheirTasks
 from simswarm.runner.outcome.incidents import IncidentsHaveCauses
+from simswarm.runner.outcome.leader_duties import (
+    JobsUseTheirConcurrency,
+    RootRotationsKeepTheirPace,
+    SilentNodesAreMarkedDown,
+    SnapshotsAreMadeInTime,
+    TaskHistoryIsKept,
+)
 from simswarm.runner.outcome.network.group import OneGossipGroup
 from simswarm.runner.outcome.network.keys import KeysFollow
 from simswarm.runner.outcome.network.requests import RequestsSucceed
@@ -35,6 +42,10 @@ from simswarm.runner.outcome.operations.services import ServicesReachTheirReplic
 from simswarm.runner.outcome.operations.updates import UpdatesEnd
 from simswarm.runner.outcome.operations.volumes import VolumeOperationsEnd
 from simswarm.runner.outcome.task_causes import FailedTasksHaveCauses
+from simswarm.runner.outcome.task_pace import TasksAdvancePromptly
+from simswarm.runner.outcome.update_availability import UpdatesKeepAvailability
+from simswarm.runner.outcome.update_pace import UpdatesKeepTheirPace
+from simswarm.runner.outcome.work import WorkStaysWithinBounds
 from simswarm.runner.timeline import Timeline
 from simswarm.swarm.base.time import SECOND, Instant, format_duration
 from simswarm.swarm.base.trace import TraceRecord
@@ -70,6 +81,15 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     NodesAgreeWithManagers,
     IncidentsHaveCauses,
     # updates and work
+    UpdatesKeepAvailability,
+    UpdatesKeepTheirPace,
+    TasksAdvancePromptly,
+    JobsUseTheirConcurrency,
+    TaskHistoryIsKept,
+    SilentNodesAreMarkedDown,
+    SnapshotsAreMadeInTime,
+    RootRotationsKeepTheirPace,
+    WorkStaysWithinBounds,
 )
 
 

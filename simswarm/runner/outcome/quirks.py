@@ -92,6 +92,10 @@ class Quirk(Enum):
         "A change to an equal spec starts no update while the last one waits for its tasks.",
         "swarmkit manager/orchestrator/update/updater.go (Supervisor.Update)",
     )
+    NEW_PLACEMENT_HIDES_NEW_PORTS = (
+        "A task keeps its old ports if the placement changes with them and its node still suits.",
+        "swarmkit manager/orchestrator/task.go (IsTaskDirty)",
+    )
     GLOBAL_UPDATE_WITHOUT_TASKS = (
         "The update of a global service doesn't end if no active node has a task of it.",
         "swarmkit manager/orchestrator/global/global.go (reconcileServices)",
@@ -128,8 +132,12 @@ class Quirk(Enum):
         "swarmkit agent/task.go (run); moby daemon/cluster/executor/container/controller.go (Wait)",
     )
     GENERIC_RESOURCES_ARE_REJECTED = (
-        "Before Engine 23.0.2, any change of a node rejects a task with generic resources there.",
-        "swarmkit manager/orchestrator/constraintenforcer; moby/swarmkit 770a4d305",
+        "Before Engine 25.0.3, a change of a node may reject a task with generic resources there.",
+        "swarmkit manager/orchestrator/constraintenforcer; moby/swarmkit 770a4d305, d67eec88a",
+    )
+    PENDING_TASKS_DISPLACE_OTHERS = (
+        "A task is rejected if it doesn't fit beside a global service's task that waits for room.",
+        "swarmkit manager/orchestrator/constraintenforcer (rejectNoncompliantTasks)",
     )
     ENDED_TASKS_KEEP_RESERVATIONS = (
         "Before Engine 29.6, a task is rejected if it doesn't fit beside tasks that have ended.",
@@ -137,3 +145,8 @@ class Quirk(Enum):
     )
 
     # updates and work
+    SECOND_UPDATE_STOPS_OLD_TASK = (
+        "An update that finds an up-to-date task beside the old one, as a failed or interrupted "
+        "start-first update leaves it, shuts the old one down even if the other doesn't run.",
+        "swarmkit manager/orchestrator/update/updater.go (worker, useExistingTask)",
+    )

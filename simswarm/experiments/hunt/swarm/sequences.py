@@ -15,6 +15,19 @@ Events = list[tuple[int, Data]]
 """Events, each with its delay in seconds."""
 LONGEST = 16
 """Seconds within which every sequence ends."""
+_SETTINGS: Data = {
+    "entrypoint": ["serve"],
+    "command": ["all"],
+    "environment": {"SLOT": "{{.Task.Slot}}"},
+    "hostname": "on-{{.Node.Hostname}}",
+    "labels": {"tier": "front"},
+    "user": "1000",
+    "stop_signal": "SIGINT",
+    "logging": {"driver": "local"},
+    "volumes": ["data:/data:ro"],
+    "configs": [{"source": CONFIGS[0], "target": "/etc/first", "uid": "1000", "mode": 0o440}],
+}
+"""Settings that only have to arrive at the containers."""
 
 
 def _scale_down_unevenly(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
@@ -43,6 +56,24 @@ def _fail_during_update(dice: Dice, service: DrawnService, nodes: Sequence[str])
     return [(0, _update(service, "--image good:2")), *failures]
 
 
+def _update_in_steps(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
+    """Update a service that runs undisturbed, often to an image whose tasks never run."""
+    service.deploy["replicas"] = dice.number(1, 4)
+    for key in ("update_config", "rollback_config"):
+        service.deploy[key] = {
+            "parallelism": dice.number(1, 2),
+            "delay": dice.choice(("0s", "1s")),
+            "monitor": dice.choice(("1s", "3s")),
+            "order": dice.choice(("start-first", "start-first", "stop-first")),
+            "failure_action": dice.choice(("pause", "continue")),
+        }
+    if dice.one_in(3):
+        service.deploy["update_config"]["failure_action"] = "rollback"
+    image = dice.choice(("broken:1", "absent:1", "good:2"))
+    undo = [(dice.number(5, 10), {"rollback": service.name})] if dice.one_in(3) else []
+    return [(0, _update(service, f"--image {image}")), *undo]
+
+
 def _fail_repeatedly(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
     service.deploy["restart_policy"] = {
         "delay": dice.choice(("0s", "1s")),
@@ -60,11 +91,14 @@ def _change_ports(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Ev
 
 
 def _move_with_secrets(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
-    """Start tasks on nodes that need several secrets and configs at once."""
+    """Start tasks on nodes that need several secrets and configs at once, and end some of the
+    tasks that share them."""
     service.content |= {"secrets": list(SECRETS), "configs": dice.subset(CONFIGS)}
     return [
-        (0, {"scale": {service.name: len(nodes)}}),
+        (0, {"scale": {service.name: len(nodes) + 2}}),
         (dice.number(2, 10), {"drain": dice.choice(nodes), "for": "3s"}),
+        (7, _failure(service, 1)),
+        (LONGEST - 2, {"scale": {service.name: len(nodes)}}),
     ]
 
 
@@ -88,6 +122,8 @@ def _failure(service: DrawnService, slot: int) -> Data:
 SEQUENCES: tuple[Callable[[Dice, DrawnService, Sequence[str]], Events], ...] = (
     _scale_down_unevenly,
     _fail_during_update,
+    _update_in_steps,
+    _update_in_steps,
     _fail_repeatedly,
     _change_ports,
     _move_with_secrets,
@@ -97,6 +133,6 @@ SEQUENCES: tuple[Callable[[Dice, DrawnService, Sequence[str]], Events], ...] = (
 
 def draw_sequence(dice: Dice, nodes: Sequence[str]) -> tuple[DrawnService, Events]:
     """Draw the service `s0` and the events for it."""
-    service = DrawnService(0, {"image": "good:1"}, {"replicas": dice.number(1, 2)})
+    service = DrawnService(0, {"image": "good:1", **_SETTINGS}, {"replicas": dice.number(1, 2)})
     events = dice.choice(SEQUENCES)(dice, service, nodes)
     return service, events
