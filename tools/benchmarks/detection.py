@@ -1,9 +1,9 @@
 """Measures how well hunts find planted bugs, and how often they report the correct code.
 
     python -m tools.benchmarks.detection [--cpu 60] [--repeats 1] [-j 2]
-        every planted bug
+        the planted bugs of consensus
     python -m tools.benchmarks.detection --catalogue control-plane
-        these bugs, on their own page
+        those of the whole swarm
     python -m tools.benchmarks.detection --control 100000
         the correct code, all profiles
     python -m tools.benchmarks.detection --page
@@ -255,8 +255,8 @@ def main() -> int:
     """Run the command."""
     args = _options()
     journal = Journal(args.journal)
-    catalogue = next((known for known in CATALOGUES if known.slug == args.catalogue), None)
-    if catalogue is not None and not args.only:
+    catalogue = next(known for known in CATALOGUES if known.slug == args.catalogue)
+    if not args.only:
         args.only = list(catalogue.control if args.control else catalogue.bugs)
     if not args.page:
         pool = process_pool(args.jobs)
@@ -293,7 +293,7 @@ def _options() -> argparse.Namespace:
         "--only", nargs="*", default=[], metavar="ID", help="only these bugs or profiles"
     )
     parser.add_argument(
-        "--catalogue", choices=[known.slug for known in CATALOGUES], help="only these bugs"
+        "--catalogue", choices=[known.slug for known in CATALOGUES], default=CATALOGUES[0].slug
     )
     parser.add_argument("--parts", nargs="*", default=list(PARTS), choices=PARTS)
     parser.add_argument("--equivalent", action="store_true", help="also bugs that can't be found")

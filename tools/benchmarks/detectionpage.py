@@ -1,6 +1,4 @@
-"""Writes the pages on detection power from the journal: results/detection-power.{md,csv,png}.
-
-Each catalogue of planted bugs has a chapter; the table and the picture contain all of them.
+"""Writes the page on a catalogue of planted bugs: results/detection-power-NAME.{md,csv,png}.
 
 Not here: the measurements (`detection`), estimates (`survival`).
 """
@@ -16,7 +14,7 @@ from pathlib import Path
 
 from simswarm.experiments.hunt.mutants import Mutant
 from simswarm.report.sample import ecdf
-from tools.benchmarks.catalogues import CATALOGUES, Catalogue
+from tools.benchmarks.catalogues import Catalogue
 from tools.benchmarks.controlpage import Control
 from tools.benchmarks.journal import Journal, Searched
 from tools.benchmarks.machine import describe
@@ -81,35 +79,21 @@ class Row:
         return bool(self.parts["main"]) and not self.mutant.equivalent
 
 
-def write_pages(journal: Journal, folder: Path, only: Catalogue | None = None) -> list[str]:
-    """Write all three files; return the problems in the results.
-
-    With `only`, the files are about that catalogue, and their names end in its name.
-    """
+def write_pages(journal: Journal, folder: Path, catalogue: Catalogue) -> list[str]:
+    """Write the three files of a catalogue; return the problems in the results."""
     folder.mkdir(parents=True, exist_ok=True)
-    name = NAME if only is None else f"{NAME}-{only.slug}"
-    chapters = [
-        (Row.all_of(journal, catalogue), Control.of(journal, catalogue))
-        for catalogue in (CATALOGUES if only is None else (only,))
-    ]
-    rows = [row for own, _ in chapters for row in own]
-    page = _head(name, "" if only is None else f" --catalogue {only.slug}")
-    for own, control in chapters:
-        page += _chapter(own, control)
+    name = f"{NAME}-{catalogue.slug}"
+    rows, control = Row.all_of(journal, catalogue), Control.of(journal, catalogue)
+    page = _head(name, f" --catalogue {catalogue.slug}") + _chapter(rows, control)
     (folder / f"{name}.md").write_text("\n".join(page).rstrip() + "\n")
     (folder / f"{name}.csv").write_text(_csv(rows))
     _picture(rows, folder / f"{name}.png")
-    return [problem for _, control in chapters for problem in control.problems()]
+    return list(control.problems())
 
 
 def _picture(rows: Sequence[Row], path: Path) -> None:
-    curves = {}
-    for catalogue in dict.fromkeys(row.catalogue for row in rows):
-        own = [row for row in _safety(rows) if row.catalogue == catalogue]
-        for part, title in PARTS.items():
-            pooled = sample(_pooled(own, part))
-            if pooled.reached:
-                curves[f"{catalogue}: {title}"] = pooled
+    samples = {title: sample(_pooled(_safety(rows), part)) for part, title in PARTS.items()}
+    curves = {title: pooled for title, pooled in samples.items() if pooled.reached}
     if not curves:
         return
     drawing = ecdf("Planted safety bugs found", "CPU-seconds", curves)
@@ -137,7 +121,7 @@ def _pooled(rows: Sequence[Row], part: str) -> list[Search]:
 def _head(name: str, option: str) -> list[str]:
     machine = describe()
     return [
-        "# Detection power",
+        "# Detection power for our own planted bugs",
         "",
         "How well `simswarm hunt` finds bugs that are planted one at a time "
         "(`simswarm/experiments/hunt/mutants/`), and how many false alarms it "
@@ -147,7 +131,7 @@ def _head(name: str, option: str) -> list[str]:
         f"{machine['cpu']}, one core, {machine['python']}.",
         "",
         "We wrote both these bugs and the checks that find them, so the shares say little about "
-        "the next, unknown bug.",
+        "the next, unknown bug. [Random changes](detection-power.md) say more.",
         "",
         f"![Share of searches that have found their bug, by CPU-seconds]({name}.png)",
         "",

@@ -12,7 +12,7 @@ import pytest
 
 from simswarm.experiments.hunt.raft.states import FAULT_KINDS, PROBES
 from tools.benchmarks import detection
-from tools.benchmarks.catalogues import BUGS, CONTROL_PLANE, CONTROLS
+from tools.benchmarks.catalogues import BUGS, CONSENSUS, CONTROL_PLANE, CONTROLS
 from tools.benchmarks.detection import JobRunner, controls, searches, shrinks
 from tools.benchmarks.detectionpage import write_pages
 from tools.benchmarks.journal import Journal
@@ -127,8 +127,8 @@ def test_pages_count_what_was_not_found(journal, tmp_path):
     journal.add(search("E12", cpu=60.0))
     journal.add({"part": "shrink", "mutant": "E05", "repeat": 0, "before": 9, "after": 2,
                  "necessary": 2})  # fmt: skip
-    assert write_pages(journal, tmp_path) == []
-    page = (tmp_path / "detection-power.md").read_text()
+    assert write_pages(journal, tmp_path, CONSENSUS) == []
+    page = (tmp_path / "detection-power-consensus.md").read_text()
     assert "safety bugs: **1 of 2**" in page
     assert "2 of 3" not in page
     assert "1 of 3 are found by at least one search" in page
@@ -137,28 +137,30 @@ def test_pages_count_what_was_not_found(journal, tmp_path):
     assert "- E23, the longer log wins, whatever its terms: 60 s (10 hunts)." in page
     assert "the correct code was not hunted yet" in page
     assert "stopped after" not in page
-    assert (tmp_path / "detection-power.png").stat().st_size > 1000
-    rows = list(csv.DictReader((tmp_path / "detection-power.csv").read_text().splitlines()))
-    assert {row["id"] for row in rows} == set(BUGS)
+    assert (tmp_path / "detection-power-consensus.png").stat().st_size > 1000
+    rows = list(
+        csv.DictReader((tmp_path / "detection-power-consensus.csv").read_text().splitlines())
+    )
+    assert {row["id"] for row in rows} == set(CONSENSUS.bugs)
     assert [row["found"] for row in rows if row["id"] in ("E05", "E23")] == ["1", "0"]
 
 
 def test_pages_say_which_searches_were_stopped_early(journal, tmp_path):
     journal.add(search("E05", seed=7, invariant="election safety"))
     journal.add(search("E23", cpu=2.0))
-    write_pages(journal, tmp_path)
-    page = (tmp_path / "detection-power.md").read_text()
+    write_pages(journal, tmp_path, CONSENSUS)
+    page = (tmp_path / "detection-power-consensus.md").read_text()
     assert "Of the others 1 were not looked for that long: the search was stopped after 2" in page
 
 
 def test_pages_name_false_alarms_and_missing_faults(journal, tmp_path):
     counters = {*FAULT_KINDS, *PROBES} - {"wipe"}
     journal.add(hunted(counters=counters, alarms=[(5, "log matching", "at 3")]))
-    problems = write_pages(journal, tmp_path)
+    problems = write_pages(journal, tmp_path, CONSENSUS)
     assert problems == [
         "false alarm: calm, seed 5: log matching: at 3",
         "never seen in 100 hunts of the correct code: wipe",
     ]
-    page = (tmp_path / "detection-power.md").read_text()
+    page = (tmp_path / "detection-power-consensus.md").read_text()
     assert "**false alarms: 1 in 100 hunts**" in page
     assert "| wipe | **0** |" in page
