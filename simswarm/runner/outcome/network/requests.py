@@ -133,8 +133,8 @@ class RequestsSucceed(OutcomeCheck):
             task = self._expected.tasks[id]
             for port in task.endpoint.ports if task.endpoint else ():
                 if port.mode == "host":
-                    to = PublishedPort(service, "host", port.published or port.target)
-                    yield _Way(node, to, ("",), is_balanced=True)
+                    local = PublishedPort(service, "host", port.published or port.target)
+                    yield _Way(node, local, ("",), is_balanced=True)
             for key in dict.fromkeys(self._destinations(task)):
                 targets[key].append(task)
         for (network, to, is_balanced), tasks in targets.items():

@@ -44,7 +44,7 @@ class TablesAreRight(OutcomeCheck):
         committed, tables = self.view.committed, all_tables(self.run)
         networks = committed.removed_networks | committed.networks
         names = {id: network.spec.name for id, network in networks.items()}
-        ready, old, new = ready_nodes(self.run), [], []
+        ready, old, new = ready_nodes(self.run), list[str](), list[str]()
         for node, found in self._expected.compare().items():
             self.checked += found.compared
             for quirk in found.excused.values():

@@ -34,8 +34,9 @@ name: gossip
 cluster: {managers: 1, workers: 4, node: {boot: 0s}}
 events:
   - {at: 1s, pause: w1, for: 3s}
-  - {at: 1s, partition: {groups: [[w2]], only: gossip}, for: 6s}
-  - {at: 6s, pause: w1, for: 4s}
+  - {at: 1s, pause: w2, for: 4s}
+  - {at: 1s, partition: {groups: [[w2]], only: gossip}, for: 4s}
+  - {at: 4500ms, pause: w1, for: 4s}
 until: 12s
 """
 SCENARIOS = {"Q01": MISSED_REFUTATION}
