@@ -186,9 +186,9 @@ class SwarmLifecycle:
                 self._start_manager(member, self._disk, after)
             self._start_agent(after)
         elif (after.chain, after.trust) != (before.chain, before.trust) and self.agent is not None:
-            self.agent.describe(self._description(after))
-            if self.agent.node is not None and self.agent.node.role is not after.role:
+            if self.agent.is_registered and (node := self.agent.node) and node.role != after.role:
                 self.enrolment.renew(ROLE_CHANGE_DELAY)  # it has changed again in the meantime
+            self.agent.describe(self._description(after))
         if manages:
             self.membership.join(after.node_id)
         elif before is None or before.role is NodeRole.MANAGER:
