@@ -136,6 +136,11 @@ class Quirk(Enum):
     )
 
     # updates and work
+    TASK_IS_REJECTED_AGAIN = (
+        "A rejected task that still waits for its restart is rejected and written again at every "
+        "change of its unsuitable node.",
+        "swarmkit manager/orchestrator/constraintenforcer (rejectNoncompliantTasks)",
+    )
     SECOND_UPDATE_STOPS_OLD_TASK = (
         "An update that finds an up-to-date task beside the old one, as a failed or interrupted "
         "start-first update leaves it, shuts the old one down even if the other doesn't run.",

@@ -14,6 +14,8 @@ Each kind of work needs a cause, so a swarm at rest only sends heartbeats:
     a heartbeat                    its period is over
     a status report, assignment    it says something new in this session
     an engine command              each kind twice for a task: to run it, and to remove it
+    a timer's message or write     a commit, a command or news from an engine, a moment ago; and
+                                   without these no timer fires in a tight loop
 
 Not here: gossip's work; the messages of Raft (`experiments/hunt/raft/`).
 """
@@ -25,26 +27,34 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from simswarm.check.invariant import notify
-from simswarm.check.swarm.committed_history import SlotKey, slot_of
+from simswarm.check.swarm.committed_history import SlotKey, is_desired, slot_of
 from simswarm.check.swarm.tasks import describe
 from simswarm.runner.outcome.base import Observed
 from simswarm.runner.outcome.leader_duties import heartbeat_range
+from simswarm.runner.outcome.quirks import Quirk
 from simswarm.runner.outcome.timed import REACTION, TimedCheck
 from simswarm.swarm.base import engine
 from simswarm.swarm.base.effects import (
     Call,
     Deliver,
     Effect,
+    EngineEvent,
     EngineResult,
     Input,
     Observe,
+    Posted,
     RunEngine,
     Send,
+    TimerFired,
+    TimerKey,
     UseCredentials,
+    Write,
 )
-from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
+from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.gossip.agent import Packet, StateExchange
+from simswarm.swarm.gossip.networkdb import BulkSync
 from simswarm.swarm.model.objects import (
     Cluster,
     Issuance,
@@ -58,6 +68,7 @@ from simswarm.swarm.model.objects import (
 )
 from simswarm.swarm.node import Node as RunningNode
 from simswarm.swarm.pki.verify import validity_of
+from simswarm.swarm.raft.messages import LeaderHeartbeat, LeaderHeartbeatReply
 from simswarm.swarm.store import Change, Updated
 from simswarm.swarm.wire import codec, control
 from simswarm.swarm.wire.dispatcher import (
@@ -65,12 +76,13 @@ from simswarm.swarm.wire.dispatcher import (
     AssignmentsKind,
     AssignTask,
     Heartbeat,
+    HeartbeatReply,
     OpenAssignments,
     OpenSession,
     SessionMessage,
     UpdateTaskStatus,
 )
-from simswarm.swarm.wire.forward import FromLeader
+from simswarm.swarm.wire.forward import FromLeader, ToLeader
 from simswarm.worlds.sim.driver import Host
 
 WRITES_PER_CAUSE = 8
@@ -87,6 +99,16 @@ _UPDATES = codec.tags(
     *(control.UpdateService, control.UpdateNode, control.UpdateCluster, control.UpdateVolume),
     *(control.UpdateSecretOrConfig, control.UpdateResource),
 )
+ACTIVE_SECONDS = 3
+"""In so many different seconds a node may work for one cause: at once, after the pause of an
+interrupted task, and after leaving the DNS records. Then the next result follows."""
+SHORTEST_TIMER: Duration = 10 * MILLISECOND
+"""Only Raft's tick can be set to a shorter period."""
+_AT_REST = codec.tags(
+    *(Heartbeat, HeartbeatReply, LeaderHeartbeat, LeaderHeartbeatReply, ToLeader, FromLeader),
+    *(Packet, StateExchange, BulkSync),
+)
+_CAUSES = (Call, EngineResult, EngineEvent, Posted)
 _COUNTED = codec.tags(
     *(Heartbeat, OpenSession, OpenAssignments, UpdateTaskStatus),
     *(Assignments, SessionMessage, FromLeader),
@@ -138,6 +160,11 @@ class WorkStaysWithinBounds(TimedCheck):
         """Early renewals that every node had a reason for."""
         self._changed: dict[str, Instant] = {}
         """Node → the time at which it last got new credentials, or was removed."""
+        self._active: dict[str, set[int]] = {}
+        """Node → the seconds in which it has worked since the last cause."""
+        self._fired: Counter[tuple[str, TimerKey]] = Counter()
+        """(Node, timer) → the times that it has fired in this second since the last cause."""
+        self._second = 0
         run.world.observers.append(_StepObserver(self))
 
     # ── writes ───────────────────────────────────────────────────────────────────────────────
@@ -145,6 +172,7 @@ class WorkStaysWithinBounds(TimedCheck):
     def on_committed(self, changes: Sequence[Change]) -> None:
         if self.disturbances.is_forced_cluster:
             return
+        self._on_cause()
         for change in changes:
             item = change.object
             old = change.old if isinstance(change, Updated) else None
@@ -171,6 +199,7 @@ class WorkStaysWithinBounds(TimedCheck):
                     self._created.pop(item.id, None)
             case Node(), _:
                 self._created.clear()
+                self._allow_rejections(item)
                 if isinstance(old, Node) and _is_reason_to_renew(item, old):
                     # news of the reason may reach a node again after it has renewed
                     self._renewals[item.id] -= 2
@@ -181,12 +210,21 @@ class WorkStaysWithinBounds(TimedCheck):
                 if isinstance(old, Cluster) and item.unlock_version != old.unlock_version:
                     self._common_renewals += 1
 
+    def _allow_rejections(self, node: Node) -> None:
+        """Allow the constraint enforcer to reject a node's tasks once more."""
+        for task in self.history.all_tasks_on(node.id):
+            if task.status.state == TaskState.REJECTED and is_desired(task):
+                self._rewrites[task.id] -= 1
+                self._writes.pop(task.id, None)
+
     def _check_rewrite(self, item: StoredObject) -> None:
         self.checked += 1
         self._rewrites[item.id] += 1
         causes = self.history.elections() + self._registrations[item.id]
         if self._rewrites[item.id] > causes + (0 if isinstance(item, Task) else self._calls):
             self.fail(f"{_name_of(item)} is written again though it hasn't changed")
+        elif isinstance(item, Task) and item.status.state == TaskState.REJECTED:
+            self.excuse(Quirk.TASK_IS_REJECTED_AGAIN)
 
     def _check_write(self, item: StoredObject) -> None:
         self.checked += 1
@@ -251,6 +289,10 @@ class WorkStaysWithinBounds(TimedCheck):
     def stepped(self, host: Host, given: Input | None, effects: list[Effect]) -> None:
         """Count the work of a step."""
         process = self._processes[host.name]
+        if type(given) in _CAUSES:
+            self._on_cause()
+        elif type(given) is TimerFired:
+            self._check_timer(host.name, given.key)
         if type(given) is Call:
             self._calls += codec.tag_of(given.frame) in _UPDATES
             self._writes.clear()
@@ -260,8 +302,12 @@ class WorkStaysWithinBounds(TimedCheck):
             return  # it only passes the leader's message on
         for effect in effects:
             if type(effect) is Send:
-                if codec.tag_of(effect.frame) in _COUNTED:
+                if (tag := codec.tag_of(effect.frame)) in _COUNTED:
                     self._on_sent(host, effect.target, codec.decode(effect.frame))
+                if tag not in _AT_REST and type(given) is TimerFired:
+                    self._check_activity(host.name, given.key)
+            elif type(effect) is Write and type(given) is TimerFired:
+                self._check_activity(host.name, given.key)
             elif type(effect) is Observe:
                 if effect.kind == "agent.session":
                     process.heartbeat, process.reported, process.streams = None, {}, 0
@@ -269,6 +315,31 @@ class WorkStaysWithinBounds(TimedCheck):
                 self._check_command(host.name, effect.command)
             elif type(effect) is UseCredentials:
                 self._on_credentials(host, effect.certificate)
+
+    def _on_cause(self) -> None:
+        self._active.clear()
+        self._fired.clear()
+
+    def _check_timer(self, name: str, key: TimerKey) -> None:
+        if self._second != (second := self.run.world.now // SECOND):
+            self._second = second
+            self._fired.clear()
+        self._fired[name, key] += 1
+        if self._fired[name, key] == SECOND // SHORTEST_TIMER and (
+            self.run.scenario.cluster.raft.tick >= 2 * SHORTEST_TIMER
+        ):
+            self.fail(f"the timer '{key.name}' of {name}'s {key.owner} fires in a loop")
+
+    def _check_activity(self, name: str, key: TimerKey) -> None:
+        """Check a node that sends or writes something because of a timer."""
+        # requests that are repeated because a node is away have a cause
+        if self.view.truth.down or self.disturbances.connected_since(name) > self.clock():
+            return
+        active = self._active.setdefault(name, set())
+        active.add(self._second)
+        if len(active) > ACTIVE_SECONDS:
+            active.clear()
+            self.fail(f"{name} keeps working at rest, on the timer '{key.name}' of its {key.owner}")
 
     def _on_sent(self, host: Host, target: str, message: object) -> None:
         process = self._processes[host.name]

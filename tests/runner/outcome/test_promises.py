@@ -12,8 +12,10 @@ import pytest
 import simswarm
 from simswarm.experiments.hunt.mutants.orchestration import with_config
 from simswarm.runner.results.run import Run
+from simswarm.swarm.agent import Agent
 from simswarm.swarm.agent.session import Reporter, Session
 from simswarm.swarm.agent.task import TaskManager
+from simswarm.swarm.base.effects import TimerKey, WriteMode
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.ca import rotation
@@ -117,6 +119,16 @@ def drops_session(original: Callable[..., None], session: Session) -> None:
         session.close("connection lost")
 
 
+def writes_again(original: Callable[..., None], session: Session) -> None:
+    original(session)
+    session._out.write("spare", WriteMode.REPLACE, (b"",))
+
+
+def spins(original: Callable[..., None], agent: Agent, key: TimerKey) -> None:
+    original(agent, key)
+    agent.session._out.set_timer(TimerKey("agent", 0, "spin"), SECOND // 200)
+
+
 def scaled(factor: float) -> Callable[..., int]:
     return lambda original, *args: int(original(*args) * factor)
 
@@ -192,6 +204,8 @@ BUGS = {
         REST, WORK, "without any change", dispatcher.Dispatcher, "_send_assignments", twice
     ),
     "quick heartbeats": Bug(REST, WORK, "heartbeat after only", Session, "receive", hurries),
+    "writes at rest": Bug(REST, WORK, "keeps working", Session, "on_timer", writes_again),
+    "busy timer": Bug(swarm(until=4), WORK, "in a loop", Agent, "timer", spins),
     "lost session": Bug(REST, WORK, "loses its session", Session, "on_timer", drops_session),
 }
 # fmt: on
@@ -232,3 +246,20 @@ def test_a_failed_start_first_update_that_continues_meets_dockers_quirk():
 def test_a_slow_network_is_no_reason_to_demand_prompt_work():
     run = simswarm.run(swarm("", update_to("better"), cluster="network: {latency: 900ms}"))
     assert [one.name for one in run.invariants if not one.holds] == []
+
+
+def test_a_node_that_gets_its_new_role_without_a_session_renews_only_once(monkeypatch):
+    """Its agent still knows the old role."""
+    original = Session.on_timer
+
+    def stays_away(session: Session) -> None:
+        if session._local is None:
+            session.close("connection lost")
+        else:
+            original(session)
+
+    monkeypatch.setattr(Session, "on_timer", stays_away)
+    monkeypatch.setattr("simswarm.runner.outcome.checks.OutcomeChecks.settle", ignored)
+    run = simswarm.run(swarm("", "{at: 2s, promote: w1}", cluster=SPEEDUP, until=7))
+    renewals = [one for one in run.trace if one.kind == "node.renewed" and one.node == "w1"]
+    assert [one.get("role") for one in renewals] == ["manager"]

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from operator import itemgetter
 
-from simswarm.experiments.hunt.swarm.sequences import LONGEST, Events, draw_sequence
+from simswarm.experiments.hunt.swarm.sequences import LONGEST, Events, draw_sequences
 from simswarm.experiments.hunt.swarm.services import (
     CONSTRAINTS,
     IMAGES,
@@ -293,7 +293,7 @@ def draw_scenario(seed: int) -> Data:
     """Generate a scenario with unusual services, as plain data."""
     draft = Draft(Dice(Entropy(seed, "/hunt/services")))
     dice = Dice(Entropy(seed, "/hunt/sequence"))
-    extra, sequence = draw_sequence(dice, draft.nodes)
+    extra, sequence = draw_sequences(dice, draft.nodes)
     start = CALM - LONGEST * SECOND - dice.number(10, 60) * STEP
     data: Data = {
         "simswarm": 1,
@@ -308,7 +308,7 @@ def draw_scenario(seed: int) -> Data:
             has_volumes=draft.has_volumes,
         ),
         "images": IMAGES,
-        "stack": stack([*draft.services, extra]),
+        "stack": stack([*draft.services, *extra]),
     }
     events = [*_events(draft), *((start + delay * SECOND, event) for delay, event in sequence)]
     events.sort(key=itemgetter(0))

@@ -56,9 +56,9 @@ def _fail_during_update(dice: Dice, service: DrawnService, nodes: Sequence[str])
     return [(0, _update(service, "--image good:2")), *failures]
 
 
-def _update_in_steps(dice: Dice, service: DrawnService, nodes: Sequence[str]) -> Events:
+def _update_in_steps(dice: Dice, service: DrawnService) -> Events:
     """Update a service that runs undisturbed, often to an image whose tasks never run."""
-    service.deploy["replicas"] = dice.number(1, 4)
+    service.deploy["replicas"] = dice.number(1, 3)
     for key in ("update_config", "rollback_config"):
         service.deploy[key] = {
             "parallelism": dice.number(1, 2),
@@ -122,8 +122,6 @@ def _failure(service: DrawnService, slot: int) -> Data:
 SEQUENCES: tuple[Callable[[Dice, DrawnService, Sequence[str]], Events], ...] = (
     _scale_down_unevenly,
     _fail_during_update,
-    _update_in_steps,
-    _update_in_steps,
     _fail_repeatedly,
     _change_ports,
     _move_with_secrets,
@@ -131,8 +129,13 @@ SEQUENCES: tuple[Callable[[Dice, DrawnService, Sequence[str]], Events], ...] = (
 )
 
 
-def draw_sequence(dice: Dice, nodes: Sequence[str]) -> tuple[DrawnService, Events]:
-    """Draw the service `s0` and the events for it."""
+def draw_sequences(dice: Dice, nodes: Sequence[str]) -> tuple[list[DrawnService], Events]:
+    """Draw the service `s0` and the events for it; in half of all hunts also `s9` and its
+    update."""
     service = DrawnService(0, {"image": "good:1", **_SETTINGS}, {"replicas": dice.number(1, 2)})
     events = dice.choice(SEQUENCES)(dice, service, nodes)
-    return service, events
+    own = dice.fork("update")
+    if own.one_in(2):
+        return [service], events
+    updated = DrawnService(9, {"image": "good:1"})
+    return [service, updated], [*events, *_update_in_steps(own, updated)]
